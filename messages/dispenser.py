@@ -1,24 +1,10 @@
-"""Messages about dispensers (pharmacies and dispensing practitioners): who must report, and who is exempt (rules 40–43, 61).
-
-A sender, or submitter, is the broker user that publishes a dispenser's records. A contact is a person who gets its
-emails.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
-``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
-the reply's result.
-
-A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
-An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Messages about dispensers (pharmacies and dispensing practitioners): who must report, and who is exempt (rules 40–43, 61)."""
 
 from __future__ import annotations
 
-from typing import Annotated, Final, Literal, Self
+from typing import Annotated, Final, Literal, Self, get_args
 
-from pydantic import Field, StringConstraints, model_validator
+from pydantic import AfterValidator, Field, StringConstraints, model_validator
 
 from messages.message import (
     Day,
@@ -45,7 +31,9 @@ from messages.values.typed import normalize_identifier
 
 __all__ = [
     "FURTHER_CONTACTS_MAX",
+    "WEEKDAYS",
     "AboutDispenser",
+    "ClosedWeekdays",
     "Dea",
     "DispenserChanged",
     "DispenserClosed",
@@ -63,6 +51,7 @@ __all__ = [
     "Npi",
     "Number",
     "Problem",
+    "Weekday",
 ]
 
 Number = Annotated[
@@ -80,6 +69,28 @@ Excused = Literal[Exempt, "temporarily_closed"]
 
 FURTHER_CONTACTS_MAX: Final = 9
 """The limit is low, because each contact gets an email for each file."""
+
+Weekday = Literal["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"]
+WEEKDAYS: Final[tuple[Weekday, ...]] = get_args(Weekday)
+"""The position of each name is its number in ``date.weekday``."""
+
+
+def _read_weekday(text: str) -> str:
+    """Accept any capitalization, and abbreviations such as ``Sun``."""
+    name = text.strip().lower()
+    return next((weekday for weekday in WEEKDAYS if len(name) >= 3 and weekday.startswith(name)), text)
+
+
+def _require_a_business_day(closed: tuple[Weekday, ...]) -> tuple[Weekday, ...]:
+    if set(closed) >= set(WEEKDAYS[:5]):
+        raise ValueError("must leave at least one day from Monday to Friday open, because deadlines fall on those days")
+    return closed
+
+
+ClosedWeekdays = Annotated[
+    tuple[Annotated[Weekday, from_text(_read_weekday)], ...], Items(7), AfterValidator(_require_a_business_day)
+]
+"""The days of the week on which a dispenser is always closed (rule 42)."""
 
 
 class _RegistryChange(Message):
@@ -117,6 +128,7 @@ class _DispenserData(_RegistryChange):
     contact_email: Email
     further_contacts: Annotated[tuple[Email, ...], Items(FURTHER_CONTACTS_MAX)] | None = None
     contact_phone: OrBlank[Phone] = None
+    closed_weekdays: ClosedWeekdays | None = None
 
     @model_validator(mode="after")
     def _require_an_identifier(self) -> Self:
@@ -128,9 +140,9 @@ class _DispenserData(_RegistryChange):
 class DispenserRegistered(_DispenserData):
     """Adds a dispenser to the pharmacy registry, or replaces its existing entry (rules 42 and 61).
 
-    If a dispenser with the same DEA, NPI or NCPDP number exists, all of its data is replaced, but its additional contacts are
-    kept if you omit ``further_contacts``. Set ``is_new`` to true to return an error instead. ``facility`` determines which
-    reporting exemptions apply (rule 43).
+    If a dispenser with the same DEA, NPI or NCPDP number exists, all of its data is replaced, except that ``further_contacts``
+    and ``closed_weekdays`` are kept if you omit them. Set ``is_new`` to true to return an error instead. ``facility`` determines
+    which reporting exemptions apply (rule 43).
 
     ``submitters`` lists the RabbitMQ users that are authorized to submit records for the dispenser. If the list is empty, only
     users created with ``pmp publishers add`` remain authorized.
@@ -149,9 +161,9 @@ class DispenserRegistered(_DispenserData):
 
 
 class DispenserChanged(_DispenserData, AboutDispenser):
-    """Updates a dispenser's name, identifiers or contacts.
+    """Updates a dispenser's name, identifiers, contacts or closed weekdays.
 
-    The dispenser's data submitters are not changed. Its additional contacts are kept if you omit ``further_contacts``. To
+    The dispenser's data submitters are not changed. ``further_contacts`` and ``closed_weekdays`` are kept if you omit them. To
     reopen a closed dispenser or cancel a scheduled closing, set ``reopens`` to true.
     """
 
@@ -233,6 +245,10 @@ class DispenserErrorDismissed(Message):
     """Dismisses the error on a rejected record when the pharmacy confirms that the drug was never dispensed (rule 47).
 
     Records that are already on file are not changed.
+
+    The error of a failed file can be dismissed in parts. Send ``prescription_number`` to dismiss one of its
+    ``missing_records``, or set ``is_sent_again`` to confirm that the file was sent again, which ends the wait for its
+    unreadable records. With neither, the whole error is dismissed.
     """
 
     about = ""
@@ -242,6 +258,8 @@ class DispenserErrorDismissed(Message):
 
     contact: Email
     error_id: Annotated[int, Field(ge=1, lt=1 << 62)]
+    prescription_number: Line | None = None
+    is_sent_again: bool | None = None
 
 
 class DispenserExemptionDeclared(AboutDispenser):

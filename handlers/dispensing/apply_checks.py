@@ -1,11 +1,8 @@
-"""Apply the checks that need the database to a parsed submission, and build its status report (rules 46, 47 in docs/rules.md).
+"""Apply the checks that need the database to a parsed submission, and build its status report (rules 46, 47).
 
-A finding names a check that failed. The ledger turns it into a fault, which is an error or a warning depending on the
-program's settings, and lists a limited number of faults. A run is a series of consecutive records with the same pharmacy
-and status. A pharmacy is referred to by its index in the submission, and is "barred" if nothing may be stored for it.
-It is "foreign" if it is registered for other submitters. The ledger's ``note`` returns None if a check is turned off.
-
-ASAP is the standard file format in which pharmacies report dispensations.
+A run is a series of consecutive records with the same pharmacy and status. A pharmacy is referred to by its index in
+the submission, and is "barred" if nothing may be stored for it. It is "foreign" if it is registered for other
+submitters.
 """
 
 from __future__ import annotations
@@ -64,7 +61,12 @@ class CheckedSubmission:
         self._voids = 0
         self._voids_in_error = 0
         self._unknown_revision_lines: set[int] = set()
+        # The late records of each pharmacy. They need no correction, so the report gives them only one line.
+        self._late_counts = [0] * len(sources)
+        self._first_late: dict[int, tuple[Finding, Content, int]] = {}
+        self._summarizes_late = read.rules.severity("R31") == "warning"
         self.errors = list(read.errors)  # The rejected records, which stay open until they are corrected.
+        self.rejected_lines: set[int] = set()  # The lines of the records that the checks here have rejected.
         self.barred = self._check_pharmacies()
         self._drop_unauthorized_errors()
         self.runs: list[StoredRun] = []
@@ -91,6 +93,7 @@ class CheckedSubmission:
             )
             for counts, rejected, warned in zip(parsed.pharmacies, self._with_errors, self._with_warnings, strict=True)
         )
+        self._report_late_records()
         faults = self._ledger.listed
         if parsed.version == LIST_VERSION:  # The submission is a JSON list and not an ASAP file.
             faults = tuple(map(translate_to_json_names, faults))
@@ -123,7 +126,7 @@ class CheckedSubmission:
             if is_error:
                 self._voids_in_error += 1
         elif is_error:
-            self._reject(pharmacy, content, "R29")
+            self._reject(pharmacy, content, line, "R29")
         elif fault is not None:
             if not content.warnings:
                 self._with_warnings[pharmacy] += 1
@@ -225,7 +228,7 @@ class CheckedSubmission:
         warnings, errors = self._severities(tuple(findings))
         self._report_findings(findings, pharmacy, content, line)
         if errors:
-            self._reject(pharmacy, content, errors)
+            self._reject(pharmacy, content, line, errors)
             return None
         if content.warnings:
             warnings = f"{content.warnings} {warnings}".strip()
@@ -244,10 +247,20 @@ class CheckedSubmission:
     def _report_findings(self, findings: Sequence[Finding], pharmacy: int, content: Content, line: int) -> None:
         """Add a record's findings to the report. Once its list is full, they are only counted."""
         for finding in findings:
-            if self._ledger.lists(finding):
+            if finding.check == "R31" and self._summarizes_late:
+                self._late_counts[pharmacy] += 1
+                self._first_late.setdefault(pharmacy, (finding, content, line))
+            elif self._ledger.lists(finding):
                 self._add_fault(finding, pharmacy, content, self._locate_finding(finding, line))
-            else:  # Counting is cheaper, and a late file has a finding for every record.
+            else:  # Counting is cheaper, and a file may have a finding for every record.
                 self._ledger.count(finding)
+
+    def _report_late_records(self) -> None:
+        """Add one warning for each pharmacy with late records. It names the first of them."""
+        for pharmacy, (finding, content, line) in self._first_late.items():
+            count = self._late_counts[pharmacy]
+            warning = finding if count == 1 else Finding("R31.several", "DSP05", expected=count)
+            self._add_fault(warning, pharmacy, content, line)
 
     def _add_fault(
         self, finding: Finding, pharmacy: int, content: Content, line: int, *, of: Subject = "record"
@@ -263,14 +276,14 @@ class CheckedSubmission:
 
     def _locate_finding(self, finding: Finding, line: int) -> int:
         """Return the line of the finding. In a file, the ingredients of a record follow after DSP and PRE."""
-        # ``version`` is a file's ASAP version, or ``LIST_VERSION`` for a JSON list of records.
         if finding.ingredient is None or self._parsed.report.version == LIST_VERSION:
             return line
         # ``line`` is that of the dispensing segment (DSP). The prescriber segment (PRE) follows it, and ``ingredient`` counts
         # from 0.
         return line + 2 + finding.ingredient
 
-    def _reject(self, pharmacy: int, content: Content, checks: str) -> None:
+    def _reject(self, pharmacy: int, content: Content, line: int, checks: str) -> None:
+        self.rejected_lines.add(line)
         self._with_errors[pharmacy] += 1
         if content.warnings:
             self._with_warnings[pharmacy] -= 1

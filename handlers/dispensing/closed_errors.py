@@ -1,10 +1,4 @@
-"""Let an administrator close open errors that will get no correction (rules 42, 47 in docs/rules.md).
-
-An open error is a rejected record, a failed file or a gap in reporting that a pharmacy still has to correct. An
-``ErrorsOfFile`` selects those of one pharmacy (``number``) in one file, and optionally of one type (``problem``).
-
-``context.seq`` is the inbox sequence number of the message being handled.
-"""
+"""Let an administrator close open errors that will get no correction (rules 42, 47)."""
 
 from __future__ import annotations
 
@@ -59,9 +53,9 @@ async def _record_nothing_dispensed(context: _Context, errors: ErrorsOfFile) -> 
             received_at=context.received_at,
             seq=context.seq,
         )
-        # With no days remaining, this removes the gap and closes its open error.
-        await reporting_gaps.shrink(context.tx, gap, remaining=(), now=context.now)
     if gaps:
+        # With no gap remaining, this also closes their open error.
+        await reporting_gaps.replace_gaps(context.tx, gaps, (), sender="", today=context.today, now=context.now)
         dates = describe_periods(gap.period for gap in gaps)
         # This records who closed the error and why. All of these gaps belong to one open error.
         await submissions.insert_closing(

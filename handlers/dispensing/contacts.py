@@ -1,23 +1,13 @@
-"""Accept files and zero reports from a pharmacy's contact, but only for that person's pharmacies (rules 42, 47, 61).
-
-A contact is an email address in the register of dispensers, whose owner can submit through a portal. A zero report states
-that a pharmacy dispensed nothing in a period. A pharmacy's numbers are its DEA number, its NPI and its number from the
-National Council for Prescription Drug Programs (NCPDP). A report's ``form`` is the type of submission, and ``read`` is a parsed
-submission.
-
-ASAP is the standard file format in which pharmacies report dispensations. PHA is its pharmacy segment. PHA01 is field 1 of PHA.
-
-A submission's ``control_number`` is its sender's ID for it (TH02 in the header of an ASAP file).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Accept files and zero reports from a pharmacy's contact, but only for that person's pharmacies (rules 42, 47, 61)."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping
+from datetime import date
 
 from handlers.context import AnyContext, HandlerContext, PrepareContext
+from handlers.dispensing.coverage import find_missing_periods
 from handlers.dispensing.form_files import refuse_unless_all_apply
 from handlers.dispensing.parsing import ParsedSubmission, build_check_rules, read_file
 from handlers.dispensing.reports import get_pharmacy_number
@@ -31,7 +21,7 @@ from messages.dispensation import DispensationFileUploaded, DispensationZeroRepo
 from messages.message import normalize_address
 from messages.values.date_display import format_date
 from store.contract import format_db_timestamp
-from store.dispensing import dispensations, dispensers, submissions
+from store.dispensing import dispensations, dispensers, reported_days, submissions
 from store.dispensing.dispensers import Dispenser
 
 _NUMBER_FIELDS = ("PHA01", "PHA02", "PHA03")  # The ASAP fields of the NPI, NCPDP and DEA numbers.
@@ -82,17 +72,14 @@ async def zero_reported(context: HandlerContext[DispensationZeroReported]) -> Do
     if registered is None:
         # The message waits, and is retried when the dispenser is registered.
         raise defer_until_registered(message.dispenser)
-    # ``received_on`` is the day on which the message first arrived, even if it waited or was replayed.
     if message.to_on > context.received_on:
         raise Refuse("in_the_future", "The end date must be today or earlier.", field="to_on")
-    if message.is_from_form:
-        filled_on = await dispensations.last_filled_on(context.tx, registered.dispenser, message.from_on, message.to_on)
-        if filled_on:
-            text = (
-                f"You reported a prescription filled on {format_date(filled_on)}. "
-                "Please choose dates on which nothing was dispensed, or void that record first."
-            )
-            raise Refuse("zero_report_refused", text, field="from_on" if filled_on == message.from_on else "to_on")
+    if message.is_from_form and (dispensed_on := await _find_day_with_records(context, registered)):
+        text = (
+            f"You reported a prescription filled or sold on {format_date(dispensed_on)}. "
+            "Please choose dates on which nothing reportable was dispensed, or void that record first."
+        )
+        raise Refuse("zero_report_refused", text, field="from_on" if dispensed_on == message.from_on else "to_on")
     return await store_submission(
         context,
         _build_zero_submission(context, registered),
@@ -100,6 +87,27 @@ async def zero_reported(context: HandlerContext[DispensationZeroReported]) -> Do
         body_bytes=len(context.envelope.body),
         contact=contact,
     )
+
+
+async def _find_day_with_records(
+    context: HandlerContext[DispensationZeroReported], dispenser: Dispenser
+) -> date | None:
+    """Return a day of a zero report that has an active record, unless that day is listed as missing."""
+    tx, key = context.tx, dispenser.dispenser
+    from_on, to_on = context.message.from_on, context.message.to_on
+    if filled_on := await dispensations.last_filled_on(tx, key, from_on, to_on):
+        # An imported record does not report its day, so that day can still be missing.
+        history = (await dispensers.load_histories(tx, [key]))[key]
+        if not any(
+            filled_on in missing.days for missing in find_missing_periods(history, context.today, context.policy)
+        ):
+            return filled_on
+    # The other days with records are those on which a record was sold, and those whose records have been voided.
+    fills = await reported_days.load_fills(tx, [(key, from_on, to_on)])
+    for day in sorted(fills[key], reverse=True):
+        if not await reported_days.has_voided_record(tx, key, day):
+            return day
+    return None
 
 
 async def _load_own_pharmacies(context: AnyContext, contact: str) -> Mapping[str, Dispenser]:

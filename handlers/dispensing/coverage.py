@@ -1,22 +1,29 @@
-"""Decide which missing days a submission covers, and which ones it skips (rules 41, 42 in docs/rules.md).
+"""Decide which days a dispenser still has to report (rules 41 to 43).
 
-A submission is a dispenser's report of its fills, or a zero report, which states that nothing was dispensed. A period is a
-first and a last day. ``covered_to`` is the last day that the dispenser has reported. A pharmacy must report each day by the end
-of the next business day, and a veterinarian reports weekly.
+A day is reported only by evidence about that day: an accepted record that was filled or sold on it, a zero report, or an
+exemption. Reminders, tasks, lists and patient reports all get the missing days from ``find_missing_periods``.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass
+from calendar import SATURDAY
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import date, timedelta
-from typing import Final
+from itertools import groupby
+from typing import Final, NamedTuple
 
-from handlers.dispensing.deadlines import compute_next_deadline, due_on, extend_coverage
+from handlers.program.dates import describe_periods, format_count, is_business_day
 from handlers.program.policy import Policy
-from store.dispensing.dispensers import Kind, Period
+from store.dispensing.dispensers import OverdueDispenser, Period
+from store.dispensing.reported_days import WEEKS_COMPARED
 
 _DAY: Final = timedelta(days=1)
+_WEEKEND_DAYS_MIN: Final = 2
+_WEEKEND_FILLS_MIN: Final = 6
+"""A new pharmacy has few weekends to compare, and a handful of fills could fall on all of them by chance."""
+_PERIODS_NAMED: Final = 3
+"""More periods would not fit into a sentence that a prescriber reads at a glance."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,129 +33,124 @@ class ReportedDays:
     made_on: date
     """The day on which the submission was created."""
     dispensed_on: frozenset[date] = frozenset()
-    """The days of its new records. Revisions and voids are left out."""
+    """The days on which its accepted records were filled or sold."""
     zero_periods: tuple[Period, ...] = ()
     """The periods of its zero reports."""
     is_routine: bool = False
-    """Whether it can be the day's regular submission even without a recent fill. A correction by hand cannot."""
+    """Whether it counts as a veterinarian's weekly submission, because it has a zero report or a fill that was not stored yet."""
+    new_fills: Mapping[date, int] = field(default_factory=dict, hash=False)
+    """The number of its records that were not stored yet, by their date filled."""
 
 
-@dataclass(frozen=True, slots=True)
-class Duty:
-    """What a dispenser has to report."""
+class MissingPeriod(NamedTuple):
+    """The owed days between two reported days. It may enclose days that are not owed, such as a weekend."""
 
-    kind: Kind
-    """The kind of dispenser, which decides its deadlines."""
-    policy: Policy
-    """The program's settings, including its business days."""
-    excused: Sequence[Period] = ()
-    """The periods that need no submission: zero reports, exemptions, and the time after closing."""
+    days: Sequence[date]
 
-
-@dataclass(frozen=True, slots=True)
-class Progress:
-    """The effect of a submission on the days after the last reported day."""
-
-    covered_to: date
-    """The new last reported day."""
-    skipped: Sequence[Period] = ()
-    """The overdue periods before that day that the submission left out."""
+    @property
+    def period(self) -> Period:
+        """Return the first and the last owed day."""
+        return self.days[0], self.days[-1]
 
 
-def advance(duty: Duty, covered_to: date, reported: ReportedDays) -> Progress:
-    """Apply a submission to the days after ``covered_to``.
+def find_missing_periods(
+    dispenser: OverdueDispenser, through: date, policy: Policy, *, excused: Sequence[Period] = ()
+) -> list[MissingPeriod]:
+    """Return what a dispenser has not reported up to a day, oldest first. The ``excused`` periods count as reported."""
+    # Any other day up to ``covered_to`` is known to be reported or not owed.
+    open_periods = [*(gap.period for gap in dispenser.gaps), (dispenser.covered_to + _DAY, through)]
 
-    A dispenser that is on time is trusted to have sent everything up to the day before the submission. One that is overdue
-    covers only the days from its first new fill to its last, and the following days if those are not overdue yet.
-    """
-    span = _find_span(duty, reported, covered_to + _DAY)
-    if span is None:
-        if reported.is_routine and _is_on_time(duty, covered_to, reported.made_on):
-            return Progress(max(covered_to, _find_last_implied_day(duty, reported)))
-        return Progress(covered_to)
+    def is_reported(day: date) -> bool:
+        return _is_reported(dispenser, day) or _is_within(day, excused)
 
-    first_day, last_day = span
-    # A submission may report days after its stated creation day. Deadlines are then judged as of its last reported day, and it
-    # implies no days beyond that.
-    judged_on = max(reported.made_on, last_day)
-    unreported = list_owed_periods(duty, (covered_to + _DAY, first_day - _DAY))
-    has_skipped = any(_find_deadline(duty, period) < judged_on for period in unreported)
-    following = list_owed_periods(duty, (last_day + _DAY, judged_on))
-    if not any(_find_deadline(duty, period) < judged_on for period in following):
-        last_day = max(last_day, _find_last_implied_day(duty, reported))
-    return Progress(last_day, unreported if has_skipped else ())
+    missing = []
+    for first_day, last_day in open_periods:
+        days = _iter_days(max(first_day, policy.first_day), min(last_day, through))
+        for has_evidence, stretch in groupby(days, key=is_reported):
+            if not has_evidence and (owed := _select_owed_days(dispenser, list(stretch), policy)):
+                missing.append(MissingPeriod(owed))
+    return missing
 
 
-def fill_gap(duty: Duty, gap: Period, reported: ReportedDays) -> list[Period]:
-    """Return the periods of a gap that are still missing after a submission, which may have arrived out of order."""
-    first_day, last_day = gap
-    reported_inside = ReportedDays(
-        made_on=reported.made_on,
-        dispensed_on=frozenset(day for day in reported.dispensed_on if day <= last_day),
-        is_routine=reported.is_routine and not reported.zero_periods,
+def is_closed(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
+    """Return whether a dispenser need not report a day, even if it usually has fills on that day of the week."""
+    is_holiday = day in policy.holidays or day in policy.closing_days
+    return is_holiday or day.weekday() in dispenser.closed_weekdays or _has_no_duty(dispenser, day, policy)
+
+
+def find_last_day_before(dispenser: OverdueDispenser, missing: MissingPeriod, policy: Policy) -> date:
+    """Return the "Reported through" date before a missing period. Days off without a record may have been lost with it."""
+    day = missing.days[0] - _DAY
+    while not _is_reported(dispenser, day) and (
+        not is_business_day(day, policy) or day.weekday() in dispenser.closed_weekdays
+    ):
+        day -= _DAY
+    return day
+
+
+def find_last_reported_day(dispenser: OverdueDispenser, today: date, policy: Policy) -> date:
+    """Return the last day of a dispenser's submissions, or of an exemption or zero report that follows without a gap."""
+    yesterday = today - _DAY
+    missing = find_missing_periods(dispenser, yesterday, policy, excused=[(date.min, dispenser.covered_to)])
+    limit = missing[0].days[0] - _DAY if missing else yesterday
+    periods = [*dispenser.zero_periods, *dispenser.exemptions]
+    return max([dispenser.covered_to, *(min(last_day, limit) for first_day, last_day in periods if first_day <= limit)])
+
+
+def summarize_periods(missing: Sequence[MissingPeriod]) -> str:
+    """Name the most recent periods, and count the days of the others."""
+    dates = describe_periods(recent.period for recent in missing[-_PERIODS_NAMED:])
+    earlier_days = sum(len(earlier.days) for earlier in missing[:-_PERIODS_NAMED])
+    return f"{dates}, as well as {format_count(earlier_days, 'earlier day')}" if earlier_days else dates
+
+
+def _is_reported(dispenser: OverdueDispenser, day: date) -> bool:
+    return day in dispenser.fills or _is_within(day, (*dispenser.zero_periods, *dispenser.exemptions))
+
+
+def _select_owed_days(dispenser: OverdueDispenser, stretch: list[date], policy: Policy) -> list[date]:
+    """Return the days that are owed among consecutive days without evidence."""
+    if dispenser.kind != "veterinarian":
+        return [
+            day for day in stretch if not is_closed(dispenser, day, policy) and _is_usual_day(dispenser, day, policy)
+        ]
+    # A veterinarian owes only whole weeks. If a late submission skipped a week, it may still have its last day.
+    neighbors = (stretch[0] - _DAY, stretch[-1] + _DAY)
+    is_skipped = stretch[-1] < dispenser.covered_to and not any(
+        _has_no_duty(dispenser, day, policy) for day in neighbors
     )
-    progress = advance(duty, first_day - _DAY, reported_inside)
-    remaining = [*progress.skipped, (progress.covered_to + _DAY, last_day)]
-    owed = []
-    for period in remaining:
-        owed += list_owed_periods(duty, period, also_excused=reported.zero_periods)
-    return owed
+    if len(stretch) < policy.veterinarian_report_days - (1 if is_skipped else 0):
+        return []
+    return [day for day in stretch if day <= (dispenser.closed_on or date.max)]
 
 
-def list_owed_periods(duty: Duty, period: Period, *, also_excused: Collection[Period] = ()) -> list[Period]:
-    """Return the parts of a period that need a submission.
+def _is_usual_day(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
+    """Return whether a day is a weekday, or the dispenser had records on the same day of all recent weekends.
 
-    Excused days are left out. So is a part without a business day, or for a veterinarian one that is shorter than a week.
-
-    ``due_on`` returns the reporting deadline for a day, so for the day before a part it returns the first day of that part on
-    which a submission is needed.
+    Weekends that tell nothing are left out: those before its first record, those that are missing, and closed ones.
     """
-    parts = _subtract(period, [*duty.excused, *also_excused])
-    return [part for part in parts if due_on(duty.kind, part[0] - _DAY, duty.policy) <= part[1]]
+    if day.weekday() < SATURDAY:
+        return True
+    earlier_days = [day - timedelta(weeks=weeks) for weeks in range(1, WEEKS_COMPARED + 1)]
+    fills = [dispenser.fills[earlier] for earlier in earlier_days if earlier in dispenser.fills]
+    if len(fills) < _WEEKEND_DAYS_MIN or sum(max(count, 1) for count in fills) < _WEEKEND_FILLS_MIN:
+        return False
+    known_period = (min(dispenser.fills), dispenser.covered_to)
+    gaps = [gap.period for gap in dispenser.gaps]
+    quiet_days = [earlier for earlier in earlier_days if earlier not in dispenser.fills]
+    return all(
+        not _is_within(quiet, [known_period]) or _is_within(quiet, gaps) or is_closed(dispenser, quiet, policy)
+        for quiet in quiet_days
+    )
 
 
-def _subtract(period: Period, removed: Iterable[Period]) -> list[Period]:
-    first_day, last_day = period
-    parts = []
-    for begins_on, ends_on in sorted(removed):
-        if begins_on > last_day:
-            break
-        if begins_on > first_day:
-            parts.append((first_day, begins_on - _DAY))
-        if ends_on >= last_day:
-            return parts
-        first_day = max(first_day, ends_on + _DAY)
-    if first_day <= last_day:
-        parts.append((first_day, last_day))
-    return parts
+def _has_no_duty(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
+    return not policy.first_day <= day <= (dispenser.closed_on or date.max) or _is_within(day, dispenser.exemptions)
 
 
-def _find_span(duty: Duty, reported: ReportedDays, first_day: date) -> Period | None:
-    """Return the first and the last day on which the submission reports, from ``first_day`` on, or None."""
-    days = [day for day in reported.dispensed_on if day >= first_day]
-    if duty.kind == "veterinarian":  # The zero reports of other dispensers count only for their own days.
-        for begins_on, ends_on in reported.zero_periods:
-            if ends_on >= first_day:
-                days += [max(begins_on, first_day), ends_on]
-    return (min(days), max(days)) if days else None
+def _is_within(day: date, periods: Iterable[Period]) -> bool:
+    return any(first_day <= day <= last_day for first_day, last_day in periods)
 
 
-def _is_on_time(duty: Duty, covered_to: date, today: date) -> bool:
-    """Return whether the dispenser is not overdue on a day."""
-    excused = [(begins_on, min(ends_on, today)) for begins_on, ends_on in duty.excused]
-    # This moves the last reported day forward over the excused periods that follow it without a gap.
-    reached = extend_coverage(duty.kind, covered_to, excused, duty.policy)
-    return compute_next_deadline(duty.kind, reached, duty.policy) >= today
-
-
-def _find_deadline(duty: Duty, owed: Period) -> date:
-    """Return the last day on which the first business day of a period, or a veterinarian's week, is reported in time."""
-    first_owed_on = due_on(duty.kind, owed[0] - _DAY, duty.policy)
-    if duty.kind == "veterinarian":
-        return first_owed_on
-    return due_on(duty.kind, first_owed_on, duty.policy)
-
-
-def _find_last_implied_day(duty: Duty, reported: ReportedDays) -> date:
-    """Return the last day that a timely submission covers whatever its dates. For a veterinarian, its own day counts."""
-    return reported.made_on if duty.kind == "veterinarian" else reported.made_on - _DAY
+def _iter_days(first_day: date, last_day: date) -> Iterator[date]:
+    return map(date.fromordinal, range(first_day.toordinal(), last_day.toordinal() + 1))

@@ -1,19 +1,14 @@
-"""Compute when a dispensing must be reported, and since when a dispenser is overdue (rules 40 to 42 in docs/rules.md).
-
-A day is covered once the dispenser has reported its records, or a zero report that says it dispensed nothing.
-``covered_to`` is the last day through which everything is covered. A period is a pair of a first and a last day.
-
-ASAP is the standard file format in which pharmacies report dispensations. PHA is its pharmacy segment.
-"""
+"""Compute when a day must be reported, and which dispensers are overdue (rules 40 to 42)."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
 from types import MappingProxyType
-from typing import get_args
+from typing import Final, get_args
 
+from handlers.dispensing.coverage import MissingPeriod, find_missing_periods
 from handlers.program.dates import is_business_day, next_business_day
 from handlers.program.policy import Policy
 from store.contract import Transaction
@@ -22,32 +17,26 @@ from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.dispensers import OverdueDispenser, Period
 from store.operations import unprocessed
 
+_DAY: Final = timedelta(days=1)
+_LOOKAHEAD: Final = timedelta(days=31)
+"""A dispenser that owes nothing within this time has no deadline that is worth showing."""
+
 KIND_OF_TYPE: Mapping[str, DispenserKind] = MappingProxyType({"07": "veterinarian"})
 """The kind of an unregistered dispenser, by the type in its file (PHA14 of ASAP 5.0). Any other type counts as a pharmacy."""
 
 
-def due_on(kind: DispenserKind, dispensed_on: date, policy: Policy) -> date:
+def due_on(kind: DispenserKind, dispensed_on: date, policy: Policy, closed_weekdays: Collection[int] = ()) -> date:
     """Return the last local date on which a dispensing of that day is reported in time.
 
-    Pharmacies and practitioners have until the end of the next business day (rule 40), veterinarians a rolling seven days, the
-    seventh included (rule 41).
+    Pharmacies and practitioners have until the end of the next business day on which they are open (rule 40), veterinarians
+    a rolling seven days, the seventh included (rule 41).
     """
     if kind == "veterinarian":
         return dispensed_on + timedelta(days=policy.veterinarian_report_days)
-    return next_business_day(dispensed_on, policy)
-
-
-def extend_coverage(kind: DispenserKind, covered_to: date, periods: Iterable[Period], policy: Policy) -> date:
-    """Return up to which day everything is covered when these periods are (rule 42).
-
-    A period covers its own days only, so it counts if there is no gap before it. Days that are no business days are no gap.
-    For a veterinarian, it must begin before the next report is overdue (rule 41).
-    """
-    for begins, ends in sorted(periods):
-        if begins > due_on(kind, covered_to, policy):
-            break
-        covered_to = max(covered_to, ends)
-    return covered_to
+    deadline = next_business_day(dispensed_on, policy)
+    while deadline.weekday() in closed_weekdays:
+        deadline = next_business_day(deadline, policy)
+    return deadline
 
 
 def clamp_to_program_start(covered_to: date, today: date, policy: Policy) -> date:
@@ -58,18 +47,14 @@ def clamp_to_program_start(covered_to: date, today: date, policy: Policy) -> dat
 
 
 def compute_next_deadline(kind: DispenserKind, covered_to: date, policy: Policy) -> date:
-    """Return by when a dispenser that has reported up to a day must report again (rules 41, 42).
-
-    A pharmacy's first day without a report is due on the business day after it. For a veterinarian ``covered_to`` is the day of
-    the last report.
-    """
+    """Return the earliest deadline that a dispenser can have if it has reported through a day (rules 41, 42)."""
     if kind == "veterinarian":
         return covered_to + timedelta(days=policy.veterinarian_report_days)
     return next_business_day(covered_to + timedelta(days=1), policy)
 
 
 def compute_overdue_cutoff(kind: DispenserKind, today: date, policy: Policy) -> date:
-    """Return the latest ``covered_to`` with which a dispenser of this kind is overdue today."""
+    """Return the latest ``covered_to`` with which a dispenser of this kind can be overdue today."""
     covered_to = today - timedelta(days=1)
     while compute_next_deadline(kind, covered_to, policy) >= today:
         covered_to -= timedelta(days=1)
@@ -97,11 +82,22 @@ class Overdue:
     missing_from: date
     due_on: date
     business_days: int
+    periods: Sequence[MissingPeriod] = ()
+    """All overdue days that are followed up."""
 
     @property
     def number(self) -> str:
         """Return a number that the dispenser has now. ``dispenser`` may be a former one."""
         return self.dea or self.npi or self.ncpdp
+
+
+async def iter_incomplete_dispensers(
+    tx: Transaction, today: date, policy: Policy
+) -> AsyncIterator[Sequence[OverdueDispenser]]:
+    """Yield the dispensers that have gaps or may be overdue, page by page, except those whose reminders were stopped."""
+    for kind in get_args(DispenserKind):
+        async for page in dispensers.page_overdue(tx, kind, covered_to=compute_overdue_cutoff(kind, today, policy)):
+            yield page
 
 
 async def iter_overdue_dispensers(
@@ -112,11 +108,9 @@ async def iter_overdue_dispensers(
     With ``checks_backlog``, a dispenser is left out while a timely submission may still wait to be processed.
     """
     processed_before = await find_unprocessed_day(tx, today, policy) if checks_backlog else today
-    for kind in get_args(DispenserKind):
-        cutoff = compute_overdue_cutoff(kind, today, policy)
-        async for page in dispensers.page_overdue(tx, kind, covered_to=cutoff):
-            results = (check_overdue(dispenser, today, policy, processed_before=processed_before) for dispenser in page)
-            yield [result for result in results if result is not None]
+    async for page in iter_incomplete_dispensers(tx, today, policy):
+        results = (check_overdue(dispenser, today, policy, processed_before=processed_before) for dispenser in page)
+        yield [result for result in results if result is not None]
 
 
 async def find_unprocessed_day(tx: Transaction, today: date, policy: Policy) -> date:
@@ -125,40 +119,62 @@ async def find_unprocessed_day(tx: Transaction, today: date, policy: Policy) -> 
     return today if waits_since is None else min(today, policy.local_date(waits_since))
 
 
-def find_next_due_submission(dispenser: OverdueDispenser, today: date, policy: Policy) -> tuple[date, date] | None:
-    """Return the first day without a report, and its deadline. None if no report is owed.
+def find_deadline(dispenser: OverdueDispenser, missing: MissingPeriod, policy: Policy) -> date:
+    """Return the deadline of a period's first day. A veterinarian's week counts from the day before it."""
+    first_day = missing.days[0] - _DAY if dispenser.kind == "veterinarian" else missing.days[0]
+    return due_on(dispenser.kind, first_day, policy, dispenser.closed_weekdays)
 
-    During an exemption there are no reminders (rule 43). They continue after it if earlier days are missing. A closed dispenser
-    must report up to its last day.
-    """
-    exempt = [(begins, ends) for begins, ends in dispenser.exemptions if begins <= today]
-    if today < policy.first_day or any(ends >= today for _, ends in exempt):
+
+def find_overdue_periods(
+    dispenser: OverdueDispenser, today: date, policy: Policy, *, excused: Sequence[Period] = ()
+) -> list[MissingPeriod]:
+    """Return the missing days whose deadline has passed."""
+    last_day = today - _DAY
+    if dispenser.kind != "veterinarian":  # A veterinarian's days are due by the week, not one by one.
+        while due_on(dispenser.kind, last_day, policy, dispenser.closed_weekdays) >= today:
+            last_day -= _DAY
+    periods = find_missing_periods(dispenser, last_day, policy, excused=excused)
+    return [missing for missing in periods if find_deadline(dispenser, missing, policy) < today]
+
+
+def find_periods_to_remind_of(
+    dispenser: OverdueDispenser, today: date, policy: Policy, *, excused: Sequence[Period] = ()
+) -> list[MissingPeriod]:
+    """Return the overdue days, without dismissed ones and without those whose rejected records are followed up (rule 47)."""
+    dismissed = [gap.period for gap in dispenser.gaps if gap.is_dismissed]
+    rejected = [(day, day) for day in dispenser.rejected_days]
+    return find_overdue_periods(dispenser, today, policy, excused=[*excused, *dismissed, *rejected])
+
+
+def find_next_due_submission(dispenser: OverdueDispenser, today: date, policy: Policy) -> tuple[date, date] | None:
+    """Return the first day that is owed after the last reported day, and its deadline, or None if no submission is due."""
+    if today < policy.first_day or _is_exempt(dispenser, today):
         return None
-    periods = [*dispenser.zero_periods, *exempt]
-    covered_to = extend_coverage(
-        dispenser.kind, clamp_to_program_start(dispenser.covered_to, today, policy), periods, policy
-    )
-    if dispenser.closed_on is not None and dispenser.closed_on <= covered_to:
-        return None
-    return covered_to + timedelta(days=1), compute_next_deadline(dispenser.kind, covered_to, policy)
+    through = due_on(dispenser.kind, today, policy) + _LOOKAHEAD
+    missing = find_missing_periods(dispenser, through, policy, excused=[(date.min, dispenser.covered_to)])
+    return (missing[0].days[0], find_deadline(dispenser, missing[0], policy)) if missing else None
+
+
+def _is_exempt(dispenser: OverdueDispenser, day: date) -> bool:
+    return any(begins <= day <= ends for begins, ends in dispenser.exemptions)
 
 
 def check_overdue(
-    dispenser: OverdueDispenser, today: date, policy: Policy, *, processed_before: date | None = None
+    dispenser: OverdueDispenser,
+    today: date,
+    policy: Policy,
+    *,
+    processed_before: date | None = None,
+    excused: Sequence[Period] = (),
 ) -> Overdue | None:
-    """Return what a dispenser should have reported by now, or None.
+    """Return a dispenser's follow-up, or None if it needs none. The follow-up pauses during an exemption (rule 43).
 
     A deadline on or after ``processed_before`` does not count as missed, because the submission may be waiting here.
-
-    The dispenser need not be overdue: an ``OverdueDispenser`` is a candidate, loaded with its zero reports and exemptions.
-    Its field ``dispenser`` is its permanent key, and ``ncpdp`` is its National Council for Prescription Drug Programs number.
     """
-    owed = find_next_due_submission(dispenser, today, policy)
-    if owed is None:
+    periods = find_periods_to_remind_of(dispenser, processed_before or today, policy, excused=excused)
+    if not periods or _is_exempt(dispenser, today):
         return None
-    missing_from, deadline = owed
-    if deadline >= (processed_before or today):
-        return None
+    deadline = find_deadline(dispenser, periods[0], policy)
     return Overdue(
         dispenser=dispenser.dispenser,
         name=dispenser.name,
@@ -167,10 +183,32 @@ def check_overdue(
         ncpdp=dispenser.ncpdp,
         contact_email=dispenser.contact_email,
         contact_phone=dispenser.contact_phone,
-        missing_from=missing_from,
+        missing_from=periods[0].days[0],
         due_on=deadline,
         business_days=business_days_overdue(deadline, today, policy, dispenser.exemptions),
+        periods=periods,
     )
+
+
+def identify_latest_reminder(
+    dispenser: OverdueDispenser, overdue: Overdue, today: date, policy: Policy
+) -> tuple[int, int] | None:
+    """Return the step and the further week of the latest reminder that is due, or None if none is due yet (rule 42).
+
+    A reminder is due at each step of ``overdue_notice_days``. Another is due after each further week in which a day went missing.
+    """
+    # The first business day's reminder is sent on the day after the deadline, even if that is a Saturday.
+    step = max((step for step in policy.overdue_notice_days if step <= max(overdue.business_days, 1)), default=None)
+    if step is None:
+        return None
+    step_on = overdue.due_on + _DAY
+    while step > 1 and business_days_overdue(overdue.due_on, step_on, policy, dispenser.exemptions) < step:
+        step_on += _DAY
+
+    week_began_on = today - timedelta(days=(today - step_on).days % 7)
+    periods = find_periods_to_remind_of(dispenser, week_began_on, policy)
+    newest_due_on = due_on(dispenser.kind, periods[-1].days[-1], policy, dispenser.closed_weekdays)
+    return step, max((newest_due_on - step_on).days // 7 + 1, 0)
 
 
 async def list_escalated_dispensers(tx: Transaction, today: date, policy: Policy) -> AsyncIterator[Sequence[Overdue]]:

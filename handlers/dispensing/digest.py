@@ -1,24 +1,29 @@
-"""List overdue dispensers and uncorrected errors in the administrators' digest (rules 42, 47 in docs/rules.md).
-
-The digest is a daily email made of numbered sections, and a ``DigestEntry`` is one row of a section. If
-``context.includes_today`` is set, the rows are for the portal's list ``today`` instead, and carry the key of a link.
-In a row's text, ``{by}`` is a placeholder for the sender. A section's ``page`` is the portal page to which its rows link, and a
-row's ``reference`` is its ID there. The register is the list of dispensers that may report.
-"""
+"""List overdue dispensers and uncorrected errors in the administrators' digest (rules 42, 47)."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from datetime import date, timedelta
 from functools import partial
+from operator import attrgetter
 
-from handlers.digest import DigestContext, DigestEntry, SectionRows, collect_rows, digest_section, first_rows
+from handlers.digest import (
+    DigestContext,
+    DigestEntry,
+    SectionRows,
+    collect_rows,
+    digest_section,
+    first_rows,
+    follow_up_section,
+)
+from handlers.dispensing.coverage import summarize_periods
 from handlers.dispensing.deadlines import Overdue, list_escalated_dispensers
 from handlers.dispensing.failed_files import merge_failed_files, name_file
+from handlers.dispensing.volume import VolumeFall, find_volume_falls
 from handlers.drugs.unknown_drugs import unknown_drugs
-from handlers.program.dates import describe_periods, format_count, format_long_date
+from handlers.program.dates import format_count
 from messages.values.date_display import format_date
-from store.dispensing import dispensers, reporting_gaps, submissions
+from store.dispensing import dispensers, submissions
 from store.dispensing.submissions import RegisterRejections, UncorrectedSubmission
 
 _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
@@ -45,15 +50,15 @@ async def _records_kept_out(context: DigestContext) -> SectionRows:
 @digest_section(
     22,
     "Overdue submissions",
-    "These dispensers have not responded to email reminders. Please call them. If a dispenser is exempt or has closed, "
-    "update its entry on the Pharmacies page.",
+    "These dispensers still have unreported days after email reminders. Please call them. If a dispenser is exempt or was "
+    "closed on those days, update its entry on the Pharmacies page.",
     page="admin_pharmacy",
 )
 async def dispensers_overdue(context: DigestContext) -> SectionRows:
-    """Return who has reported nothing since the last email about it (rule 42)."""
-    return await collect_rows(
-        list_escalated_dispensers(context.tx, context.today, context.policy), partial(_describe_overdue, context)
-    )
+    """Return the dispensers that still have missing days after their first reminders, the longest overdue first (rule 42)."""
+    pages = list_escalated_dispensers(context.tx, context.today, context.policy)
+    escalated = sorted([overdue async for page in pages for overdue in page], key=attrgetter("due_on", "dispenser"))
+    return first_rows([_describe_overdue(context, overdue) for overdue in escalated])
 
 
 @digest_section(
@@ -65,7 +70,7 @@ async def dispensers_overdue(context: DigestContext) -> SectionRows:
 async def errors_uncorrected(context: DigestContext) -> SectionRows:
     """Return the open errors that remain after all their reminders (rule 47).
 
-    Failed files and missing days come first, and stay listed until they are resolved.
+    Failed files come first, and stay listed until they are resolved.
     """
     reminder_days = timedelta(days=context.policy.error_reminder_days)
     # Errors that were first reported after this day still get their daily reminders.
@@ -79,11 +84,11 @@ async def errors_uncorrected(context: DigestContext) -> SectionRows:
 async def _list_open_errors(
     context: DigestContext, first_day: date, last_day: date
 ) -> AsyncIterator[Sequence[DigestEntry]]:
-    """Yield the rows for failed files and missing days, which count as unreported, and then those for rejected records."""
+    """Yield the rows for failed files, and then those for rejected records."""
     unreported = await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=last_day)
     unreported = merge_failed_files(unreported)
     names = await _load_pharmacy_names(context, {error.dispenser for error in unreported})
-    yield [await _describe_unreported(context, error, names.get(error.dispenser)) for error in unreported]
+    yield [_describe_failed_file(context, error, names.get(error.dispenser)) for error in unreported]
 
     first_day = max(first_day, last_day - timedelta(days=_LISTED_DAYS))
     pages = submissions.page_uncorrected(context.tx, reported_from=first_day, reported_to=last_day)
@@ -141,6 +146,24 @@ async def drugs_unknown(context: DigestContext) -> SectionRows:
     return first_rows([DigestEntry(text)], number=unknown.fills)
 
 
+@follow_up_section(
+    26,
+    "Pharmacies with a sharp drop in volume",
+    "Last week, these pharmacies reported less than a third of their usual number of prescriptions. Please ask them whether "
+    "their submissions are complete. We have not contacted them, and patient reports show no warning.",
+    page="admin_pharmacy",
+)
+async def volume_falls(context: DigestContext) -> list[DigestEntry]:
+    """Return last week's falls in volume. Only the first email of a week has them (rule 42)."""
+    this_monday = context.today - timedelta(days=context.today.weekday())
+    last_email_on = context.last_on or context.today - timedelta(days=1)
+    if last_email_on >= this_monday and not context.includes_today:
+        return []
+    monday = this_monday - timedelta(weeks=1)
+    falls = await find_volume_falls(context.tx, monday, context.today, context.policy)
+    return [_describe_volume_fall(context, fall, monday) for fall in falls]
+
+
 async def _load_pharmacy_names(context: DigestContext, numbers: Collection[str]) -> Mapping[str, str]:
     register = await dispensers.load_by_number(context.tx, numbers) or {}
     return {number: dispenser.name for number, dispenser in register.items()}
@@ -164,10 +187,20 @@ def _describe_unregistered(context: DigestContext, pharmacy: RegisterRejections,
 
 def _describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
     contact = ", ".join(filter(None, (overdue.contact_phone, overdue.contact_email)))
-    due = f"submission was due on {format_long_date(overdue.due_on)}"
+    due = f"no data reported for {summarize_periods(overdue.periods)}"
     if context.includes_today:
         return DigestEntry("; ".join(filter(None, (due, contact))), reference=overdue.number, name=overdue.name)
     return DigestEntry(f"{overdue.name} ({overdue.dispenser}), {contact}: {due}")
+
+
+def _describe_volume_fall(context: DigestContext, fall: VolumeFall, monday: date) -> DigestEntry:
+    pharmacy = fall.pharmacy
+    contact = ", ".join(filter(None, (pharmacy.contact_phone, pharmacy.contact_email)))
+    volume = f"{format_count(fall.fills, 'prescription')} in the week of {format_date(monday)}, usually {fall.usual_fills:,.0f}"
+    entry = partial(DigestEntry, task=pharmacy.dispenser, newest=monday.isoformat())
+    if context.includes_today:
+        return entry("; ".join(filter(None, (volume, contact))), reference=pharmacy.number, name=pharmacy.name)
+    return entry(", ".join(filter(None, (f"{pharmacy.name} ({pharmacy.number})", contact))) + f": {volume}")
 
 
 def _describe_uncorrected(context: DigestContext, file: UncorrectedSubmission, name: str | None) -> DigestEntry:
@@ -184,13 +217,8 @@ def _describe_uncorrected(context: DigestContext, file: UncorrectedSubmission, n
     return DigestEntry(f"{pharmacy}, submitted by {{by}}, file {file_label}: {problem}", by=file.sender)
 
 
-async def _describe_unreported(context: DigestContext, error: UncorrectedSubmission, name: str | None) -> DigestEntry:
-    # The problem is either days that the pharmacy skipped, or a file that was rejected as a whole.
-    if error.problem == "missing_days":
-        gaps = await reporting_gaps.load_for_error(context.tx, error.seq, error.dispenser)
-        problem = f"no data reported for {describe_periods(gap.period for gap in gaps)}"
-    else:
-        problem = f"{name_file(error)} failed on {format_date(error.reported_on)} and has not been resubmitted"
+def _describe_failed_file(context: DigestContext, error: UncorrectedSubmission, name: str | None) -> DigestEntry:
+    problem = f"{name_file(error)} failed on {format_date(error.reported_on)} and has not been resubmitted"
     if context.includes_today:
         return DigestEntry(problem, reference=str(error.seq), name=name or f"File from {error.sender}")
     pharmacy = f"{name} ({error.dispenser})" if name else error.dispenser or "Unknown or multiple pharmacies"

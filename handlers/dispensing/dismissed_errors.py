@@ -1,7 +1,4 @@
-"""Let a pharmacy's contact close the error of a rejected record that was never dispensed (rules 47, 61 in docs/rules.md).
-
-``seq`` is a message's sequence number in the inbox.
-"""
+"""Let a pharmacy's contact end the wait for data that will not come (rules 47, 61)."""
 
 from __future__ import annotations
 
@@ -12,7 +9,7 @@ from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
 from messages.dispenser import DispenserErrorDismissed
 from messages.message import normalize_address
-from store.dispensing import dismissed_errors, dispensers, submissions
+from store.dispensing import dismissed_errors, dispensers, failed_files, submissions
 from store.dispensing.dismissed_errors import RejectedRecord
 from store.dispensing.dispensers import Dispenser
 
@@ -22,6 +19,7 @@ _NOT_OPEN: Final = Refuse(
     field="error_id",
 )
 """Both cases get the same refusal, so that it reveals nothing about another pharmacy's errors."""
+_SENT_AGAIN: Final = "The pharmacy confirmed that the rejected file was sent again."
 
 
 @handles(DispenserErrorDismissed)
@@ -37,11 +35,36 @@ async def _dismiss_error(context: HandlerContext[DispenserErrorDismissed]) -> Do
     if contact not in map(normalize_address, pharmacy.contacts):
         raise _NOT_OPEN
     number = pharmacy.numbers[0]
-    if not await dismissed_errors.close_error(
+    if context.message.prescription_number or context.message.is_sent_again:
+        await _dismiss_part_of_file(context, record, number, contact)
+    elif not await dismissed_errors.close_error(
         context.tx, record, pharmacy_number=number, contact=contact, now=context.now
     ):
         raise _NOT_OPEN
     return DONE
+
+
+async def _dismiss_part_of_file(
+    context: HandlerContext[DispenserErrorDismissed], error: RejectedRecord, number: str, contact: str
+) -> None:
+    """Stop waiting for one prescription of a failed file, or for its unreadable records."""
+    message = context.message
+    open_files = await failed_files.load_open(context.tx, [error.dispenser], senders=())
+    failed_file = next((file for file in open_files if file.no == error.error_id), None)
+    if failed_file is None:
+        raise _NOT_OPEN
+    dismissed = [
+        record
+        for record in failed_file.awaited_records
+        if record.prescription_number == message.prescription_number or (record.is_file and message.is_sent_again)
+    ]
+    if not dismissed:
+        raise _NOT_OPEN
+    await failed_files.stop_awaiting(context.tx, failed_file, dismissed, now=context.now)
+    reason = _SENT_AGAIN if message.is_sent_again else dismissed_errors.NOT_DISPENSED
+    await submissions.insert_closing(
+        context.tx, error.seq, number, errors=1, administrator=contact, reason=reason, now=context.now
+    )
 
 
 async def _find_pharmacy(context: HandlerContext[DispenserErrorDismissed], record: RejectedRecord) -> Dispenser | None:

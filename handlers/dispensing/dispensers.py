@@ -1,31 +1,25 @@
-"""Maintain the register of dispensers and their exemptions from reporting (rules 40 to 43, 61 in docs/rules.md).
-
-A dispenser has up to three numbers: a DEA number, an NPI, and one from the National Council for Prescription Drug Programs
-(NCPDP). Its field ``dispenser`` is its permanent key, which is one of the numbers that it was first registered with. Its
-submitters are the broker users that may report for it. Raising ``Defer`` makes a message wait. ``Done.brings`` names what a
-message has provided, so that deferred messages that wait for it are retried.
-
-``context.seq`` is the inbox sequence number of the message being handled.
-"""
+"""Maintain the register of dispensers and their exemptions from reporting (rules 40 to 43, 61)."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.contact_changes import refuse_own_contact, track_contacts
-from handlers.dispensing.gaps import excuse_days
+from handlers.dispensing.gaps import update_gaps
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.registry import handles
 from messages.dispenser import (
+    WEEKDAYS,
     DispenserChanged,
     DispenserClosed,
     DispenserExemptionDeclared,
     DispenserExemptionEnded,
     DispenserRegistered,
+    Weekday,
 )
 from messages.message import normalize_address
 from store.dispensing import dispensers, publishers, submissions
@@ -81,6 +75,7 @@ async def _changed(context: HandlerContext[DispenserChanged]) -> Done:
         else:
             await dispensers.change(context.tx, dispenser, seq=context.seq)
         brings = await _announce_registration(context, dispenser, existing)
+    await update_gaps(context, dispenser)
     return Done(brings=brings)
 
 
@@ -130,7 +125,15 @@ def _build_dispenser(
         further_contacts=further,
         contact_phone=message.contact_phone or "",
         submitters=existing.submitters if existing else (),
+        closed_weekdays=choose_closed_weekdays(message.closed_weekdays, existing),
     )
+
+
+def choose_closed_weekdays(names: Iterable[Weekday] | None, existing: Dispenser | None) -> tuple[int, ...]:
+    """Return the numbers of the closed weekdays that a message names. If it omits them, the existing ones stay."""
+    if names is None:
+        return existing.closed_weekdays if existing else ()
+    return tuple(sorted({WEEKDAYS.index(name) for name in names}))
 
 
 async def _announce_registration(
@@ -162,6 +165,7 @@ async def _welcome_new_contacts(context: AnyContext, dispenser: Dispenser, befor
     variables: dict[str, JsonValue] = {
         "pharmacy": dispenser.name,
         "report_days": context.policy.veterinarian_report_days if dispenser.kind == "veterinarian" else None,
+        "reportable_drugs": context.policy.reportable_drugs,
         "refused_records": sum(rejected_counts),
     }
     for address in addresses:
@@ -183,9 +187,7 @@ async def exemption_declared(context: HandlerContext[DispenserExemptionDeclared]
         to_on=message.to_on,
         seq=context.seq,
     )
-    if message.exemption == "temporarily_closed" and message.to_on is not None:
-        # Only a closing means that nothing was dispensed. After any other exemption, the fills are still unknown.
-        await excuse_days(context, existing, (message.from_on, message.to_on))
+    await update_gaps(context, existing)
     context.publish("dispenser.exemption_declared", {"dispenser": existing.dispenser, "exemption": message.exemption})
     return DONE
 
@@ -224,5 +226,6 @@ async def closed(context: HandlerContext[DispenserClosed]) -> Done:
         stops_reminders=stops_reminders,
     ):
         raise Refuse("closed_before", "This dispenser has already been closed.", field="dispenser")
+    await update_gaps(context, existing)
     context.publish("dispenser.closed", {"dispenser": existing.dispenser, "closed_on": closed_on.isoformat()})
     return DONE

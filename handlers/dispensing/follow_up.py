@@ -1,21 +1,12 @@
-"""Update deadlines and open errors after a file or a list of records is stored (rules 42, 47 in docs/rules.md).
-
-``read`` is the parsed submission, and ``checked`` is the same submission after the checks that need the database. ``sources``
-has the register's entry for each of its pharmacies: ``known`` is the registered dispenser or None, and ``is_foreign`` means
-that the sender may not report for it. Nothing is stored for a "barred" pharmacy. A report's ``form`` is the type of
-submission. An open error stands for a rejected record or a failed file until it is corrected. ``contact`` is the person who
-uploaded the file, if any.
-
-``context.seq`` is the inbox sequence number of the message being handled.
-
-A submission's ``control_number`` is its sender's ID for it (TH02 in the header of an ASAP file).
-"""
+"""Update deadlines and open errors after a file or a list of records is stored (rules 42, 47)."""
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
 from datetime import date
+from itertools import compress
+from operator import attrgetter
 
 from handlers.context import AnyContext
 from handlers.dispensing.apply_checks import CheckedSubmission
@@ -27,6 +18,7 @@ from handlers.dispensing.register_checks import PharmacyRegistration
 from messages.dispensation import DispensationFileUploaded
 from store.contract import parse_timestamp
 from store.dispensing import submissions
+from store.dispensing.dispensations import Counts
 from store.dispensing.dispensers import Dispenser, Period
 from store.dispensing.submissions import EarlierSubmission, OpenError
 
@@ -36,42 +28,57 @@ async def update_deadlines(
     submission: ParsedSubmission,
     sources: Sequence[PharmacyRegistration],
     checked: CheckedSubmission,
+    counts: Sequence[Counts] = (),
 ) -> None:
-    """Record which days each pharmacy has reported now. Failed files, tests and voids of a transaction cover none."""
+    """Record which days each pharmacy has reported now. Failed files, tests and voids of a transaction report none."""
     if submission.report.form not in ("records", "zero_report"):
         return
-    # Both are indexed by place, which is the position of a pharmacy's block in the submission. A pharmacy may have several.
-    dispensed_on = _collect_dispensing_days(submission)
+    # These are indexed by place, which is the position of a pharmacy's block in the submission. A pharmacy may have several.
+    filled_on, sold_on = _collect_accepted_days(submission, checked)
     zero_periods = _collect_zero_periods(submission)
 
-    # ``created_at`` is the creation time that the sender states, but no later than the receipt.
     made_on = context.policy.local_date(parse_timestamp(submission.created_at))
-    is_from_form = isinstance(context.message, DispensationFileUploaded) and bool(context.message.is_from_form)
     reported_by_dispenser = []
     for dispenser, places in _group_blocks_by_dispenser(submission, sources).items():
-        has_records = any(checked.report.pharmacies[place].total for place in places)
         periods = tuple(period for place in places for period in zero_periods[place])
-        if not (has_records or periods):
+        if not (periods or any(checked.report.pharmacies[place].total for place in places)):
             continue
+        days = {day for place in places for day in (*filled_on[place], *sold_on[place])}
+        fills = sum((filled_on[place] for place in places), Counter())
+        stored_count = sum(counts[place].stored for place in places) if counts else 0
         reported = ReportedDays(
             made_on=made_on,
-            dispensed_on=frozenset(day for place in places for day in dispensed_on[place]),
+            dispensed_on=frozenset(map(date.fromisoformat, days)),
             zero_periods=periods,
-            # A routine submission can count as the day's regular one. A fill that was entered in the portal's form cannot.
-            is_routine=not is_from_form and (has_records or dispenser.kind == "veterinarian"),
+            is_routine=bool(stored_count or periods),
+            new_fills=_select_newest(fills, stored_count),
         )
         reported_by_dispenser.append(DispenserSubmission(context, dispenser, reported))
     await record_coverage(reported_by_dispenser)
 
 
-def _collect_dispensing_days(submission: ParsedSubmission) -> defaultdict[int, set[date]]:
-    """Return the days of each pharmacy's new records. A run is a series of records with the same pharmacy and status."""
-    days_by_pharmacy: defaultdict[int, set[date]] = defaultdict(set)
+def _collect_accepted_days(
+    submission: ParsedSubmission, checked: CheckedSubmission
+) -> tuple[defaultdict[int, Counter[str]], defaultdict[int, set[str]]]:
+    """Return how many of each pharmacy's accepted records were filled on each day, and the days on which they were sold."""
+    filled_on: defaultdict[int, Counter[str]] = defaultdict(Counter)
+    sold_on: defaultdict[int, set[str]] = defaultdict(set)
     for run in submission.runs:
-        if run.status == "new":
-            days = {detail.dispensed_on for detail in run.details}
-            days_by_pharmacy[run.pharmacy].update(map(date.fromisoformat, days))
-    return days_by_pharmacy
+        if run.status == "void":
+            continue
+        is_accepted = [line not in checked.rejected_lines for line in run.lines]
+        filled_on[run.pharmacy].update(map(attrgetter("filled_on"), compress(run.contents, is_accepted)))
+        sold_on[run.pharmacy].update(map(attrgetter("dispensed_on"), compress(run.details, is_accepted)))
+    return filled_on, sold_on
+
+
+def _select_newest(fills: Counter[str], count: int) -> dict[date, int]:
+    """Return that many fills by day. If a submission repeats stored records, as a rolling window does, its newest are new."""
+    newest = {}
+    for day in sorted(fills, reverse=True):
+        newest[date.fromisoformat(day)] = min(fills[day], count)
+        count -= min(fills[day], count)
+    return newest
 
 
 def _collect_zero_periods(submission: ParsedSubmission) -> defaultdict[int, list[Period]]:
@@ -102,15 +109,11 @@ async def update_open_errors(
     checked: CheckedSubmission,
     *,
     contact: str,
-    earlier: EarlierSubmission | None,
+    earlier: EarlierSubmission | None = None,  # noqa: ARG001 - It keeps released calls working.
 ) -> None:
-    """Close the errors that this submission corrects, and open its own.
-
-    ``earlier`` is the submission that had its transaction number before, if any.
-    """
+    """Close the errors that this submission corrects, and open its own."""
     if read.report.form == "failed":
-        if not _is_damaged_copy(read, earlier):
-            await open_failed_file(context, read, contact)
+        await open_failed_file(context, read, contact)
         return
     if read.report.form == "test":
         return
@@ -126,8 +129,9 @@ async def update_open_errors(
         keys = [(sender, *submissions.correction_key(content)) for run in checked.runs for content in run.contents]
         await submissions.close_corrected(context.tx, keys, now=context.now, seq=context.seq)
     if "failed_file" in problems:
-        arrivals = _list_arrivals(sender, read, sources, checked)
-        await close_replaced_files(context, arrivals, transaction_control=read.control_number, contact=contact)
+        is_file = not (isinstance(context.message, DispensationFileUploaded) and context.message.is_from_form)
+        arrivals = _list_arrivals(sender, read, sources, checked, is_file=is_file)
+        await close_replaced_files(context, arrivals, contact=contact)
 
     errors = await _drop_corrected_errors(context, checked.errors, numbers, created_at=read.created_at)
     await submissions.store_errors(
@@ -135,17 +139,13 @@ async def update_open_errors(
     )
 
 
-def _is_damaged_copy(read: ParsedSubmission, earlier: EarlierSubmission | None) -> bool:
-    """Return whether a file with a broken structure has the number and creation time of one that took effect."""
-    if earlier is None or not earlier.is_used or read.report.form != "failed":
-        return False
-    # Check F11 means that the file failed only because its transaction number was already used.
-    is_readable = any(fault.check == "F11" for fault in read.report.faults)
-    return not is_readable and read.created_at == earlier.created_at
-
-
 def _list_arrivals(
-    sender: str, read: ParsedSubmission, sources: Sequence[PharmacyRegistration], checked: CheckedSubmission
+    sender: str,
+    read: ParsedSubmission,
+    sources: Sequence[PharmacyRegistration],
+    checked: CheckedSubmission,
+    *,
+    is_file: bool,
 ) -> list[Arrival]:
     """Return what the submission delivers for each pharmacy for which the sender may report."""
     rejected_records: dict[str, set[tuple[str, str]]] = defaultdict(set)
@@ -160,9 +160,10 @@ def _list_arrivals(
             records = rejected_records[pharmacy.dispenser] | rejected_records[""]
             arrivals[pharmacy.index] = Arrival(sender, numbers, records)
     for run in checked.runs:
-        arrivals[run.pharmacy].records.update(
-            (content.prescription_number, content.filled_on) for content in run.contents
-        )
+        for content in run.contents:
+            arrivals[run.pharmacy].add(content, run.status)
+        if is_file:
+            arrivals[run.pharmacy].file_days.update(content.filled_on for content in run.contents)
     for zero_report in read.zero_reports:
         if zero_report.pharmacy not in checked.barred:
             arrivals[zero_report.pharmacy].zero_periods.append((zero_report.begins_on, zero_report.ends_on))

@@ -1,21 +1,18 @@
-"""Record how far dispensers have reported, and keep track of the overdue days that they skipped (rule 42 in docs/rules.md).
-
-``context.seq`` is the inbox sequence number of the message being handled. ``context.today`` is the day on which it is
-processed, and ``context.received_on`` the day on which it first arrived, which is earlier if it waited or was replayed.
-"""
+"""Store which days each submission reports, and keep track of the owed days that a dispenser has skipped (rule 42)."""
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date, timedelta
 from typing import Final
 
-from handlers.context import AnyContext
-from handlers.dispensing.coverage import Duty, ReportedDays, advance, fill_gap, list_owed_periods
-from handlers.dispensing.deadlines import clamp_to_program_start, compute_next_deadline, extend_coverage
-from store.dispensing import dispensers, reporting_gaps
+from handlers.context import AnyContext, Context
+from handlers.dispensing.coverage import ReportedDays, find_missing_periods
+from handlers.dispensing.deadlines import due_on, find_periods_to_remind_of
+from handlers.program.policy import Policy
+from store.dispensing import dispensers, reported_days, reporting_gaps
 from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period, Report
 from store.dispensing.reporting_gaps import Gap
 
@@ -35,106 +32,110 @@ class DispenserSubmission:
 
 
 async def record_coverage(submissions: Sequence[DispenserSubmission]) -> None:
-    """Apply the submissions of one transaction in their order. Dispensers that are on time cost one statement together."""
+    """Apply the submissions of one transaction. Dispensers that leave no day out cost two statements together."""
     if not submissions:
         return
     tx = submissions[0].context.tx
+    fills: Counter[tuple[str, date]] = Counter()
     by_dispenser: dict[str, list[DispenserSubmission]] = defaultdict(list)
     for submission in submissions:
-        by_dispenser[submission.dispenser.dispenser].append(submission)
-    irregular = {submission.dispenser.dispenser for submission in submissions if _needs_history(submission)}
-    histories = await dispensers.load_histories(tx, irregular)
+        key = submission.dispenser.dispenser
+        by_dispenser[key].append(submission)
+        fills.update({(key, day): 0 for day in _list_past_days(submission)})
+        fills.update({(key, day): count for day, count in submission.reported.new_fills.items()})
+    await reported_days.add(tx, fills)
 
+    irregular = [key for key, own_submissions in by_dispenser.items() if _may_change_gaps(own_submissions)]
+    histories = await dispensers.lock_histories(tx, irregular)
     reports = []
     for key, own_submissions in by_dispenser.items():
-        reports.append(await _apply_submissions(own_submissions, histories.get(key)))
+        context, dispenser = own_submissions[-1].context, own_submissions[-1].dispenser
+        periods = [period for submission in own_submissions for period in _list_periods(submission)]
+        covered_to = max((last_day for _, last_day in periods), default=date.min)
+        if history := histories.get(key):
+            gaps = _find_gaps(history, covered_to, periods, context.policy, seq=context.seq)
+            advanced = replace(history, covered_to=max(covered_to, history.covered_to))
+            await _store_gaps(context, advanced, gaps, sender=context.envelope.sender)
+        received_on = max(submission.context.received_on for submission in own_submissions)
+        reports.append(Report(dispenser.numbers[0], covered_to.isoformat(), received_on.isoformat()))
     await dispensers.record_reports(tx, reports)
 
 
-async def excuse_days(context: AnyContext, dispenser: Dispenser, period: Period) -> None:
-    """Remove the days of a temporary closing from a dispenser's gaps."""
-    duty = Duty(dispenser.kind, context.policy, excused=[period])
-    for gap in await reporting_gaps.load_for_dispenser(context.tx, dispenser.dispenser):
-        await _shrink_gap(context, gap, list_owed_periods(duty, gap.period))
+async def update_gaps(context: Context, dispenser: Dispenser) -> None:
+    """Bring a dispenser's gaps and their open error up to date, after a deadline has passed or its duty has changed."""
+    (history,) = (await dispensers.lock_histories(context.tx, [dispenser.dispenser])).values()
+    gaps = _find_gaps(history, history.covered_to, (), context.policy, seq=0)
+    await _store_gaps(context, history, gaps, sender=next(iter(dispenser.submitters), ""))
 
 
-def _needs_history(submission: DispenserSubmission) -> bool:
-    """Return whether the dispenser's zero reports, exemptions or closing day can change what the submission covers."""
-    dispenser = submission.dispenser
-    reported = submission.reported
-    if reported.zero_periods:
+def has_outdated_gaps(history: OverdueDispenser, today: date, policy: Policy) -> bool:
+    """Return whether ``update_gaps`` would change anything."""
+    gaps = _find_gaps(history, history.covered_to, (), policy, seq=0)
+    return _assign_open_error(history, gaps, today, policy) != list(history.gaps)
+
+
+def _list_past_days(submission: DispenserSubmission) -> list[date]:
+    """Return the days of the accepted records, without any date sold that lies in the future."""
+    return [day for day in submission.reported.dispensed_on if day <= submission.context.received_on]
+
+
+def _list_periods(submission: DispenserSubmission) -> list[Period]:
+    """Return everything that a submission reports, up to the day of its receipt."""
+    reported, received_on = submission.reported, submission.context.received_on
+    periods = [(day, day) for day in _list_past_days(submission)]
+    if reported.is_routine and submission.dispenser.kind == "veterinarian":
+        # A timely submission reports its whole week, and a late one only its own day.
+        previous_on = date.fromisoformat(submission.dispenser.covered_to)
+        is_on_time = previous_on < reported.made_on <= due_on("veterinarian", previous_on, submission.context.policy)
+        periods.append((previous_on if is_on_time else reported.made_on, reported.made_on))
+    return periods + [(first, min(last, received_on)) for first, last in reported.zero_periods if first <= received_on]
+
+
+def _may_change_gaps(submissions: Sequence[DispenserSubmission]) -> bool:
+    """Return whether one dispenser's submissions leave out a day, or may report a day that was left out before."""
+    # A gap that another transaction stores at this moment would notice our records later, but not our zero report.
+    if any(submission.reported.zero_periods for submission in submissions):
         return True
-    deadline = compute_next_deadline(
-        dispenser.kind, date.fromisoformat(dispenser.covered_to), submission.context.policy
-    )
-    # ``made_on`` is the day on which the submission was created, and ``dispensed_on`` has the days of its new records.
-    return deadline < max([reported.made_on, *reported.dispensed_on])
-
-
-async def _apply_submissions(submissions: Sequence[DispenserSubmission], history: OverdueDispenser | None) -> Report:
-    """Update the gaps of one dispenser, and return its new last reported day.
-
-    A gap is an overdue period that a later submission skipped. ``covered_to`` is the last reported day. ``history`` has the
-    dispenser's zero reports, exemptions and closing day, and is None if they cannot affect the result.
-    """
     dispenser = submissions[0].dispenser
-    first_context = submissions[0].context
-    policy = first_context.policy
-    # A ``Duty`` describes what the dispenser must report. The excused periods need no submission.
-    duty = Duty(dispenser.kind, policy, excused=_list_excused_periods(history))
-    # Days before the cutover from the previous system count as reported.
-    covered_to = clamp_to_program_start(date.fromisoformat(dispenser.covered_to), first_context.today, policy)
-    has_gaps = dispenser.has_gaps
-
-    for submission in submissions:
-        if has_gaps:
-            await _fill_gaps(submission, duty)
-        # This returns the new last reported day, and the overdue periods before it that the submission left out.
-        progress = advance(duty, covered_to, submission.reported)
-        covered_to = progress.covered_to
-        # No deadlines apply before ``first_day``, the cutover from the previous system.
-        if progress.skipped and submission.context.today >= policy.first_day:
-            await _open_gaps(submission, progress.skipped)
-            has_gaps = True
-
-    if history is not None:
-        # Zero reports that directly follow the last reported day extend it.
-        covered_to = extend_coverage(dispenser.kind, covered_to, history.zero_periods, policy)
-    received_on = max(submission.context.received_on for submission in submissions)
-    # ``numbers`` are the dispenser's current identifiers, such as its DEA number. The store finds it by any of them.
-    return Report(number=dispenser.numbers[0], covered_to=covered_to.isoformat(), reported_on=received_on.isoformat())
+    covered_to = reached = date.fromisoformat(dispenser.covered_to)
+    for first_day, last_day in sorted(period for submission in submissions for period in _list_periods(submission)):
+        if first_day > reached + _DAY or (dispenser.has_gaps and first_day < covered_to):
+            return True
+        reached = max(reached, last_day)
+    return False
 
 
-def _list_excused_periods(history: OverdueDispenser | None) -> list[Period]:
-    if history is None:
-        return []
-    periods = [*history.zero_periods, *history.exemptions]
-    if history.closed_on is not None and history.closed_on < date.max:
-        periods.append((history.closed_on + _DAY, date.max))
-    return periods
+def _find_gaps(
+    history: OverdueDispenser, covered_to: date, reported: Sequence[Period], policy: Policy, *, seq: int
+) -> list[Gap]:
+    """Return the gaps up to a new last reported day. What is left of an earlier gap keeps that gap's open error."""
+    candidates = [*history.gaps, Gap(history.dispenser, history.covered_to + _DAY, covered_to, seq, number="")]
+    advanced = replace(history, covered_to=max(covered_to, history.covered_to), gaps=tuple(candidates))
+    gaps = []
+    for missing in find_missing_periods(advanced, advanced.covered_to, policy, excused=reported):
+        first_day, last_day = missing.period
+        source = next(gap for gap in candidates if gap.missing_from <= first_day <= gap.missing_to)
+        gaps.append(replace(source, missing_from=first_day, missing_to=last_day))
+    return gaps
 
 
-async def _fill_gaps(submission: DispenserSubmission, duty: Duty) -> None:
-    for gap in await reporting_gaps.load_for_dispenser(submission.context.tx, submission.dispenser.dispenser):
-        await _shrink_gap(submission.context, gap, fill_gap(duty, gap.period, submission.reported))
+def _assign_open_error(history: OverdueDispenser, gaps: Sequence[Gap], today: date, policy: Policy) -> list[Gap]:
+    """Give the dispenser's one open error to the gaps that are followed up today, and take it from the others."""
+    reminded = find_periods_to_remind_of(replace(history, gaps=tuple(gaps)), today, policy)
+    owner = next((gap for gap in history.gaps if gap.number and not gap.is_dismissed), None)
+    assigned = []
+    for gap in gaps:
+        is_followed_up = any(gap.missing_from <= missing.days[0] <= gap.missing_to for missing in reminded)
+        if is_followed_up and not gap.number:
+            owner = owner or replace(gap, number=history.number)
+            assigned.append(replace(gap, seq=owner.seq, number=owner.number))
+        else:
+            assigned.append(gap if is_followed_up or gap.is_dismissed else replace(gap, number=""))
+    return assigned
 
 
-async def _shrink_gap(context: AnyContext, gap: Gap, remaining: Sequence[Period]) -> None:
-    if list(remaining) != [gap.period]:
-        await reporting_gaps.shrink(context.tx, gap, remaining, now=context.now)
-
-
-async def _open_gaps(submission: DispenserSubmission, periods: Sequence[Period]) -> None:
-    context = submission.context
-    dispenser = submission.dispenser
-    gaps = [
-        Gap(
-            dispenser=dispenser.dispenser,
-            missing_from=first_day,
-            missing_to=last_day,
-            seq=context.seq,
-            number=dispenser.numbers[0],
-        )
-        for first_day, last_day in periods
-    ]
-    await reporting_gaps.open_gaps(context.tx, gaps, sender=context.envelope.sender, reported_on=context.today)
+async def _store_gaps(context: Context, history: OverdueDispenser, gaps: Sequence[Gap], *, sender: str) -> None:
+    gaps = _assign_open_error(history, gaps, context.today, context.policy)
+    await reporting_gaps.replace_gaps(
+        context.tx, history.gaps, gaps, sender=sender, today=context.today, now=context.now
+    )

@@ -1,15 +1,12 @@
-"""Store dispensation records that are sent one per message, and reply to their senders (rules 45 to 50 in docs/rules.md).
+"""Store dispensation records that are sent one per message, and reply to their senders (rules 45 to 50).
 
-A record's status is new, revise or void. A finding names a check that the record failed, such as R29. The program's
-settings turn it into a fault, which is either an error that rejects the record or a warning. The verdict in the reply
-says what happened to an accepted record. ``context.seq`` is the sequence number of a message.
-
-A name such as "dispensations.insert" refers to an SQL statement in ``store/sql/dispensations.sql``.
+A record's status is new, revise or void. The verdict in the reply says what happened to an accepted record.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter, defaultdict
+from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from datetime import date
 from functools import cache
@@ -91,7 +88,7 @@ async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcom
     for record, finding in await _find_duplicates(valid):
         outcomes[record.context.seq] = record.add_warning(outcomes[record.context.seq], finding)
     accepted = [record for record in valid if isinstance(outcomes[record.context.seq], Done)]
-    await batch.update_dispensers(accepted)
+    await batch.update_dispensers(accepted, {seq for seq, outcome in outcomes.items() if _is_stored(outcome)})
     return [outcomes[context.seq] for context in contexts]
 
 
@@ -220,31 +217,41 @@ class _Batch:
             context, content, faults, self._rules, dispenser=registration.known, made_on=made_on, dispensed_on=day
         )
 
-    async def update_dispensers(self, accepted: Sequence[CheckedRecord]) -> None:
-        """Update the deadlines, contact details and open errors of these records' dispensers (rules 42, 47)."""
+    async def update_dispensers(self, accepted: Sequence[CheckedRecord], stored_seqs: Container[int]) -> None:
+        """Update the days, contact details and open errors of these records' dispensers (rules 42, 47)."""
         if not accepted:
             return
         tx = accepted[0].context.tx
-        await record_coverage(_list_reported_days(accepted))
         latest_by_dispenser = {record.content.dispenser: record for record in accepted}
         await registrants.update_registrants(tx, [record.registrant for record in latest_by_dispenser.values()])
         await _close_corrected_errors(accepted)
+        await record_coverage(_list_reported_days(accepted, stored_seqs))
 
 
-def _list_reported_days(records: Sequence[CheckedRecord]) -> list[DispenserSubmission]:
-    """Return what the records say about their dispensers' days. Of records that say the same, the first one counts."""
-    distinct: dict[tuple[object, ...], DispenserSubmission] = {}
+def _is_stored(outcome: Outcome) -> bool:
+    return isinstance(outcome, Done) and (outcome.result or {}).get("verdict") == "stored"
+
+
+def _list_reported_days(records: Sequence[CheckedRecord], stored_seqs: Container[int]) -> list[DispenserSubmission]:
+    """Return what the records say about their dispensers' days. Those that a dispenser sent on one day count together."""
+    groups: dict[tuple[str, date], list[CheckedRecord]] = defaultdict(list)
     for record in records:
-        if record.dispenser is None or record.made_on is None:
-            continue
-        is_new = record.context.message.status == "new"
-        key = (record.dispenser.dispenser, record.made_on, record.dispensed_on, is_new)
-        if key not in distinct:
-            days = [date.fromisoformat(record.dispensed_on)] if is_new else []
-            # Only a new record can be the day's regular (routine) submission. A revision or a void reports no day.
-            reported = ReportedDays(record.made_on, dispensed_on=frozenset(days), is_routine=is_new)
-            distinct[key] = DispenserSubmission(record.context, record.dispenser, reported)
-    return list(distinct.values())
+        if record.dispenser is not None and record.made_on is not None:
+            groups[record.dispenser.dispenser, record.made_on].append(record)
+    parts = []
+    for (_, made_on), group in groups.items():
+        fills = [record for record in group if record.context.message.status != "void"]
+        days = {record.content.filled_on for record in fills} | {record.dispensed_on for record in fills}
+        stored = Counter(record.content.filled_on for record in fills if record.context.seq in stored_seqs)
+        reported = ReportedDays(
+            made_on,
+            dispensed_on=frozenset(map(date.fromisoformat, days)),
+            is_routine=bool(stored),
+            new_fills={date.fromisoformat(day): count for day, count in stored.items()},
+        )
+        assert group[-1].dispenser is not None
+        parts.append(DispenserSubmission(group[-1].context, group[-1].dispenser, reported))
+    return parts
 
 
 async def _close_corrected_errors(records: Sequence[CheckedRecord]) -> None:
@@ -266,7 +273,7 @@ async def _close_corrected_errors(records: Sequence[CheckedRecord]) -> None:
             sender = record.context.envelope.sender
             number = record.content.dispenser
             arrival = arrivals.setdefault((sender, number), Arrival(sender, all_numbers[number]))
-            arrival.records.add((record.content.prescription_number, record.content.filled_on))
+            arrival.add(record.content, record.context.message.status)
         await close_replaced_files(context, list(arrivals.values()))
 
 

@@ -1,13 +1,7 @@
 """Run the checks that need the register of dispensers or the drug table (checks R09.unlisted, R21, R22, R28, R31).
 
-Both tables are read once for a batch. A finding names a failed check and the ASAP field that it concerns, such as PRE02.
-A mark is a flag that is stored with a record: late, exempt or not reportable (rules 40, 43, 44). A submitter is a broker
-user that may report for a dispenser. NCPDP is a pharmacy's number from the National Council for Prescription Drug Programs.
-
-ASAP is the standard file format in which pharmacies report dispensations. Its segments include TH (transaction header) and PRE
-(prescriber). PRE02 is field 2 of PRE.
-
-Rule numbers refer to docs/rules.md.
+Both tables are read once for a batch. A mark is a flag that is stored with a record: late, exempt or not reportable
+(rules 40, 43, 44).
 """
 
 from __future__ import annotations
@@ -79,6 +73,7 @@ class PharmacyRegistration:
     kind: DispenserKind = "pharmacy"
     may_be_exempt: bool = False
     """Whether its records must be checked for exemptions (rule 43)."""
+    closed_weekdays: tuple[int, ...] = ()
 
     @property
     def is_unknown(self) -> bool:
@@ -109,7 +104,6 @@ class RegisterChecks:
         self._table = table
         self._today = today
         self._policy = policy
-        # ``contact`` is how to reach the program. These findings show it to the sender.
         self._unknown = Finding("R21", "PHA03", expected=contact)
         self._foreign = Finding("R21.submitter", "PHA03", expected=contact)
         self._unlisted = Finding("R09.unlisted", "DSP08", expected=contact)
@@ -141,7 +135,9 @@ class RegisterChecks:
         elif self._has_conflicting_numbers(numbers, dispenser):
             finding = Finding("R21.numbers", "PHA03")  # PHA03 is the pharmacy's DEA number.
         may_be_exempt = bool(facility or dispenser.exemptions)
-        return PharmacyRegistration(dispenser, facility, finding, dispenser.kind, may_be_exempt)
+        return PharmacyRegistration(
+            dispenser, facility, finding, dispenser.kind, may_be_exempt, dispenser.closed_weekdays
+        )
 
     def check_submitter(self, dispenser: str, sender: str) -> Finding | None:
         """Return a finding if this sender may not report for the dispenser (rule 61)."""
@@ -183,7 +179,7 @@ class RegisterChecks:
             return EXEMPT + exemption, [finding for finding in findings if finding is not _NOT_REPORTABLE_FINDING]
         if marks:  # A record that need not be reported cannot be late.
             return marks, findings
-        late_findings = self._cached_deadline_check(source.kind, detail.dispensed_on)
+        late_findings = self._cached_deadline_check(source.kind, source.closed_weekdays, detail.dispensed_on)
         if not late_findings:
             return marks, findings
         if is_new:
@@ -195,7 +191,7 @@ class RegisterChecks:
         return (
             self._table is None
             and not source.may_be_exempt
-            and not any(self._cached_deadline_check(source.kind, day) for day in days)
+            and not any(self._cached_deadline_check(source.kind, source.closed_weekdays, day) for day in days)
         )
 
     def count_unlisted(self, contents: Iterable[Content]) -> int | None:
@@ -249,13 +245,15 @@ class RegisterChecks:
             return is_scheduled, tuple(findings), ""
         return is_scheduled, (_NOT_REPORTABLE_FINDING, *findings), NOT_REPORTABLE
 
-    def _check_day(self, kind: DispenserKind, dispensed_on: str) -> tuple[Finding, ...]:
+    def _check_day(
+        self, kind: DispenserKind, closed_weekdays: tuple[int, ...], dispensed_on: str
+    ) -> tuple[Finding, ...]:
         """Return a finding if a record dispensed on this day is past its reporting deadline (check R31)."""
         day = date.fromisoformat(dispensed_on)
         # Deadlines apply only from ``first_day``, the cutover from the previous system.
         if not self._policy.first_day <= day < self._today:
             return NO_FINDINGS
-        due = due_on(kind, day, self._policy)
+        due = due_on(kind, day, self._policy, closed_weekdays)
         if self._today <= due:
             return NO_FINDINGS
         # The finding points to the date filled (DSP05).

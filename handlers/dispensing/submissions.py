@@ -1,16 +1,10 @@
-"""Store the records and zero reports of a submission, and report the result (rules 42, 46 to 50 in docs/rules.md).
+"""Store the records and zero reports of a submission, and report the result (rules 42, 46 to 50).
 
-A submission is an ASAP file or a JSON list of records. Its sender identifies it by a transaction control number (TH02).
-A zero report states that a pharmacy dispensed nothing in a period. A pharmacy is "barred" if nothing may be stored for
-it, because it is not in the register of dispensers or the sender may not report for it. ``context.seq`` is the sequence
-number of the message being handled, and also identifies the submission in the database.
+A pharmacy is "barred" if nothing may be stored for it, because it is not in the register of dispensers or the sender
+may not report for it.
 
-An "open error" stands for a rejected record or a failed file that still awaits its correction. A submission's ``made_at`` is
-the creation time that its sender states. Its ``created_at`` is that time, but no later than the receipt, and decides the order
-in which versions of a record take effect.
-
-ASAP is the standard file format in which pharmacies report dispensations. TH is its transaction header segment. TH02 is field 2
-of TH.
+A submission's ``made_at`` is the creation time that its sender states. Its ``created_at`` is that time, but no later
+than the receipt, and decides the order in which versions of a record take effect.
 """
 
 from __future__ import annotations
@@ -26,7 +20,6 @@ from pydantic import JsonValue
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.dispensing.apply_checks import CheckedSubmission, StoredRun
 from handlers.dispensing.differing import find_differing_duplicates
-from handlers.dispensing.failed_files import close_damaged_copies
 from handlers.dispensing.follow_up import update_deadlines, update_open_errors
 from handlers.dispensing.json_records import parse_record_list
 from handlers.dispensing.parsing import ParsedSubmission, read_file
@@ -94,8 +87,6 @@ async def store_submission(
     # void (of a whole transaction) or failed. ``is_used`` says that the earlier attempt has used up its number.
     if earlier is not None and earlier.is_used and submission.report.form in ("records", "zero_report"):
         if earlier.is_same(submission.content_digest, submission.created_at, body_bytes):
-            # This copy is intact, so the open errors of copies that arrived damaged can be closed.
-            await close_damaged_copies(context, submission, contact)
             settled = SettledPharmacies.of(submission, json.loads(earlier.report))
             completes_seq = earlier.seq
             # ``places`` has the indexes of the settled pharmacies. ``build_outcome`` raises ``Refuse`` if the report says
@@ -116,7 +107,6 @@ async def store_submission(
         # since.
         submission = await backdate_to_first_attempt(context, submission, contact)
 
-    # ``sources`` has the register's entry for each pharmacy, in the order of the submission.
     register_checks, sources = await load_checks_and_registrations(
         context, submission.pharmacies, _collect_products(submission)
     )
@@ -143,8 +133,6 @@ async def store_submission(
     result = build_result(checked.report, counts)
 
     await _store_zero_reports(context, submission, sources, checked)
-    # This advances each pharmacy's last reported day, from which its next reporting deadline follows.
-    await update_deadlines(context, submission, sources, checked)
     await _update_pharmacy_details(context, submission, checked)
     # The report's ``status`` is accepted, partly_accepted or refused. Its ``verdict`` is the same for records and for a refused
     # zero report, and otherwise the type of submission.
@@ -167,7 +155,8 @@ async def store_submission(
         completes_seq=completes_seq,
     )
     await _link_pharmacies(context, submission, sources, checked, contact)
-    await update_open_errors(context, submission, sources, checked, contact=contact, earlier=earlier)
+    await update_open_errors(context, submission, sources, checked, contact=contact)
+    await update_deadlines(context, submission, sources, checked, counts)
     if submission_type == "records":
         await _apply_earlier_void(context, submission, contact)
 
@@ -211,7 +200,6 @@ async def _link_pharmacies(
     """Store which registered pharmacies the submission reports on, each with the number that it has in the submission."""
     links = set()
     for pharmacy, source in zip(read.pharmacies, sources, strict=True):
-        # ``is_foreign`` means that the pharmacy is registered for other senders, and ``known`` is its entry in the register.
         is_unauthorized = source.is_foreign and pharmacy.index in checked.barred
         if source.known is not None and (contact or not is_unauthorized):
             links.add((source.known.dispenser, pharmacy.dispenser))
@@ -237,19 +225,14 @@ def _fail_for_used_number(read: ParsedSubmission) -> ParsedSubmission:
 
 def _salvage(read: ParsedSubmission) -> SalvagedFile:
     """Return the pharmacies and records of a readable submission that fails for its transaction number."""
-    records: list[list[AwaitedRecord]] = [[] for _ in read.pharmacies]
+    pharmacies = [SalvagedPharmacy((pharmacy.dea, pharmacy.npi, pharmacy.ncpdp)) for pharmacy in read.pharmacies]
     for run in read.runs:
-        records[run.pharmacy] += [
-            AwaitedRecord(content.prescription_number, content.filled_on) for content in run.contents
-        ]
-    for zero_report in read.zero_reports:
-        # A zero report is listed as a record with no prescription number, on the last day of its period.
-        records[zero_report.pharmacy].append(AwaitedRecord("", zero_report.ends_on))
-    pharmacies = [
-        SalvagedPharmacy((pharmacy.dea, pharmacy.npi, pharmacy.ncpdp), records[pharmacy.index])
-        for pharmacy in read.pharmacies
-    ]
-    return SalvagedFile(read.content_digest, pharmacies)
+        for content in run.contents:
+            record = AwaitedRecord(content.prescription_number, content.filled_on, run.status, content.quantity)
+            pharmacies[run.pharmacy].records.append(record)
+            if run.status == "revise":
+                pharmacies[run.pharmacy].revision_texts[record] = content.original
+    return SalvagedFile(pharmacies=pharmacies, is_complete=not read.errors)  # The runs lack the invalid records.
 
 
 def _collect_products(read: ParsedSubmission) -> set[str]:

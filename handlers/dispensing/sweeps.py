@@ -1,31 +1,33 @@
-"""Send daily reminders of open errors and of overdue submissions (rules 42, 47 in docs/rules.md).
-
-An open error is a rejected record, a failed file or a period of missing days that nobody has corrected yet. A sender is
-the broker user that submitted the data. These scheduled jobs are generators: each ``yield`` ends one step of the work.
-With ``waits_for_reports``, a job starts only after the submissions that arrived before its scheduled time are processed.
-"""
+"""Send daily reminders of open errors and of overdue submissions (rules 42, 47)."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections import defaultdict
+from collections.abc import AsyncIterator, Collection, Sequence
 from datetime import timedelta
+from functools import partial
 
 from pydantic import JsonValue
 
 from handlers.context import Context, Programme
-from handlers.dispensing.deadlines import Overdue, iter_overdue_dispensers
-from handlers.dispensing.failed_files import merge_failed_files, name_file
+from handlers.dispensing.coverage import summarize_periods
+from handlers.dispensing.deadlines import Overdue, check_overdue, identify_latest_reminder, iter_incomplete_dispensers
+from handlers.dispensing.failed_files import NAMED_RECORDS_MAX, merge_failed_files, name_file
+from handlers.dispensing.gaps import has_outdated_gaps, update_gaps
 from handlers.dispensing.parsing import build_check_rules
 from handlers.dispensing.reports import format_pharmacy_numbers
-from handlers.program.dates import describe_periods, is_business_day
+from handlers.program.dates import describe_periods
 from handlers.program.schedule import DAILY_TIMES
-from handlers.sweeps import daily
+from handlers.sweeps import change, daily
+from messages.asap.validation_errors import sanitize_identifier
 from messages.message import normalize_address
-from store.dispensing import dispensers, publishers, reporting_gaps, submissions
-from store.dispensing.dispensers import Dispenser
+from store.dispensing import dispensers, failed_files, publishers, submissions
+from store.dispensing.dispensers import Dispenser, OverdueDispenser
+from store.dispensing.failed_files import AwaitedRecord
 from store.dispensing.submissions import UncorrectedSubmission
 
 _FAULT_FACTS = ("check", "prescription", "fill_date", "field", "message", "for_vendor")
+_STATUS_SUFFIXES = {"new": "", "revise": " (revision)", "void": " (void)"}
 _ROWS_MAX = 5000
 """A notification cannot have more rows (notifier/template_variables.py)."""
 
@@ -63,7 +65,7 @@ async def _load_due_errors(context: Context) -> AsyncIterator[Sequence[Uncorrect
     )
     async for page in pages:
         yield page
-    # The pages above have the rejected records. These are the failed files and the missing days.
+    # The pages above have the rejected records. These are the failed files.
     if unreported := await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=yesterday):
         yield unreported
 
@@ -74,9 +76,6 @@ async def _find_recipients(
     """Return who is reminded of an open error. An uploader is left out after they stopped being a contact."""
     # ``error.contact`` is the person who uploaded the file, if any. ``submitters`` has the configured address of each sender.
     sender_address = None if error.contact else context.programme.submitters.get(error.sender)
-    if error.problem == "missing_days" and dispenser is not None:
-        # Only the pharmacy knows whether it dispensed anything on those days.
-        return [*dispenser.contacts, *([sender_address] if sender_address and may_send else [])]
     if not may_send:
         return []
     if sender_address:
@@ -113,19 +112,31 @@ async def _send_reminder(context: Context, address: str, errors: Sequence[Uncorr
     faults = await submissions.load_open_validation_errors(
         context.tx, [error.seq for error in record_errors], limit=context.policy.faults_listed_max
     )
+    awaited = await _load_awaited(context, [error for error in errors if error.problem == "failed_file"])
     template_vars: dict[str, JsonValue] = {
         "errors": sum(error.errors for error in listed),
-        "files": [await _describe_error(context, error) for error in listed[:_ROWS_MAX]],
+        "files": [await _describe_error(context, error, awaited[error.seq]) for error in listed[:_ROWS_MAX]],
         "faults": [{name: fault.get(name) for name in _FAULT_FACTS} for fault in faults],
     }
     context.notify("submission.error_reminder", address, template_vars)
 
 
-async def _describe_error(context: Context, error: UncorrectedSubmission) -> dict[str, JsonValue]:
+async def _load_awaited(context: Context, errors: Sequence[UncorrectedSubmission]) -> dict[int, set[AwaitedRecord]]:
+    """Return what these errors of failed files await, by file. The errors of a file's other pharmacies are left out."""
+    awaited: dict[int, set[AwaitedRecord]] = defaultdict(set)
+    for error in errors:
+        for failed_file in await failed_files.load_open(context.tx, [error.dispenser], [error.sender]):
+            if (failed_file.seq, failed_file.number) == (error.seq, error.dispenser):
+                awaited[error.seq].update(failed_file.awaited_records)
+    return awaited
+
+
+async def _describe_error(
+    context: Context, error: UncorrectedSubmission, awaited: Collection[AwaitedRecord]
+) -> dict[str, JsonValue]:
     """Return one row of a reminder.
 
-    ``error.seq`` identifies the submission, ``dispenser`` is the pharmacy's number, and ``errors`` counts its open errors. A
-    gap is a period that the pharmacy has not reported.
+    ``error.seq`` identifies the submission, ``dispenser`` is the pharmacy's number, and ``errors`` counts its open errors.
     """
     last_reminder_on = error.reported_on + timedelta(days=context.policy.error_reminder_days)
     row: dict[str, JsonValue] = {
@@ -135,52 +146,61 @@ async def _describe_error(context: Context, error: UncorrectedSubmission) -> dic
         "reported_on": error.reported_on.isoformat(),
         "last_on": last_reminder_on.isoformat(),
     }
-    if error.problem == "missing_days":
-        gaps = await reporting_gaps.load_for_error(context.tx, error.seq, error.dispenser)
-        dates = describe_periods(gap.period for gap in gaps)
-        row["file"] = f"Unreported dates: {dates}"  # A site's own template may show only this field.
-        row["missing_days"] = dates
-    elif error.problem == "failed_file":
+    if error.problem == "failed_file":
         # This is the stored file status report, whose ``faults`` are its errors and warnings.
         reports = await submissions.load_reports(context.tx, [error.seq])
         causes = [fault["message"] for fault in reports[error.seq]["faults"] if fault["severity"] != "warning"]
         row["failure"] = causes[0] if causes else reports[error.seq]["text"]
+        records = sorted(record for record in awaited if not record.is_file)
+        names = [
+            f"{sanitize_identifier(record.prescription_number)}{_STATUS_SUFFIXES[record.status]}" for record in records
+        ]
+        row["missing_prescriptions"] = ", ".join(names[:NAMED_RECORDS_MAX]) or None
+        row["missing_unnamed"] = len(names[NAMED_RECORDS_MAX:])
+        row["awaits_file"] = int(len(records) < len(awaited))
     return row
 
 
 @daily(DAILY_TIMES["overdue_dispensers"], waits_for_reports=True)
 async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
-    """Email overdue dispensers on the first, third and fifth business day after a missed deadline (rule 42)."""
-    policy = context.policy
-    if not is_business_day(context.today, policy):
-        return
-    steps = sorted(policy.overdue_notice_days)  # The numbers of business days after which a reminder is due.
-    # ``checks_backlog`` would excuse the days whose submissions we have not processed yet. That is unnecessary here: the
-    # scheduler has already waited for them, and a manual run with `pmp sweep` is meant not to wait.
-    async for page in iter_overdue_dispensers(context.tx, context.today, policy, checks_backlog=False):
-        register = await dispensers.load_by_number(context.tx, {dispenser.number for dispenser in page}) or {}
-        for dispenser in page:
-            if dispenser.business_days < steps[0] or dispenser.number not in register:
+    """Remind dispensers of their missing days: three times at first, and then weekly while more go missing (rule 42)."""
+    # The scheduler has waited for the backlog of submissions, and a manual run with `pmp sweep` is meant not to wait.
+    async for page in iter_incomplete_dispensers(context.tx, context.today, context.policy):
+        numbers = [history.dea or history.npi or history.ncpdp for history in page]
+        register = await dispensers.load_by_number(context.tx, numbers) or {}
+        for history, number in zip(page, numbers, strict=True):
+            if number not in register:
                 continue
-            latest_step = max(step for step in steps if step <= dispenser.business_days)
-            for address in register[dispenser.number].contacts:
-                _notify_overdue(context, dispenser, address, latest_step)
-        yield
+            if has_outdated_gaps(history, context.today, context.policy):
+                await change(context, partial(update_gaps, dispenser=register[number]))
+            if overdue := check_overdue(history, context.today, context.policy):
+                _remind_of_missing_days(context, register[number], history, overdue)
+            yield
 
 
-def _notify_overdue(context: Context, one: Overdue, address: str, step: int) -> None:
-    """Send one email for each missed deadline and step. If the system did not run on the day of a step, it is sent later."""
-    context.notify(
-        "submission.overdue",
-        address,
-        {
-            "pharmacy": f"{one.name} ({format_pharmacy_numbers(one.dea, one.ncpdp, one.npi)})",
-            "missing_from": one.missing_from.isoformat(),
-            "due_on": one.due_on.isoformat(),
-            "days_overdue": one.business_days,
-        },
-        # This key prevents a second email for the same deadline and step.
-        occasion=f"{one.dispenser}:{one.due_on.isoformat()}:{step}",
-        # Each additional contact's key includes the address. The main contact's does not, so changing it sends no second copy.
-        is_per_address=address != one.contact_email,
-    )
+def _remind_of_missing_days(
+    context: Context, dispenser: Dispenser, history: OverdueDispenser, overdue: Overdue
+) -> None:
+    """Request the latest reminder that is due. Its key prevents a second copy, so a missed run is made up for later."""
+    reminder = identify_latest_reminder(history, overdue, context.today, context.policy)
+    if reminder is None:
+        return
+    step, week = reminder
+    occasion = f"{overdue.dispenser}:{overdue.due_on.isoformat()}:{step}"
+    if week:
+        occasion += f":{week}"
+    addresses = list(dispenser.contacts)
+    if overdue.missing_from < history.covered_to:  # A lost file is the submitter's to send again.
+        addresses += filter(None, map(context.programme.submitters.get, dispenser.submitters))
+    variables: dict[str, JsonValue] = {
+        "pharmacy": f"{overdue.name} ({format_pharmacy_numbers(overdue.dea, overdue.ncpdp, overdue.npi)})",
+        "missing_from": overdue.missing_from.isoformat(),
+        "due_on": overdue.due_on.isoformat(),
+        "days_overdue": max(overdue.business_days, 1),
+        "missing_days": summarize_periods(overdue.periods),
+        "missing_periods": [describe_periods([missing.period]) for missing in overdue.periods[-_ROWS_MAX:]],
+    }
+    for address in dispensers.deduplicate_addresses(addresses):
+        # The main contact's key does not include the address, so changing it sends no second copy.
+        is_per_address = address != overdue.contact_email
+        context.notify("submission.overdue", address, variables, occasion=occasion, is_per_address=is_per_address)

@@ -1,16 +1,4 @@
-"""Define the administrators' lists of dispensers, uncorrected errors and senders (rules 42, 43, 47, 61 in docs/rules.md).
-
-A list is a paged, read-only query that a portal requests by name. In a request, ``only`` selects one item, and
-``state`` and ``search`` filter. A dispenser is a pharmacy or veterinarian that must submit its prescriptions, and a
-sender is the broker user that delivers them. A gap is a past period for which a dispenser has submitted nothing.
-NCPDP is a pharmacy's number from the National Council for Prescription Drug Programs.
-
-A list's decorator takes who may read it, the ``page`` size, and the ``states`` by which it can be filtered. ``query`` chooses
-the SQL statement, and ``values`` returns additional parameters for it. A list with ``is_slow`` is read in its own transaction,
-so that no writer waits. ``oldest_first`` only means ascending order, and a ``computed_list`` has no query.
-
-``seq`` is a message's sequence number in the inbox.
-"""
+"""Define the administrators' lists of dispensers, uncorrected errors and senders (rules 42, 43, 47, 61)."""
 
 from __future__ import annotations
 
@@ -26,6 +14,7 @@ from handlers.lists import owners
 from handlers.lists.reading import computed_list, newest_first, oldest_first, row_to_model
 from handlers.lists.word_patterns import build_search_parameters
 from handlers.outcomes import Refuse
+from messages.dispenser import WEEKDAYS
 from messages.list import ListRequested
 from messages.lists.dispensers import (
     ErrorClosing,
@@ -112,8 +101,11 @@ async def _describe_dispenser(
     stops_reminders = bool(row["closed_on"] and row["stops_reminders"])
     overdue = None
     if not stops_reminders:
-        overdue = check_overdue(reporting_status, context.today, context.policy, processed_before=processed_before)
-    gaps = await reporting_gaps.load_for_dispenser(tx, dispenser_key) if dispenser.has_gaps else ()
+        skipped = [(date.min, reporting_status.covered_to)]  # These days are listed as gaps instead.
+        overdue = check_overdue(
+            reporting_status, context.today, context.policy, processed_before=processed_before, excused=skipped
+        )
+    gaps = [gap for gap in reporting_status.gaps if gap.number]
     closing_rows: Sequence[Row] = ()  # the times that errors were closed without a correction
     if is_single:
         closing_rows = await tx.rows("lists_dispensers.closings", dispenser=dispenser_key, most=_CLOSINGS_MAX)
@@ -137,6 +129,7 @@ async def _describe_dispenser(
         closings=[row_to_model(ErrorClosing, closing_row) for closing_row in closing_rows],
         contact_changes=await _list_contact_changes(context, dispenser_key) if is_single else (),
         gaps=_list_gaps(gaps),
+        closed_weekdays=[WEEKDAYS[weekday] for weekday in dispenser.closed_weekdays],
     )
 
 

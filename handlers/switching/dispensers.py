@@ -1,11 +1,4 @@
-"""Import dispensers from a state's previous system, with their closing days and exemptions (rules 40 to 43, 130).
-
-A dispenser, usually a pharmacy, can have a DEA number, an NPI, and a number from the National Council for Prescription Drug
-Programs (NCPDP). Its key, the field ``Dispenser.dispenser``, is
-the first of these that it had when it was registered. Its submitters are the broker users that may report for it.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Import dispensers from a state's previous system, with their closing days and exemptions (rules 40 to 43, 130)."""
 
 from __future__ import annotations
 
@@ -15,6 +8,8 @@ from datetime import date
 
 from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.contact_changes import track_contacts
+from handlers.dispensing.dispensers import choose_closed_weekdays
+from handlers.dispensing.gaps import update_gaps
 from handlers.outcomes import Outcome
 from handlers.registry import handles
 from handlers.switching.tally import RowRefused, Warnings, store_row_by_row
@@ -75,7 +70,7 @@ async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> bool:
     """Register a dispenser, or update the one that has one of its numbers. Return whether anything changed."""
     tx = context.tx
     existing = await _find_existing(context, row)
-    dispenser = _build_dispenser(row)
+    dispenser = replace(_build_dispenser(row), closed_weekdays=choose_closed_weekdays(row.closed_weekdays, existing))
     closed_on = row.closed_on
     is_changed = True
     if existing is not None:
@@ -95,7 +90,9 @@ async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> bool:
         await dispensers.exempt(
             tx, key, reason=row.exemption, from_on=row.exempt_from_on, to_on=row.exempt_to_on, seq=context.seq
         )
-        return True
+        is_changed = True
+    if is_changed and existing is not None and existing.has_gaps:
+        await update_gaps(context, dispenser)
     return is_changed
 
 

@@ -1,16 +1,9 @@
 """Read and validate one ASAP record. This code runs for every record, so it is kept inline for speed.
 
-A record consists of the segments PAT (patient), DSP (dispensation), PRE (prescriber), and optionally CDI (one for each
-ingredient of a compound) and AIR (additional information). A void withdraws a record that was reported earlier.
-
 Most records take the fast path: one regular expression for each segment, and then a few comparisons, show that they are
 valid. The others take the slow path, where they are normalized and go through every check. Only the slow path reports
 errors. It produces findings (failed checks), which the ledger turns into the validation errors (``Fault``) of the file
 status report.
-
-ASAP is the standard file format in which pharmacies report dispensations.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -76,7 +69,7 @@ from messages.asap.table import compile_segment_pattern, get_segment_fields
 from messages.asap.validation_errors import ErrorCollector, Fault, Finding, Subject, sanitize_identifier
 from messages.asap.values import Memo, Pharmacy, Record, Status, iso_date
 
-_STATUSES: Final[dict[str, Status]] = {"00": "new", "01": "revise", "02": "void"}
+STATUSES: Final[dict[str, Status]] = {"00": "new", "01": "revise", "02": "void"}
 _NO_FAULTS: tuple[Fault, ...] = ()
 
 # The last fields of a Record: PRE, CDI, AIR, text, line, is_valid, faults.
@@ -237,7 +230,7 @@ class RecordReader:
         return Record(
             pharmacy.index,  # The pharmacy's position in the file.
             pharmacy.dispenser,  # The pharmacy's key in the database.
-            _STATUSES.get(dsp[DSP_STATUS], "new"),
+            STATUSES.get(dsp[DSP_STATUS], "new"),
             dsp[DSP_PRESCRIPTION_NUMBER].strip(),
             self.dates[dsp[DSP_DATE_FILLED]],
             self._numbers[dsp[DSP_FILL_NUMBER]],

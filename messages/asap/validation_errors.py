@@ -3,14 +3,11 @@
 A check produces a ``Finding``. The ``ErrorCollector`` applies the configured severity, fills in the message templates of
 ``checks.csv``, and keeps the result as a ``Fault``. The severity ``file`` rejects the whole file, ``error`` one record,
 and ``warning`` nothing.
-
-ASAP is the standard file format in which pharmacies report dispensations. PHA is its pharmacy segment.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
@@ -29,6 +26,8 @@ _ENDINGS: Final = {
     "void": "Then resubmit the void. It has not been applied yet.",
     "warning": "This warning does not cause a rejection. Please correct the issue before your next submission.",
 }
+_NEED_NO_CORRECTION: Final = frozenset({"R28", "R30", "R31"})
+"""These checks only say that a record was not reportable, a duplicate, or late."""
 
 
 class Finding(NamedTuple):
@@ -84,7 +83,10 @@ class Fault:
 
 
 class ErrorCollector:
-    """Collect and count the validation errors of one submission. Once the list is full, errors displace warnings.
+    """Collect and count the validation errors of one submission.
+
+    Once the list is full, a fault displaces a less important warning. Warnings that need no correction go first, and then
+    those of the most frequent check, so that a hundred warnings of one check hide no other.
 
     Pass ``listed`` and ``total`` to continue an earlier list. ``failed`` says whether the whole file is rejected.
     """
@@ -94,18 +96,20 @@ class ErrorCollector:
     def __init__(self, rules: CheckRules, listed: Sequence[Fault] = (), total: int = 0) -> None:
         self._rules = rules
         self._listed = list(listed)
-        self._warnings = sum(fault.severity == "warning" for fault in listed)
+        self._warnings = Counter(fault.check for fault in listed if fault.severity == "warning")
         self.total = total
         self.failed = False
 
     @property
     def listed(self) -> tuple[Fault, ...]:
-        """Return the first faults, as many as the rules allow. A warning is listed only if all errors are."""
-        return tuple(self._listed)
+        """Return as many faults as the rules allow, in their order, but with those that need no correction last."""
+        return tuple(
+            sorted(self._listed, key=lambda fault: fault.severity == "warning" and fault.check in _NEED_NO_CORRECTION)
+        )
 
     def lists(self, finding: Finding) -> bool:
         """Return whether there is room to list the finding."""
-        return self._has_room_for(self._rules.severity(finding.check))
+        return self._has_room_for(finding.check.partition(".")[0], self._rules.severity(finding.check))
 
     def note(
         self,
@@ -147,7 +151,7 @@ class ErrorCollector:
             for_vendor=for_vendor,
             ingredient=finding.ingredient,
         )
-        if self._has_room_for(setting):
+        if self._has_room_for(fault.check, setting):
             self._append(fault)
         return fault
 
@@ -156,18 +160,25 @@ class ErrorCollector:
         if self._rules.severity(finding.check) != "off":
             self.total += 1
 
-    def _has_room_for(self, setting: Setting) -> bool:
-        is_full = len(self._listed) >= self._rules.faults_listed
-        return not is_full or (setting != "warning" and self._warnings > 0)
+    def _has_room_for(self, check: str, setting: Setting) -> bool:
+        if len(self._listed) < self._rules.faults_listed:
+            return True
+        if not self._warnings or setting != "warning":
+            return bool(self._warnings)
+        return max(map(self._rank_to_drop, self._warnings)) > (check in _NEED_NO_CORRECTION, self._warnings[check] + 1)
+
+    def _rank_to_drop(self, check: str) -> tuple[bool, int]:
+        return check in _NEED_NO_CORRECTION, self._warnings[check]
 
     def _append(self, fault: Fault) -> None:
         if len(self._listed) >= self._rules.faults_listed:
-            last_warning = max(index for index, entry in enumerate(self._listed) if entry.severity == "warning")
-            del self._listed[last_warning]
-            self._warnings -= 1
+            dropped = max(self._warnings, key=self._rank_to_drop)
+            kinds = [(entry.check, entry.severity) for entry in self._listed]
+            del self._listed[max(index for index, kind in enumerate(kinds) if kind == (dropped, "warning"))]
+            self._warnings -= Counter([dropped])
         self._listed.append(fault)
         if fault.severity == "warning":
-            self._warnings += 1
+            self._warnings[fault.check] += 1
 
 
 def _build_messages(

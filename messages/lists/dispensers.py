@@ -1,7 +1,4 @@
-"""The rows of the lists ``dispensers``, ``uncorrected_files`` and ``senders``.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The rows of the lists ``dispensers``, ``uncorrected_files`` and ``senders``."""
 
 from __future__ import annotations
 
@@ -73,6 +70,7 @@ class ListedDispenser(Shown):
     closings: tuple[ErrorClosing, ...] = ()
     contact_changes: tuple[ListedContactChange, ...] = ()
     gaps: tuple[ListedGap, ...] = ()
+    closed_weekdays: tuple[str, ...] = ()
 
 
 class UncorrectedFile(Shown):

@@ -1,10 +1,7 @@
-"""Close the open error of a rejected record whose prescription was never dispensed (rule 47 in docs/rules.md).
+"""Close the open error of a rejected record whose prescription was never dispensed (rule 47).
 
 A rejected record leaves an open error until the pharmacy corrects it. If there is nothing to correct, one of the pharmacy's
 contacts can dismiss the error instead.
-
-``seq`` is a message's sequence number in the inbox. A name such as "submissions.insert_closing" refers to an SQL statement in
-``store/sql/submissions.sql``.
 """
 
 from __future__ import annotations
@@ -16,7 +13,7 @@ from typing import Final
 from store.contract import Transaction, format_db_timestamp
 from store.fields import read_one
 
-_REASON: Final = "The pharmacy confirmed that the prescription was not dispensed."
+NOT_DISPENSED: Final = "The pharmacy confirmed that the prescription was not dispensed."
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +45,7 @@ async def close_error(
         dispenser=pharmacy_number,
         errors=1,
         administrator=contact,
-        reason=_REASON,
+        reason=NOT_DISPENSED,
         closed_at=format_db_timestamp(now),
     )
     return True

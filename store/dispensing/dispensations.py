@@ -1,19 +1,12 @@
-"""Store each dispensation record once (rule 48 in docs/rules.md), together with all of its earlier versions (rules 49 and 50).
+"""Store each dispensation record once (rule 48), together with all of its earlier versions (rules 49 and 50).
 
-A record describes one fill of a prescription. Its key, also called its identity, is the pharmacy, prescription number, date
-filled, fill number, quantity and partial fill. A pharmacy sends a record as new, as a revision or as a void.
+A record's key, also called its identity, is the pharmacy, prescription number, date filled, fill number, quantity and
+partial fill.
 
 Messages can arrive out of order, so each version is stored with ``said_at``, the time at which the sender created the
 transaction, and ``seq``, the sequence number of the message. A ``MessageStamp`` is that pair. When an identical record is sent
 again, the stored one is "confirmed": it keeps the time and the message of the repetition, so that an older void no longer
 affects it. When a version is added to a record's history, ``by_seq`` is the message that is recorded as superseding it.
-
-An extract is a file of fills exported from the state's previous system. Anything that a pharmacy sends overrides it.
-
-An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
-Drug Programs. An NDC is a National Drug Code.
-
-A name such as "dispensations.insert" refers to an SQL statement in ``store/sql/dispensations.sql``.
 """
 
 from __future__ import annotations
@@ -400,26 +393,6 @@ async def last_filled_on(tx: Transaction, dispenser: str, from_on: date, to_on: 
     days = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
     (row,) = await tx.rows("dispensations.last_filled_on", dispenser=dispenser, **days)
     return date.fromisoformat(row["filled_on"]) if row["filled_on"] else None
-
-
-async def void_message_records(
-    tx: Transaction,
-    brought_by_seq: int,
-    *,
-    said_at: str,
-    now: datetime,
-    seq: int,
-    except_dispensers: Collection[str] = (),
-) -> int:
-    """Void the active records that came with one message, except those of the dispensers in ``except_dispensers``.
-
-    Return the count.
-    """
-    return len(
-        await withdraw_message(
-            tx, brought_by_seq, MessageStamp(said_at, seq), now=now, except_dispensers=except_dispensers
-        )
-    )
 
 
 async def withdraw_message(

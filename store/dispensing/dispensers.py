@@ -1,16 +1,7 @@
 """Store the register of dispensers: who must report, through which senders, how far, and who is exempt (rules 40–43, 61).
 
-A dispenser is a pharmacy, a practitioner or a veterinarian. It can have three numbers (DEA, NPI and NCPDP), and keeps the
-one under which it was first registered as its key. A parameter named ``dispenser`` is that key, while ``number`` can be any
-of the three. A submitter, or sender, is a broker user that may report for the dispenser. A zero report says that nothing
-was dispensed in a period. ``seq`` is the sequence number of the message that causes a change.
-
-An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
-Drug Programs.
-
-A name such as "dispensers.put_number" refers to an SQL statement in ``store/sql/dispensers.sql``.
-
-Rule numbers refer to docs/rules.md.
+A dispenser can have three numbers (DEA, NPI and NCPDP), and keeps the one under which it was first registered as its
+key. A parameter named ``dispenser`` is that key, while ``number`` can be any of the three.
 """
 
 from __future__ import annotations
@@ -24,6 +15,8 @@ from typing import Final, Literal, NamedTuple
 
 from messages.message import normalize_address
 from store.contract import Row, Transaction
+from store.dispensing import reported_days, reporting_gaps
+from store.dispensing.reporting_gaps import Gap
 from store.fields import build_from_row, read_count, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
@@ -66,17 +59,19 @@ class Dispenser:
     """The broker users that may report for it."""
     contact_phone: str = ""
     covered_to: str = ""
-    """The last day that its submissions cover, as YYYY-MM-DD."""
+    """The last day that it has reported, as YYYY-MM-DD."""
     exemptions: tuple[Exemption, ...] = ()
     further_contacts: tuple[str, ...] = ()
     """The email addresses of its contacts other than ``contact_email``."""
     has_gaps: bool = field(default=False, compare=False)
     """Whether days before ``covered_to`` are missing (rule 42). It is loaded only when a dispenser is looked up by number."""
+    closed_weekdays: tuple[int, ...] = ()
+    """The days of the week on which it is always closed. Monday is 0."""
 
     @property
     def contacts(self) -> tuple[str, ...]:
         """Return the addresses that get the dispenser's emails and may report for it, without duplicates."""
-        return _deduplicate_addresses((self.contact_email, *self.further_contacts))
+        return deduplicate_addresses((self.contact_email, *self.further_contacts))
 
     @property
     def numbers(self) -> tuple[str, ...]:
@@ -99,9 +94,9 @@ class Report(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class OverdueDispenser:
-    """A dispenser without a report for the days after ``covered_to``.
+    """A dispenser with everything that decides which days it owes. It need not be overdue.
 
-    Zero reports and exemptions may cover some of these days.
+    Only its ``gaps`` and the days after ``covered_to`` can be missing.
     """
 
     dispenser: str
@@ -115,8 +110,19 @@ class OverdueDispenser:
     covered_to: date
     closed_on: date | None
     zero_periods: tuple[Period, ...]
-    """The periods of its zero reports."""
+    """The periods of its zero reports that end after ``covered_to``."""
     exemptions: tuple[Period, ...]
+    closed_weekdays: tuple[int, ...] = ()
+    gaps: tuple[Gap, ...] = ()
+    fills: Mapping[date, int] = field(default_factory=dict, hash=False)
+    """Its days with accepted records and their numbers of fills, from some weeks before each day that can be missing."""
+    rejected_days: frozenset[date] = frozenset()
+    """The days of its rejected records that still await their correction."""
+
+    @property
+    def number(self) -> str:
+        """Return a number that the dispenser has now. ``dispenser`` may be a former one."""
+        return self.dea or self.npi or self.ncpdp
 
 
 async def register_dispenser(tx: Transaction, dispenser: Dispenser, *, on: date, seq: int) -> None:
@@ -128,6 +134,7 @@ async def register_dispenser(tx: Transaction, dispenser: Dispenser, *, on: date,
         tx, "dispensers.put", dispenser, submitters=json.dumps(dispenser.submitters), registered_on=on, seq=seq
     )
     await _put_numbers(tx, dispenser)
+    await _put_closed_weekdays(tx, dispenser)
     await tx.run("dispensers.forget_submitters", dispenser=dispenser.dispenser)
     await tx.insert_all(
         "dispensers.put_submitter", [(sender, dispenser.dispenser) for sender in sorted({*dispenser.submitters})]
@@ -135,9 +142,15 @@ async def register_dispenser(tx: Transaction, dispenser: Dispenser, *, on: date,
 
 
 async def change(tx: Transaction, dispenser: Dispenser, *, seq: int) -> None:
-    """Store the name, kind, numbers, first contact and phone number of a registered dispenser."""
+    """Store the name, kind, numbers, first contact, phone number and closed weekdays of a registered dispenser."""
     await run_with_attribute_parameters(tx, "dispensers.change", dispenser, seq=seq)
     await _put_numbers(tx, dispenser)
+    await _put_closed_weekdays(tx, dispenser)
+
+
+async def _put_closed_weekdays(tx: Transaction, dispenser: Dispenser) -> None:
+    weekdays = json.dumps(dispenser.closed_weekdays)
+    await tx.run("dispensers.set_closed_weekdays", dispenser=dispenser.dispenser, closed_weekdays=weekdays)
 
 
 async def _put_numbers(tx: Transaction, dispenser: Dispenser) -> None:
@@ -185,11 +198,6 @@ async def get(tx: Transaction, number: str) -> Dispenser | None:
     return registered.get(number)
 
 
-async def find_submitter_contact(tx: Transaction, sender: str) -> str | None:
-    """Return the first address that is a contact of all of a sender's open dispensers, or None."""
-    return next(iter(await load_submitter_contacts(tx, sender)), None)
-
-
 async def load_submitter_contacts(tx: Transaction, sender: str) -> Sequence[str]:
     """Return the addresses that are contacts of all open dispensers for which a sender is registered."""
     first_dispenser = await tx.row("dispensers.first_of_submitter", sender=sender)
@@ -197,7 +205,7 @@ async def load_submitter_contacts(tx: Transaction, sender: str) -> Sequence[str]
         return []
     candidates = (first_dispenser["contact_email"], *json.loads(first_dispenser["further_contacts"]))
     shared_contacts = []
-    for address in _deduplicate_addresses(candidates):
+    for address in deduplicate_addresses(candidates):
         dispenser_without_it = await tx.row(
             "dispensers.other_of_submitter", sender=sender, address=normalize_address(address)
         )
@@ -206,7 +214,8 @@ async def load_submitter_contacts(tx: Transaction, sender: str) -> Sequence[str]
     return shared_contacts
 
 
-def _deduplicate_addresses(addresses: Sequence[str]) -> tuple[str, ...]:
+def deduplicate_addresses(addresses: Sequence[str]) -> tuple[str, ...]:
+    """Return the first spelling of each email address."""
     first_spellings: dict[str, str] = {}
     for address in filter(None, addresses):
         first_spellings.setdefault(normalize_address(address), address)
@@ -284,10 +293,7 @@ async def load_zero_periods(tx: Transaction, dispensers: Collection[str]) -> Map
 async def page_overdue(
     tx: Transaction, kind: Kind, *, covered_to: date, page: int = 1000
 ) -> AsyncIterator[Sequence[OverdueDispenser]]:
-    """Yield the dispensers of a kind that submitted nothing for the time after a day, page by page (rule 42).
-
-    A dispenser that reported up to its closing is left out.
-    """
+    """Yield the dispensers of a kind that have gaps, or have reported nothing after a day, page by page (rule 42)."""
     after = {"after_day": SortColumn("covered_to", starts_after=""), "after": SortColumn("dispenser", starts_after="")}
     day = covered_to.isoformat()
     async for rows in paged(tx, "dispensers.behind", page=page, after=after, kind=kind, covered_to=day):
@@ -295,35 +301,78 @@ async def page_overdue(
 
 
 async def load_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str, OverdueDispenser]:
-    """Return these dispensers by their key, with their zero reports, exemptions and closing days. They need not be overdue."""
+    """Return these dispensers by their key, with everything that decides which days they owe."""
     if not keys:
         return {}
     rows = await tx.rows("dispensers.with_keys", dispensers=json.dumps(sorted(keys)))
     return {history.dispenser: history for history in await read_with_periods(tx, rows)}
 
 
-async def read_with_periods(tx: Transaction, rows: Sequence[Row]) -> Sequence[OverdueDispenser]:
-    """Build dispensers from rows of the register, and load their zero reports and exemptions."""
-    keys = [row["dispenser"] for row in rows]
+async def lock_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str, OverdueDispenser]:
+    """Do the same as ``load_histories``, but let no other transaction change their gaps until this one ends."""
+    if keys:
+        await tx.rows("dispensers.lock", dispensers=json.dumps(sorted(keys)))
+    return await load_histories(tx, keys)
+
+
+async def load_incomplete(
+    tx: Transaction, numbers: Collection[str], covered_to: date
+) -> Mapping[str, OverdueDispenser]:
+    """Return those dispensers that have gaps, or have reported nothing after a day, by the numbers asked for.
+
+    Their ``rejected_days`` are not loaded.
+    """
+    rows = await tx.rows(
+        "dispensers.incomplete", numbers=json.dumps(sorted(numbers)), covered_to=covered_to.isoformat()
+    )
+    histories = await read_with_periods(tx, rows, with_rejected_days=False)
+    return {row["number"]: history for row, history in zip(rows, histories, strict=True)}
+
+
+async def read_with_periods(
+    tx: Transaction, rows: Sequence[Row], *, with_rejected_days: bool = True
+) -> Sequence[OverdueDispenser]:
+    """Build dispensers from rows of the register, and load everything else that decides which days they owe."""
+    if not rows:
+        return []
+    covered_to = {row["dispenser"]: date.fromisoformat(row["covered_to"]) for row in rows}
+    keys = list(covered_to)
     zero_reports = await load_zero_periods(tx, keys)
     exemptions = defaultdict(list)
     for row in await tx.rows("dispensers.exemptions", dispensers=json.dumps(keys)):
-        period = (date.fromisoformat(row["from_on"]), date.fromisoformat(row["to_on"]))
-        exemptions[row["dispenser"]].append(period)
-    return [
-        build_from_row(
+        exemptions[row["dispenser"]].append((date.fromisoformat(row["from_on"]), date.fromisoformat(row["to_on"])))
+    weekday_rows = await tx.rows("dispensers.closed_weekdays", dispensers=json.dumps(keys))
+    closed_weekdays = {row["dispenser"]: tuple(json.loads(row["closed_weekdays"])) for row in weekday_rows}
+    gaps = await reporting_gaps.load_for_dispensers(tx, keys)
+    periods = []
+    for key in keys:
+        periods += reported_days.add_earlier_weeks(
+            key, [*(gap.period for gap in gaps[key]), (covered_to[key], date.max)]
+        )
+    fills = await reported_days.load_fills(tx, periods)
+    rejected_days = await reported_days.load_rejected_days(tx, keys) if with_rejected_days else {}
+
+    def build(row: Row) -> OverdueDispenser:
+        key = row["dispenser"]
+        return build_from_row(
             OverdueDispenser,
             row,
-            zero_periods=tuple(zero_reports.get(row["dispenser"], ())),
-            exemptions=tuple(exemptions[row["dispenser"]]),
+            zero_periods=tuple(zero_reports.get(key, ())),
+            exemptions=tuple(exemptions[key]),
+            closed_weekdays=closed_weekdays[key],
+            gaps=tuple(gaps[key]),
+            fills=fills[key],
+            rejected_days=frozenset(rejected_days.get(key, ())),
         )
-        for row in rows
-    ]
+
+    return [build(row) for row in rows]
 
 
 def _read_dispenser(row: Row, exemptions: Sequence[Exemption], *, has_gaps: bool = False) -> Dispenser:
     """Build a dispenser from a row. The queries do not select the phone number, so it is left empty."""
-    json_columns = {name: tuple(json.loads(row[name])) for name in ("submitters", "further_contacts")}
+    json_columns = {
+        name: tuple(json.loads(row[name])) for name in ("submitters", "further_contacts", "closed_weekdays")
+    }
     return build_from_row(
         Dispenser, row, **json_columns, contact_phone="", exemptions=tuple(exemptions), has_gaps=has_gaps
     )

@@ -1,26 +1,51 @@
-"""Store the open errors of files that were rejected as a whole (rule 47 in docs/rules.md).
-
-An open error is a problem that a pharmacy still has to correct. For a failed file, it lists the records that could be read
-from the file, so that it can be closed when they have all arrived in later files.
-"""
+"""Store the open errors of files that were rejected as a whole, each with the data that it awaits (rule 47)."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from store.contract import Row, Transaction
 from store.fields import build_from_row, run_with_attribute_parameters
 
 
 class AwaitedRecord(NamedTuple):
-    """A record of a failed file. A zero report has an empty prescription number, and the last day of its period."""
+    """A record of a failed file that has not taken effect.
+
+    Without a prescription number, it stands for the records that could not be read. Then it awaits any file about one of
+    the days from ``filled_on`` to ``filled_through``.
+    """
 
     prescription_number: str
     filled_on: str
+    status: str = "new"
+    quantity: str = ""
+    """Empty if it is unknown."""
+    filled_through: str = ""
+
+    @property
+    def is_file(self) -> bool:
+        """Return whether a file is awaited, and not a particular record."""
+        return not self.prescription_number
+
+
+ANY_FILE: Final = AwaitedRecord("", date.min.isoformat(), filled_through=date.max.isoformat())
+"""What an error awaits if no record of its file could be read."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoredFill:
+    """What the database has of a fill that a failed file contains."""
+
+    quantity: str
+    state: str
+    original: str
+    said_at: str
+    confirmed_at: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +70,11 @@ class FailedFile:
     checks: str
     """The ids of the checks that failed it, separated by spaces."""
     file_digest: str
-    """A hash of the file's content."""
+    """Unused. It keeps the released constructor working."""
     awaited_records: frozenset[AwaitedRecord]
-    """The records that could be read from the file and have not arrived since."""
+    """What is still missing."""
+    seq: int = 0
+    """The message that contained the file."""
 
 
 async def insert(
@@ -58,7 +85,7 @@ async def insert(
     number: str,
     checks: str,
     reported_on: date,
-    file_digest: str,
+    file_digest: str = "",
     awaited_records: Collection[AwaitedRecord],
 ) -> None:
     """Open an error for the pharmacy with this number in the failed file that message ``seq`` contained.
@@ -85,14 +112,25 @@ async def load_open(tx: Transaction, numbers: Collection[str], senders: Collecti
     return [_read_failed_file(row) for row in rows]
 
 
-async def load_open_under_number(
-    tx: Transaction, sender: str, transaction_control: str, contact: str
-) -> Sequence[FailedFile]:
-    """Return the open errors of a sender's failed files that have this transaction control number."""
-    rows = await tx.rows(
-        "failed_files.open_under_number", sender=sender, transaction_control=transaction_control, contact=contact
-    )
-    return [_read_failed_file(row) for row in rows]
+async def load_stored_fills(
+    tx: Transaction, numbers: Collection[str], records: Iterable[AwaitedRecord]
+) -> Mapping[tuple[str, str], Sequence[StoredFill]]:
+    """Return a pharmacy's fills for the prescription number and date filled of each record, whether active or voided."""
+    keys = {(number, record.prescription_number, record.filled_on) for record in records for number in numbers}
+    fills = defaultdict(list)
+    for row in await tx.rows("failed_files.stored_fills", fills=json.dumps(list(keys))):
+        fills[row["prescription_number"], row["filled_on"]].append(build_from_row(StoredFill, row))
+    return fills
+
+
+async def stop_awaiting(
+    tx: Transaction, failed_file: FailedFile, records: Collection[AwaitedRecord], *, now: datetime
+) -> None:
+    """Stop waiting for some records, and close the error if it awaits nothing else."""
+    if remaining := failed_file.awaited_records.difference(records):
+        await set_awaited(tx, failed_file, remaining)
+    else:
+        await close(tx, failed_file, now=now)
 
 
 async def set_awaited(tx: Transaction, failed_file: FailedFile, records: Collection[AwaitedRecord]) -> None:
@@ -105,6 +143,10 @@ async def close(tx: Transaction, failed_file: FailedFile, *, now: datetime) -> N
     await run_with_attribute_parameters(tx, "failed_files.close", no=failed_file.no, corrected_at=now)
 
 
+def read_awaited(row: Row) -> frozenset[AwaitedRecord]:
+    """Return what the open error in a row awaits. Release 0.6.0 stored an empty list if it could read no record."""
+    return frozenset(AwaitedRecord(*record) for record in json.loads(row["awaited_records"]) or [ANY_FILE])
+
+
 def _read_failed_file(row: Row) -> FailedFile:
-    records = frozenset(AwaitedRecord(*record) for record in json.loads(row["awaited_records"]))
-    return build_from_row(FailedFile, row, awaited_records=records)
+    return build_from_row(FailedFile, row, awaited_records=read_awaited(row))

@@ -1,7 +1,6 @@
-"""Store the overdue days that a dispenser skipped when it resumed reporting (rule 42 in docs/rules.md).
+"""Store the owed days that a dispenser has skipped, although it has reported later ones (rule 42).
 
-A dispenser, usually a pharmacy, must report every day. The gaps that one message leaves share an open error, which is the
-item that the program follows up on until the missing days have been reported.
+A dispenser's overdue gaps share one open error, through which administrators can dismiss them.
 """
 
 from __future__ import annotations
@@ -9,11 +8,10 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import date, datetime
 
 from store.contract import Row, Transaction
-from store.dispensing.dispensers import Period
 from store.fields import build_from_row, run_with_attribute_parameters
 
 
@@ -28,47 +26,42 @@ class Gap:
     missing_to: date
     """The last missing day."""
     seq: int
-    """The message that skipped these days."""
+    """The message that skipped these days, or the first days of their open error."""
     number: str
-    """The dispenser's number at that time. With ``seq``, it identifies the open error."""
+    """The dispenser's number at that time. With ``seq``, it identifies the open error. It is empty if there is none yet."""
+    is_dismissed: bool = False
+    """Whether an administrator has closed the open error. The days are then missing without any reminder."""
 
     @property
-    def period(self) -> Period:
+    def period(self) -> tuple[date, date]:
         """Return the first and the last missing day."""
         return self.missing_from, self.missing_to
 
 
-async def open_gaps(tx: Transaction, gaps: Sequence[Gap], *, sender: str, reported_on: date) -> None:
-    """Store the gaps that one message left for one dispenser, with an open error that follows up on them."""
+async def replace_gaps(
+    tx: Transaction, stored: Sequence[Gap], gaps: Sequence[Gap], *, sender: str, today: date, now: datetime
+) -> None:
+    """Replace one dispenser's gaps. Open the error that they name, and close any that has no gap left."""
+    removed = [gap for gap in stored if gap not in gaps]
+    for gap in removed:
+        await run_with_attribute_parameters(tx, "reporting_gaps.delete", gap)
     for gap in gaps:
-        await run_with_attribute_parameters(tx, "reporting_gaps.insert", gap)
-    await run_with_attribute_parameters(
-        tx, "reporting_gaps.open_error", gaps[0], sender=sender, reported_on=reported_on
-    )
+        if gap not in stored:
+            await run_with_attribute_parameters(tx, "reporting_gaps.insert", gap)
+            if gap.number and not gap.is_dismissed:
+                await run_with_attribute_parameters(
+                    tx, "reporting_gaps.open_error", gap, sender=sender, reported_on=today
+                )
+    for gap in removed:
+        await run_with_attribute_parameters(tx, "reporting_gaps.close_error", gap, corrected_at=now)
 
 
-async def shrink(tx: Transaction, gap: Gap, remaining: Iterable[Period], *, now: datetime) -> None:
-    """Replace a gap with the periods that are still missing. Close its open error if nothing is left."""
-    await run_with_attribute_parameters(tx, "reporting_gaps.delete", gap)
-    for first_day, last_day in remaining:
-        await run_with_attribute_parameters(
-            tx, "reporting_gaps.insert", replace(gap, missing_from=first_day, missing_to=last_day)
-        )
-    await run_with_attribute_parameters(tx, "reporting_gaps.close_error", gap, corrected_at=now)
-
-
-async def load_for_dispenser(tx: Transaction, dispenser: str) -> Sequence[Gap]:
-    """Return the gaps of the dispenser with this key, oldest first."""
-    return _read_in_order(await tx.rows("reporting_gaps.of_dispenser", dispenser=dispenser))
-
-
-async def load_by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Sequence[Gap]]:
-    """Return the gaps of the dispensers with these numbers, oldest first."""
-    rows_by_number = defaultdict(list)
-    for row in await tx.rows("reporting_gaps.of_numbers", numbers=json.dumps(sorted(numbers))):
-        requested_number = row["asked"]
-        rows_by_number[requested_number].append(row)
-    return {number: _read_in_order(rows) for number, rows in rows_by_number.items()}
+async def load_for_dispensers(tx: Transaction, dispensers: Collection[str]) -> Mapping[str, Sequence[Gap]]:
+    """Return the gaps of the dispensers with these keys, oldest first."""
+    gaps = defaultdict(list)
+    for gap in _read_in_order(await tx.rows("reporting_gaps.of_dispensers", dispensers=json.dumps(sorted(dispensers)))):
+        gaps[gap.dispenser].append(gap)
+    return gaps
 
 
 async def load_for_error(tx: Transaction, seq: int, number: str) -> Sequence[Gap]:

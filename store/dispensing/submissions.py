@@ -1,13 +1,10 @@
-"""Store submissions, their file status reports, and the records that need a correction (rules 42, 46 and 47 in docs/rules.md).
+"""Store submissions, their file status reports, and the records that need a correction (rules 42, 46 and 47).
 
 A submission, or transaction, is a file that a sender (a broker user) sends for one or more pharmacies. The sender numbers
 it with ``transaction_control``. ``contact`` is the person who uploaded it through a portal, if any; each such person has
 separate numbers. ``seq`` is the sequence number of the message that contained the file, and ``report`` is our answer to it.
 
-A rejected record leaves an open error, until the pharmacy corrects it or an administrator closes it. The register is the
-list of dispensers that may report.
-
-A name such as "submissions.keep_error" refers to an SQL statement in ``store/sql/submissions.sql``.
+A rejected record leaves an open error, until the pharmacy corrects it or an administrator closes it.
 """
 
 from __future__ import annotations
@@ -154,20 +151,6 @@ async def load_voids(tx: Transaction, sender: str, transaction_control: str, con
     """Return the creation time and the sequence number of each processed void of a transaction (rule 49)."""
     rows = await tx.rows("submissions.voids", sender=sender, transaction_control=transaction_control, contact=contact)
     return [MessageStamp(row["created_at"], row["seq"]) for row in rows]
-
-
-async def later_void(
-    tx: Transaction, sender: str, transaction_control: str, created_at: str, contact: str = ""
-) -> str | None:
-    """Return the time of a void that arrived before its transaction, or None (rule 49)."""
-    row = await tx.row(
-        "submissions.void_waiting",
-        sender=sender,
-        transaction_control=transaction_control,
-        created_at=created_at,
-        contact=contact,
-    )
-    return None if row is None else str(row["created_at"])
 
 
 async def insert(
@@ -351,7 +334,7 @@ async def page_uncorrected(
 
 
 async def load_unreported(tx: Transaction, *, reported_from: date, reported_to: date) -> list[UncorrectedSubmission]:
-    """Return the open errors of failed files and missing days that began on some days, one for each pharmacy."""
+    """Return the open errors of failed files that began on some days, one for each pharmacy."""
     pages = paged(
         tx,
         "submissions.unreported",
@@ -360,7 +343,8 @@ async def load_unreported(tx: Transaction, *, reported_from: date, reported_to: 
         reported_from=reported_from.isoformat(),
         reported_to=reported_to.isoformat(),
     )
-    return [build_from_row(UncorrectedSubmission, row) async for rows in pages for row in rows]
+    errors = [build_from_row(UncorrectedSubmission, row) async for rows in pages for row in rows]
+    return [error for error in errors if error.problem == "failed_file"]
 
 
 async def load_open_validation_errors(
@@ -375,7 +359,6 @@ async def load_open_validation_errors(
     uncorrected_records = {(row["seq"], row["prescription_number"], row["filled_on"]) for row in open_rows}
     errors = []
     for row in await tx.rows("submissions.reports_of", seqs=seqs):
-        # A report's ``faults`` are its validation errors and warnings.
         for finding in json.loads(row["report"])["faults"]:
             record = (row["seq"], finding["prescription"] or "", finding["fill_date"] or "")
             if finding["severity"] == "error" and record in uncorrected_records:

@@ -17,6 +17,9 @@ UPDATE dispensers SET name = :name, kind = :kind, facility = :facility, dea = :d
     contact_email = :contact_email, contact_phone = :contact_phone, seq = :seq
 WHERE dispenser = :dispenser
 
+-- name: set_closed_weekdays
+UPDATE dispensers SET closed_weekdays = :closed_weekdays WHERE dispenser = :dispenser AND closed_weekdays <> :closed_weekdays
+
 -- name: forget_numbers
 DELETE FROM dispenser_numbers WHERE dispenser = :dispenser
 
@@ -26,14 +29,14 @@ INSERT INTO dispenser_numbers (number, dispenser) VALUES (:number, :dispenser)
 -- name: among sqlite
 -- The dispensers with these numbers.
 SELECT n.number, d.dispenser, d.name, d.kind, d.facility, d.dea, d.npi, d.ncpdp, d.contact_email, d.submitters,
-    d.further_contacts, d.covered_to,
+    d.further_contacts, d.covered_to, d.closed_weekdays,
     (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) AS gaps
 FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
 WHERE n.number IN (SELECT value FROM json_each(:numbers))
 
 -- name: among postgres
 SELECT n.number, d.dispenser, d.name, d.kind, d.facility, d.dea, d.npi, d.ncpdp, d.contact_email, d.submitters,
-    d.further_contacts, d.covered_to,
+    d.further_contacts, d.covered_to, d.closed_weekdays,
     (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) AS gaps
 FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
 WHERE n.number IN (SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))
@@ -62,7 +65,8 @@ WHERE s.sender = :sender AND d.closed_on IS NULL AND lower(d.contact_email) <> :
 LIMIT 1
 
 -- name: of_contact
-SELECT dispenser, name, kind, facility, dea, npi, ncpdp, contact_email, further_contacts, submitters, covered_to
+SELECT dispenser, name, kind, facility, dea, npi, ncpdp, contact_email, further_contacts, submitters, covered_to,
+    closed_weekdays
 FROM dispensers WHERE dispenser IN (
     SELECT dispenser FROM dispensers WHERE lower(contact_email) = :address
     UNION ALL SELECT dispenser FROM further_contacts WHERE address_key = :address)
@@ -150,11 +154,11 @@ WHERE dispenser = :dispenser AND (closed_on IS NULL OR closed_on > :today OR :co
 UPDATE dispensers SET closed_on = NULL WHERE dispenser = :dispenser
 
 -- name: behind
--- Rule 42: Dispensers of a kind that reported nothing after a day, page by page. Those that reported up to their closing are
--- left out.
+-- Rule 42: Dispensers of a kind that have gaps, or that have reported nothing after a day and before their closing, page by page.
 SELECT dispenser, name, kind, dea, npi, ncpdp, contact_email, contact_phone, covered_to, closed_on FROM dispensers
-WHERE (closed_on IS NULL OR covered_to < closed_on) AND kind = :kind AND covered_to <= :covered_to
-  AND (closed_on IS NULL OR stops_reminders = 0)
+WHERE kind = :kind AND (closed_on IS NULL OR stops_reminders = 0)
+  AND (((closed_on IS NULL OR covered_to < closed_on) AND covered_to <= :covered_to)
+    OR EXISTS (SELECT 1 FROM reporting_gaps AS g WHERE g.dispenser = dispensers.dispenser))
   AND (covered_to > :after_day OR (covered_to = :after_day AND dispenser > :after))
 ORDER BY covered_to, dispenser LIMIT :most
 
@@ -165,6 +169,34 @@ WHERE dispenser IN (SELECT value FROM json_each(:dispensers))
 -- name: with_keys postgres
 SELECT dispenser, name, kind, dea, npi, ncpdp, contact_email, contact_phone, covered_to, closed_on FROM dispensers
 WHERE dispenser IN (SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))
+
+-- name: incomplete sqlite
+SELECT n.number, d.dispenser, d.name, d.kind, d.dea, d.npi, d.ncpdp, d.contact_email, d.contact_phone, d.covered_to, d.closed_on
+FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
+WHERE n.number IN (SELECT value FROM json_each(:numbers))
+    AND (((d.closed_on IS NULL OR d.covered_to < d.closed_on) AND d.covered_to <= :covered_to)
+        OR (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) > 0)
+
+-- name: incomplete postgres
+SELECT n.number, d.dispenser, d.name, d.kind, d.dea, d.npi, d.ncpdp, d.contact_email, d.contact_phone, d.covered_to, d.closed_on
+FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
+WHERE n.number IN (SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))
+    AND (((d.closed_on IS NULL OR d.covered_to < d.closed_on) AND d.covered_to <= :covered_to)
+        OR (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) > 0)
+
+-- name: closed_weekdays sqlite
+SELECT dispenser, closed_weekdays FROM dispensers WHERE dispenser IN (SELECT value FROM json_each(:dispensers))
+
+-- name: closed_weekdays postgres
+SELECT dispenser, closed_weekdays FROM dispensers WHERE dispenser IN (SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))
+
+-- name: lock sqlite
+-- SQLite has only one writer, so it needs no lock.
+SELECT dispenser FROM dispensers WHERE dispenser IN (SELECT value FROM json_each(:dispensers))
+
+-- name: lock postgres
+SELECT dispenser FROM dispensers WHERE dispenser IN (SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))
+ORDER BY dispenser FOR UPDATE
 
 -- name: reporting
 -- How many dispensers must report.

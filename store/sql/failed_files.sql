@@ -5,7 +5,7 @@ VALUES (:seq, :sender, :number, '', '', :checks, :reported_on, 'failed_file', :f
 
 -- name: open sqlite
 -- The open errors of failed files that name these pharmacies, and of these senders' files that name no known pharmacy.
-SELECT e.no, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
+SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
     s.contact, s.transaction_control
 FROM open_errors AS e CROSS JOIN submissions AS s
 WHERE s.seq = e.seq AND e.corrected_at IS NULL AND e.prescription_number = '' AND e.problem = 'failed_file'
@@ -13,7 +13,7 @@ WHERE s.seq = e.seq AND e.corrected_at IS NULL AND e.prescription_number = '' AN
     AND (e.dispenser <> '' OR e.sender IN (SELECT value FROM json_each(:senders)))
 
 -- name: open postgres
-SELECT e.no, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
+SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
     s.contact, s.transaction_control
 FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
 WHERE e.corrected_at IS NULL AND e.prescription_number = '' AND e.problem = 'failed_file'
@@ -21,12 +21,23 @@ WHERE e.corrected_at IS NULL AND e.prescription_number = '' AND e.problem = 'fai
     AND (e.dispenser <> '' OR e.sender IN (SELECT jsonb_array_elements_text(CAST(:senders AS jsonb))))
 
 -- name: open_under_number
--- The open errors of the files that failed under a transaction number.
-SELECT e.no, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
+-- The open errors of the files that failed under a transaction number. Only store/_legacy.py uses it.
+SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
     s.contact, s.transaction_control
 FROM submissions AS s CROSS JOIN open_errors AS e
 WHERE s.sender = :sender AND s.transaction_control = :transaction_control AND s.contact = :contact
     AND e.seq = s.seq AND e.corrected_at IS NULL AND e.problem = 'failed_file'
+
+-- name: stored_fills sqlite
+-- Each item of the JSON list has the dispenser, the prescription number and the date filled.
+SELECT d.prescription_number, d.filled_on, d.quantity, d.state, d.original, d.said_at, d.confirmed_at
+FROM json_each(:fills) AS asked CROSS JOIN dispensations AS d
+WHERE d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1 AND d.filled_on = asked.value ->> 2
+
+-- name: stored_fills postgres
+SELECT d.prescription_number, d.filled_on, d.quantity, d.state, d.original, d.said_at, d.confirmed_at
+FROM jsonb_array_elements(CAST(:fills AS jsonb)) AS asked(value) JOIN dispensations AS d
+  ON d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1 AND d.filled_on = asked.value ->> 2
 
 -- name: set_awaited
 UPDATE open_errors SET awaited_records = :awaited_records WHERE no = :no

@@ -103,4 +103,5 @@ SELECT DISTINCT checks FROM open_errors
 WHERE seq = :file AND dispenser = :number AND problem = :problem AND corrected_at IS NULL
 
 -- name: has_sent
-SELECT no FROM submissions WHERE sender = :sender LIMIT 1
+-- Without the order, PostgreSQL expects to find a row at once, and scans the whole table for a sender that has none.
+SELECT no FROM submissions WHERE sender = :sender ORDER BY no LIMIT 1

@@ -5,26 +5,28 @@ VALUES (:dispenser, :missing_from, :missing_to, :seq, :number)
 -- name: delete
 DELETE FROM reporting_gaps WHERE dispenser = :dispenser AND missing_from = :missing_from
 
--- name: of_dispenser
-SELECT dispenser, missing_from, missing_to, seq, number FROM reporting_gaps WHERE dispenser = :dispenser
+-- name: of_dispensers sqlite
+SELECT g.dispenser, g.missing_from, g.missing_to, g.seq, g.number, g.number <> '' AND (SELECT count(*) FROM open_errors AS e
+    WHERE e.seq = g.seq AND e.dispenser = g.number AND e.problem = 'missing_days' AND e.corrected_at IS NULL) = 0 AS is_dismissed
+FROM reporting_gaps AS g WHERE g.dispenser IN (SELECT value FROM json_each(:dispensers))
 
--- name: of_numbers sqlite
-SELECT n.number AS asked, g.dispenser, g.missing_from, g.missing_to, g.seq, g.number
-FROM dispenser_numbers AS n CROSS JOIN reporting_gaps AS g
-WHERE n.number IN (SELECT value FROM json_each(:numbers)) AND g.dispenser = n.dispenser
-
--- name: of_numbers postgres
-SELECT n.number AS asked, g.dispenser, g.missing_from, g.missing_to, g.seq, g.number
-FROM dispenser_numbers AS n JOIN reporting_gaps AS g ON g.dispenser = n.dispenser
-WHERE n.number IN (SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))
+-- name: of_dispensers postgres
+SELECT g.dispenser, g.missing_from, g.missing_to, g.seq, g.number, g.number <> '' AND (SELECT count(*) FROM open_errors AS e
+    WHERE e.seq = g.seq AND e.dispenser = g.number AND e.problem = 'missing_days' AND e.corrected_at IS NULL) = 0 AS is_dismissed
+FROM reporting_gaps AS g WHERE g.dispenser IN (SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))
 
 -- name: of_error
-SELECT dispenser, missing_from, missing_to, seq, number FROM reporting_gaps WHERE seq = :seq AND number = :number
+SELECT g.dispenser, g.missing_from, g.missing_to, g.seq, g.number, g.number <> '' AND (SELECT count(*) FROM open_errors AS e
+    WHERE e.seq = g.seq AND e.dispenser = g.number AND e.problem = 'missing_days' AND e.corrected_at IS NULL) = 0 AS is_dismissed
+FROM reporting_gaps AS g WHERE g.seq = :seq AND g.number = :number AND g.number <> ''
 
 -- name: open_error
--- One open error follows up on all gaps that a message left for a dispenser.
+-- Does nothing if the error is open already.
 INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on, checks, reported_on, problem)
-VALUES (:seq, :sender, :number, '', '', '', :reported_on, 'missing_days')
+SELECT CAST(:seq AS BIGINT), CAST(:sender AS TEXT), CAST(:number AS TEXT), '', '', '',
+    CAST(:reported_on AS TEXT), 'missing_days'
+WHERE NOT EXISTS (SELECT 1 FROM open_errors
+    WHERE seq = :seq AND dispenser = :number AND problem = 'missing_days' AND corrected_at IS NULL)
 
 -- name: close_error
 -- The error stays open while any of its gaps is left.

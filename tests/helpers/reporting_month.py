@@ -79,6 +79,17 @@ class ReportingMonth(Bench):
         """Send a day's reminders of open errors, and return their template variables."""
         return [mail.facts for mail in await self.sweep(june(day), "error_reminders")]
 
+    async def remind_of_days(self, day: int) -> list[str]:
+        """Send a day's reminders of missing days, and return the periods that the pharmacy's contact is reminded of."""
+        mails = await self.sweep(june(day), "overdue_dispensers")
+        return [period for mail in mails if mail.destination == CONTACT for period in mail.facts["missing_periods"]]
+
+    async def tasks(self, day: int) -> list[str]:
+        """Return the rows about submissions in the administrators' email of a day."""
+        if not await self.sweep(june(day), "administrators_digest"):
+            return []
+        return [row for title, rows in self.digest.items() if "submissions" in title.lower() for row in rows]
+
     async def listed_errors(self, day: int) -> list[str]:
         """Return the open errors in the administrators' email of a day."""
         if not await self.sweep(june(day), "administrators_digest"):
@@ -108,10 +119,14 @@ class ReportingMonth(Bench):
         """Return the periods that the pharmacy owes. One without a last day means that it is overdue."""
         return [(item.missing_from, item.missing_to) for item in await self.read_list("missing_days", address=CONTACT)]
 
-    async def patient_report(self) -> HistoryReport:
+    async def cautions(self) -> list[str]:
+        """Return the cautions about missing days in the report of the pharmacy's patient."""
+        return [caution.text for caution in (await self.patient_report()).cautions if caution.code == "missing_days"]
+
+    async def patient_report(self, **request: Any) -> HistoryReport:
         """Return the report that a prescriber gets for the pharmacy's patient."""
         office = Office(self.store, now=self.now)
         if not await office.count("accounts"):
             await open_account(self.store, "ADA", PRESCRIBER, dea="AS1234563")
         await office.read_all()
-        return (await office.ask("ADA", "Robin", "Example", "1980-01-01")).report
+        return (await office.ask("ADA", "Robin", "Example", "1980-01-01", **request)).report

@@ -270,14 +270,14 @@ async def know_tramadol(portal):
 
 async def zero_report(page, first, last):
     await page.open("/reports/zero")
-    return await page.press("Submit zero report", {"Start date": first, "End date": last, "No controlled": True})
+    return await page.press("Submit zero report", {"Start date": first, "End date": last, "No reportable": True})
 
 
 async def test_the_form_stops_a_zero_report_for_a_day_with_a_fill_and_a_senders_is_accepted(portal, practice):
     first, filled, last = (portal.today - timedelta(days=days) for days in (6, 1, 0))
     practice.answers |= {"Date written": filled, "Date filled": filled}
     page = await practice.enter()
-    assert f"You reported a prescription filled on {format_date(filled)}" in (
+    assert f"You reported a prescription filled or sold on {format_date(filled)}" in (
         await zero_report(page, first, last)
     ).error_at("End date")
     assert (await zero_report(page, filled, filled)).error_at("Start date")
@@ -479,6 +479,31 @@ async def test_an_error_of_a_fill_that_was_not_dispensed_closes_with_one_confirm
     assert portal.counted.number("SELECT count(*) FROM dispensations") == 0
     office = await (await portal.browser(await portal.person(ADMIN))).open(f"/admin/pharmacies/{own.dea}")
     assert f"was not dispensed. {own.email}" in office.text
+
+
+async def test_a_rejected_void_offers_to_void_and_not_to_enter_the_fill_again(portal, practice):
+    own = await pharmacy(portal, email=practice.vet.email)
+    page = practice.browser
+    await upload_records(page, own, "1", own.record("8006"))
+    await upload_records(page, own, "2", own.record("8006", "02", DSP09="none"))
+    assert "still appears in patient reports" in page.text
+    assert "Re-enter" not in page.text
+    await page.press("Void the accepted record")
+    assert (await page.press(WITHDRAW)).title == WITHDRAWN
+    assert practice.stored() == []
+    assert "There are no records to correct" in (await page.open("/reports")).text
+
+
+async def test_the_instructions_name_the_reportable_drugs(portal):
+    practice = await unregistered(portal)
+    texts = [(await (await portal.browser()).open("/reports/how")).text]
+    await portal.does(
+        DispenserRegistered, dea=practice.vet.form["dea_number"], name="Elm Clinic", dispenser_kind="veterinarian",
+        contact_email=practice.vet.email, further_contacts=(), submitters=("portal",),
+    )  # fmt: skip
+    texts += [(await practice.browser.open(path)).text for path in ("/reports", "/reports/zero")]
+    texts += [(await portal.mail(practice.vet.email, "new_contact")).text]
+    assert ["gabapentin" in text and "no controlled" not in text.lower() for text in texts] == [True] * 4
 
 
 async def test_a_rejected_revision_that_was_not_dispensed_offers_to_void_the_stored_fill(portal, practice):

@@ -9,7 +9,7 @@ import pytest
 from tests.portal.in_process import portal_in
 from tests.portal.pharmacies import pharmacy
 
-CONFIRMED = {"No controlled substance": True}
+CONFIRMED = {"No reportable prescriptions": True}
 
 
 async def contact(portal, **given):

@@ -244,7 +244,8 @@ async def another_gateway_sends_for_it(system: RunningSystem) -> None:
     await system.day_comes(date(2026, 3, 23))
     await system.reads_one(OWNER, "Submission overdue")
     assert (await system.senders[GATEWAY].does(DispensationRecordSubmitted, **alone))["verdict"] == "stored"
-    await system.day_comes(date(2026, 3, 24))
+    await system.day_comes(date(2026, 3, 25))
     # The record was filled on March 19, so the two overdue days before it are still missing.
-    await system.reads_one(OWNER, "Action needed: no data reported for March 17 to March 18")
+    reminder = await system.reads_one(OWNER, "Submission overdue")
+    assert "March 17 to March 18" in reminder.text
     assert stored(system) == before + 1

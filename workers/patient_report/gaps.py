@@ -1,9 +1,7 @@
 """Describe what a patient report may be missing. Every format of the report shows this first.
 
-A *caution* is a data quality warning. A *similar person* is a patient whose records may belong to the same person, but
-are not in the report. ``complete_to`` is the time up to which the report includes all received records.
-
-Rule numbers refer to docs/rules.md.
+A *similar person* is a patient whose records may belong to the same person, but are not in the report. ``complete_to``
+is the time up to which the report includes all received records.
 """
 
 from __future__ import annotations
@@ -29,8 +27,10 @@ class LatePharmacy:
 
 
 def late_pharmacies(report: HistoryReport) -> Iterator[LatePharmacy]:
-    """Yield the pharmacies that have not reported the last days of the period."""
+    """Yield the pharmacies that have not reported the last days of the period, for reports from before release 0.7.0."""
     for pharmacy in report.pharmacies:
+        if pharmacy.overdue_days is not None:  # Newer reports have a caution instead.
+            continue
         # ``reported_to`` ends the days that were reported without a gap. After a gap, which has its own warning,
         # ``resumed_to`` is the latest reported day.
         last_reported_on = pharmacy.resumed_to or pharmacy.reported_to

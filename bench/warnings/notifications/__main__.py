@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import argparse
 import tempfile
+from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from random import Random
 
@@ -11,13 +13,14 @@ from bench.drugs import load
 from bench.warnings.arguments import check_arguments, check_version, make_parser
 from bench.warnings.notifications.alerts import compare_alerts, measure_alerts, write_alert_year
 from bench.warnings.notifications.measures import Measure, print_measures
-from bench.warnings.notifications.pharmacies import write_pharmacy_year
-from bench.warnings.notifications.pharmacy_measures import measure_pharmacies
+from bench.warnings.notifications.pharmacy_measures import measure_emails, measure_pharmacies, observe
 from bench.warnings.notifications.prescriber_measures import measure_missed_reviews, measure_reminders
 from bench.warnings.notifications.prescribers import write_prescriber_year
 from bench.warnings.notifications.script import Version
+from bench.warnings.notifications.seasons import plan_seasons, write_season, write_year_without_zero_reports
 from bench.warnings.people import Census
 from bench.warnings.products import DIRECTORY, packages_in
+from tests.helpers.postgres import postgres_server
 
 _PARTS = ("prescribers", "alerts", "pharmacies")
 
@@ -25,23 +28,33 @@ _PARTS = ("prescribers", "alerts", "pharmacies")
 def main() -> None:
     arguments = _parse_arguments()
     parts = arguments.only or _PARTS
+    if "prescribers" in parts or "alerts" in parts:
+        _run_clinical_parts(parts, arguments)
+    if "pharmacies" in parts:
+        with ExitStack() as stack:
+            postgres_url = stack.enter_context(postgres_server(print)).url if arguments.postgres else ""
+            print_measures(_run_pharmacies(Version(arguments.other.resolve(), postgres_url=postgres_url), arguments))
+
+
+def _run_clinical_parts(parts: Sequence[str], arguments: argparse.Namespace) -> None:
     with tempfile.TemporaryDirectory(prefix="pmp-bench-") as folder:
         version = _prepare_version(arguments.other, Path(folder, "measured.db"), arguments.drugs)
         if "prescribers" in parts:
             print_measures(_run_prescribers(version, arguments))
         if "alerts" in parts:
             print_measures(_run_alerts(version, arguments, Path(folder, "baseline.db")))
-        if "pharmacies" in parts:
-            script, pharmacies = write_pharmacy_year(Random(arguments.seed))
-            print_measures(measure_pharmacies(pharmacies, version.play(script)))
 
 
 def _parse_arguments() -> argparse.Namespace:
     parser = make_parser("python -m bench.warnings.notifications", __doc__, oldest_version="0.5.0")
+    parser.add_argument("--postgres", action="store_true", help="run the pharmacies' part on PostgreSQL")
     parser.add_argument("--baseline", type=Path, help="check that everyone whom this version alerts is still alerted")
     parser.add_argument("--only", choices=_PARTS, action="append", help="run only this part; may be repeated")
     arguments = parser.parse_args()
-    check_arguments(parser, arguments)
+    if arguments.only == ["pharmacies"]:  # This part needs neither drugs nor names.
+        check_version(parser, "--other", arguments.other)
+    else:
+        check_arguments(parser, arguments)
     if arguments.baseline:
         check_version(parser, "--baseline", arguments.baseline)
     return arguments
@@ -68,6 +81,17 @@ def _run_alerts(version: Version, arguments: argparse.Namespace, baseline_databa
         baseline = _prepare_version(arguments.baseline, baseline_database, arguments.drugs)
         measures.append(compare_alerts(stories, transcript, baseline.play(script)))
     return measures
+
+
+def _run_pharmacies(version: Version, arguments: argparse.Namespace) -> list[Measure]:
+    chance = Random(arguments.seed)
+    observed = []
+    for cases in plan_seasons(chance):
+        transcript = version.play(write_season([case.pharmacy for case in cases]))
+        observed += [(case, observe(case.pharmacy, transcript)) for case in cases]
+    print(f"\n{len(observed)} dispensers")
+    script, small_pharmacies = write_year_without_zero_reports(chance)
+    return [*measure_pharmacies(observed), *measure_emails(small_pharmacies, version.play(script))]
 
 
 if __name__ == "__main__":

@@ -83,6 +83,35 @@ def _pause_for_two_months(story: Story) -> None:
             story.fill(OXYCODONE[20], 4, 30, day)
 
 
+def _rise_after_a_short_peak(story: Story) -> None:
+    """Add a surgeon's 60 MME/day to 90 for five days, and months later a third prescriber's 120."""
+    days = _plan_fill_days(story, 8, late_days=(1,))
+    for month, day in enumerate(days):
+        story.fill(OXYCODONE[15], 4, 30, day)
+        if month >= 5:
+            story.fill(MORPHINE_ER[60], 2, 30, day - 6, doctor=2, pharmacy=1)
+    story.fill(OXYCODONE[10], 4, 5, days[1] + 8, doctor=1)
+
+
+def _taper(story: Story, tablets_a_day: Sequence[float] = (8, 6.5, 5, 4, 3, 2, 2)) -> None:
+    for tablets, day in zip(tablets_a_day, _plan_fill_days(story, len(tablets_a_day)), strict=True):
+        story.fill(OXYCODONE[30], tablets, 30, day)
+
+
+def _return_after_a_taper(story: Story) -> None:
+    _taper(story, (8, 6.5, 5, 4, 3, 2, 2, 8, 8))
+
+
+def _refill_one_of_two_weeks_late(story: Story) -> None:
+    days = _plan_fill_days(story, 9, late_days=(0,))
+    for day in days:
+        story.fill(MORPHINE_ER[60], 2, 30, day)
+    late_days = 0
+    for day in days[:5]:
+        story.fill(OXYCODONE[20], 4, 30, day + late_days)
+        late_days += story.chance.choice((14, 21, 29, 30))
+
+
 @dataclass(frozen=True)
 class _Course:
     """A story in which it is known how many alerts are right."""
@@ -93,6 +122,8 @@ class _Course:
     """Adds the fills to a story."""
     alerts_due: int = 1
     """The number of new or changed risks, which is the number of alerts that each prescriber should get."""
+    alerts_due_to_others: int | None = None
+    """The number for each prescriber but the first, if it is different."""
 
 
 _COURSES = (
@@ -105,6 +136,10 @@ _COURSES = (
     _Course("the dose rises by a quarter", _raise_dose_by_a_quarter),
     _Course("the dose rises by half", _raise_dose_by_half, alerts_due=2),
     _Course("the risk returns after two months", _pause_for_two_months, alerts_due=2),
+    _Course("the dose rises months after a short peak", _rise_after_a_short_peak, alerts_due=3, alerts_due_to_others=1),
+    _Course("360 MME/day, tapered to 90", _taper),
+    _Course("the dose returns after a taper", _return_after_a_taper, alerts_due=2),
+    _Course("one of two opioids is refilled 14 to 30 days late", _refill_one_of_two_weeks_late),
 )
 
 
@@ -130,14 +165,17 @@ def write_alert_year(census: Census, packages: Packages) -> tuple[Script, list[S
 
 def measure_alerts(stories: Sequence[Story], transcript: Transcript) -> list[Measure]:
     repeated = Measure("repeated alerts to one prescriber for one unchanged risk", "0")
-    delivered = Measure("alerts for a new or changed risk that reach the prescriber")
+    delivered = Measure("alerts for a new or changed risk that reach the prescriber", "all")
     alert_counts = _count_alerts(transcript)
-    alerts_due_by_kind = {course.name: course.alerts_due for course in _COURSES}
+    courses = {course.name: course for course in _COURSES}
     for story in stories:
-        if story.kind not in alerts_due_by_kind:
+        if story.kind not in courses:
             continue
-        alerts_due = alerts_due_by_kind[story.kind]
+        course = courses[story.kind]
         for dea in story.prescribers:
+            alerts_due = course.alerts_due
+            if course.alerts_due_to_others is not None and dea != story.sent[0][1]["prescriber"]["dea"]:
+                alerts_due = course.alerts_due_to_others
             alerts = alert_counts[dea]
             repeated.add(story.kind, max(alerts - alerts_due, 0), alerts)
             delivered.add(story.kind, min(alerts, alerts_due), alerts_due)

@@ -1,27 +1,19 @@
-"""Pharmacies that report on time in different ways, and pharmacies whose reporting fails once."""
+"""A simulated dispenser: what it dispensed, what it sent, and what is therefore missing. No rule of the product is used here."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from datetime import date
-from enum import Enum
-from itertools import count
-from random import Random
+from datetime import date, timedelta
+from typing import Any
 
-from bench.warnings.notifications.script import (
-    EVENING_HOUR,
-    FIRST_DAY,
-    NIGHTLY_FILE_HOUR,
-    OFFICE_HOUR,
-    SETUP_HOUR,
-    YEAR,
-    Script,
-    to_date,
-    to_timestamp,
-)
+from bench.warnings.notifications.script import OFFICE_HOUR, SETUP_HOUR, Script, to_date, to_timestamp
 from bench.warnings.story import dispenser
 from tests.helpers.asap_writer import Dispensing, write_transaction
+
+NEW, REVISION, VOID = "00", "01", "02"
+WATCHED_PATIENT = ("ROBIN", "EXAMPLE", "1980-01-01")
+"""This patient gets the first fill of every dispenser, so that one patient report shows the cautions about all of them."""
 
 _HOLIDAYS = frozenset(
     date.fromisoformat(holiday)
@@ -30,51 +22,93 @@ _HOLIDAYS = frozenset(
         "2026-01-19", "2026-02-12", "2026-02-16", "2026-04-03", "2026-05-25",
     )
 )  # fmt: skip
-"""Connecticut's state holidays during the year. They are written out, so that the truth does not come from the product."""
-_NEW, _REVISION, _VOID = "00", "01", "02"
-_FILL = {
-    "PAT07": "EXAMPLE", "PAT08": "ROBIN", "PAT12": "1 EXAMPLE ST", "PAT14": "HARTFORD", "PAT15": "CT", "PAT16": "06103",
-    "PAT18": "19800101", "PAT19": "F", "PAT20": "01", "DSP04": "0", "DSP06": "0", "DSP07": "01", "DSP08": "00093005801",
-    "DSP09": "9", "DSP10": "3", "DSP11": "01", "DSP12": "05", "DSP13": "00", "DSP16": "04", "PRE01": "1234567893",
-    "PRE02": "AS1234563", "PRE05": "PRESCRIBER", "PRE06": "SAM",
+"""Connecticut's state holidays during the year."""
+_TRAMADOL = {
+    "PAT12": "1 EXAMPLE ST", "PAT14": "HARTFORD", "PAT15": "CT", "PAT16": "06103", "PAT19": "F", "PAT20": "01",
+    "DSP04": "0", "DSP06": "0", "DSP07": "01", "DSP08": "00093005801", "DSP09": "9", "DSP10": "3", "DSP11": "01",
+    "DSP12": "05", "DSP13": "00", "DSP16": "04", "PRE01": "1234567893", "PRE02": "AS1234563", "PRE05": "PRESCRIBER",
+    "PRE06": "SAM",
 }  # fmt: skip
-"""Tramadol for three days. All fills have one patient, because similar patients would keep patient matching busy."""
-_PHARMACIES_PER_INCIDENT = 3
-_DAYS_BEFORE_INCIDENT, _DAYS_AFTER_INCIDENT = 5, 30
-"""A pharmacy with an incident is open only for these days, which keeps the year short. Reminders end well within them."""
 
 
-class Truth(Enum):
-    """What really happened at a pharmacy."""
+def is_holiday(day: int) -> bool:
+    return to_date(day) in _HOLIDAYS
 
-    COMPLIANT = "It always reported on time."
-    UNRESOLVED = "Fills are missing for good, although reporting went on."
-    SILENT = "It stopped reporting new fills."
-    RESOLVED = "Fills were missing, and it sent them a few days later."
+
+def is_business_day(day: int) -> bool:
+    return to_date(day).weekday() < 5 and not is_holiday(day)
+
+
+@dataclass(frozen=True)
+class Fill:
+    """A prescription that was dispensed."""
+
+    number: int
+    filled_day: int
+    sold_day: int | None = None
+    """The day of the pickup, if the dispenser reports it."""
+
+    @property
+    def days(self) -> set[int]:
+        """Return the days that its record states."""
+        return {self.filled_day} if self.sold_day is None else {self.filled_day, self.sold_day}
+
+
+@dataclass
+class Submission:
+    """A file, a single JSON record or a zero report."""
+
+    day: int
+    hour: int
+    fills: list[Fill] = field(default_factory=list)
+    zero_days: range = range(0)
+    """The days of a zero report."""
+    status: str = NEW
+    """The status of all its records (DSP01)."""
+    is_single_record: bool = False
+    has_invalid_records: bool = False
+    damage: Callable[[str], str] | None = None
+    """Changes the file so that it fails completely."""
+    transaction: str = ""
+    """The transaction number, if it is not a new one."""
+
+    @property
+    def delivers_fills(self) -> bool:
+        """Return whether the program has its fills afterward."""
+        return self.damage is None and not self.has_invalid_records and self.status != VOID
 
 
 @dataclass
 class Pharmacy:
-    """A pharmacy with a gateway of its own. Its methods add its submissions to the script."""
+    """A dispenser with a gateway of its own."""
 
     number: int
     """Makes its DEA number and name unique."""
-    kind: str
-    """The label in the printed figures."""
-    truth: Truth
-    """What really happened."""
-    script: Script
-    """The script of the year."""
-    days: range = YEAR
-    """The days from its registration to its closing."""
-    judged_from: int = FIRST_DAY
-    """The first day on which its incident has fully happened: reporting has resumed, or the misleading file has arrived."""
-    _transactions: count[int] = field(default_factory=lambda: count(1))
+    routine: str
+    days: range
+    """The days on which it is observed. It is registered on the first one."""
+    submissions: list[Submission]
+    fills: set[Fill]
+    """The fills that it should have reported."""
+    incident: str = ""
+    registration: dict[str, Any] = field(default_factory=dict)
+    """Further fields of its registration."""
+    closed_days: range = range(0)
+    """A temporary closing, which an administrator records beforehand."""
+    recovered_day: int | None = None
+    """The day on which it has done everything to repair its incident."""
+    reversed_fill: Fill | None = None
+    """A fill that was exported, but never dispensed. On ``recovered_day``, the contact dismisses it if it is listed."""
 
     @property
     def dea(self) -> str:
         """Return the DEA number."""
         return dispenser(self.number)["dea"]
+
+    @property
+    def name(self) -> str:
+        """Return a name that is not part of any other dispenser's name."""
+        return f"EXAMPLE PHARMACY {self.number:03}"
 
     @property
     def sender(self) -> str:
@@ -86,216 +120,91 @@ class Pharmacy:
         """Return the address of both the contact and the gateway."""
         return f"pharmacy{self.number:03}@example.org"
 
-    def register(self) -> None:
-        """Register the pharmacy and its gateway on its first day."""
-        registration = {"dispenser_kind": "pharmacy", "submitters": [self.sender], "contact_email": self.email}
-        self.script.add_message(self.days[0], SETUP_HOUR, "dispenser.registered", dispenser(self.number) | registration)
-        self.script.sender_addresses[self.sender] = self.email
+    def find_missing_fills(self) -> set[Fill]:
+        """Return the fills that never reached the program."""
+        return self.fills - self._find_delivered_fills()
 
-    def close(self) -> None:
-        """Close the pharmacy on its last day."""
-        fields = {"dispenser": self.dea, "closed_on": to_date(self.days[-1]).isoformat(), "stops_reminders": True}
-        self.script.add_message(self.days[-1], EVENING_HOUR, "dispenser.closed", fields)
+    def find_days_without_evidence(self) -> set[int]:
+        """Return the days of missing fills about which no record and no zero report reached the program."""
+        zero_days = {day for submission in self.submissions for day in submission.zero_days}
+        return _collect_days(self.find_missing_fills()) - _collect_days(self._find_delivered_fills()) - zero_days
 
-    def send_fills(self, day: int, hour: int, fill_days: Iterable[int], status: str = _NEW) -> None:
-        """Send a file with one record for each of ``fill_days``."""
-        self._send(day, hour, self._write_file(day, hour, fill_days, status), is_valid=True)
-
-    def send_nightly(self, fill_days: Iterable[int]) -> None:
-        """Send each day's fills during the following night."""
-        for day in fill_days:
-            self.send_fills(day + 1, NIGHTLY_FILE_HOUR, [day])
-
-    def send_damaged_file(self, fill_day: int, damage: Callable[[str], str]) -> None:
-        """Send a day's nightly file in a state in which it fails completely."""
-        body = self._write_file(fill_day + 1, NIGHTLY_FILE_HOUR, [fill_day], _NEW)
-        self._send(fill_day + 1, NIGHTLY_FILE_HOUR, damage(body), is_valid=False)
-
-    def send_zero_report(self, day: int, hour: int, empty_days: Sequence[int]) -> None:
-        """Report that nothing was dispensed on some consecutive days."""
-        period = {"from_on": to_date(empty_days[0]).isoformat(), "to_on": to_date(empty_days[-1]).isoformat()}
-        self.script.add_message(day, hour, "dispensation.zero_reported", {"dispenser": self.dea} | period, self.sender)
-
-    def _write_file(self, day: int, hour: int, fill_days: Iterable[int], status: str) -> str:
-        records = [self._write_record(fill_day, status) for fill_day in fill_days]
-        pharmacy = {"PHA03": self.dea, "PHA04": dispenser(self.number)["name"]}
-        transaction = str(next(self._transactions))
-        return write_transaction("4.2B", transaction, to_timestamp(day, hour), [(pharmacy, records)]).decode()
-
-    def _write_record(self, fill_day: int, status: str) -> Dispensing:
-        filled_on = f"{to_date(fill_day):%Y%m%d}"
-        fields = {"DSP01": status, "DSP02": filled_on, "DSP03": filled_on, "DSP05": filled_on}
-        if status == _REVISION:
-            fields["DSP16"] = "01"
-        return Dispensing(_FILL | fields)
-
-    def _send(self, day: int, hour: int, body: str, *, is_valid: bool) -> None:
-        """Send a file. Like many gateways, this one gives every file the same name."""
-        self.script.add(day, hour, "send_file", body=body, file_name="daily.dat", sender=self.sender, is_valid=is_valid)
+    def _find_delivered_fills(self) -> set[Fill]:
+        return {fill for submission in self.submissions if submission.delivers_fills for fill in submission.fills}
 
 
-def _is_business_day(day: int) -> bool:
-    return to_date(day).weekday() < 5 and to_date(day) not in _HOLIDAYS
+def _collect_days(fills: Iterable[Fill]) -> set[int]:
+    return {day for fill in fills for day in fill.days}
 
 
-def _find_business_day_after(day: int, business_days: int = 1) -> int:
-    while business_days:
-        day += 1
-        business_days -= _is_business_day(day)
-    return day
+def add_pharmacy(script: Script, pharmacy: Pharmacy) -> None:
+    """Add the registration and the submissions of a dispenser to a script."""
+    entry = {"dea": pharmacy.dea, "name": pharmacy.name, "dispenser_kind": "pharmacy"} | pharmacy.registration
+    contacts = {"submitters": [pharmacy.sender], "contact_email": pharmacy.email}
+    script.add_message(pharmacy.days[0], SETUP_HOUR, "dispenser.registered", entry | contacts)
+    script.sender_addresses[pharmacy.sender] = pharmacy.email
+    if pharmacy.closed_days:
+        closing = {"exemption": "temporarily_closed"} | _describe_period(pharmacy, pharmacy.closed_days)
+        script.add_message(pharmacy.closed_days[0], SETUP_HOUR, "dispenser.exemption_declared", closing)
+    for transaction, submission in enumerate(pharmacy.submissions, start=1):
+        _add_submission(script, pharmacy, submission, submission.transaction or str(transaction))
+    if pharmacy.reversed_fill and pharmacy.recovered_day is not None:
+        dismissal = {"number": str(pharmacy.reversed_fill.number), "contact": pharmacy.email, "sender": pharmacy.sender}
+        script.add(pharmacy.recovered_day, OFFICE_HOUR, "dismiss_prescription", **dismissal)
 
 
-def _cut_off(body: str) -> str:
-    return body[: body.index("PRE*")]
+def _add_submission(script: Script, pharmacy: Pharmacy, submission: Submission, transaction: str) -> None:
+    day, hour, sender = submission.day, submission.hour, pharmacy.sender
+    if submission.zero_days:
+        period = _describe_period(pharmacy, submission.zero_days)
+        script.add_message(day, hour, "dispensation.zero_reported", period, sender)
+    elif submission.is_single_record:
+        (fill,) = submission.fills
+        script.add_message(day, hour, "dispensation.record_submitted", _write_json_record(pharmacy, fill), sender)
+    else:
+        records = [_write_asap_record(pharmacy, fill, submission) for fill in submission.fills]
+        header = {"PHA03": pharmacy.dea, "PHA04": pharmacy.name}
+        body = write_transaction("4.2B", transaction, to_timestamp(day, hour), [(header, records)]).decode()
+        refusal = "nothing_stored" if submission.has_invalid_records else ""
+        if submission.damage:
+            body, refusal = submission.damage(body), "file_failed"
+        # Like many gateways, this one gives every file the same name.
+        script.add(day, hour, "send_file", body=body, file_name="daily.dat", sender=sender, refusal=refusal)
 
 
-def _replace_with_error_page(_: str) -> str:
-    return "<html><body>The export failed.</body></html>"
+def _describe_period(pharmacy: Pharmacy, days: range) -> dict[str, str]:
+    return {"dispenser": pharmacy.dea, "from_on": str(to_date(days[0])), "to_on": str(to_date(days[-1]))}
 
 
-# Compliant pharmacies
+def _name_patient(pharmacy: Pharmacy, fill: Fill) -> tuple[str, str, str]:
+    """Return the first name, last name and birth date. A patient for each fill would only keep patient matching busy."""
+    if fill.number == 1:
+        return WATCHED_PATIENT
+    return "CASEY", "SAMPLE", str(date(1940, 1, 1) + timedelta(days=97 * pharmacy.number))
 
 
-def _report_nightly_with_corrections(pharmacy: Pharmacy, chance: Random) -> None:
-    """Open every day. Sometimes an old fill is voided or revised, or a file fails and is sent again that day."""
-    for day in YEAR[:-1]:
-        if chance.random() < 0.03:
-            pharmacy.send_damaged_file(day, _cut_off)
-            pharmacy.send_fills(day + 1, OFFICE_HOUR, [day])
-        else:
-            pharmacy.send_nightly([day])
-        if day - 20 in YEAR and chance.random() < 0.05:
-            pharmacy.send_fills(day, OFFICE_HOUR, [day - 20], chance.choice((_REVISION, _VOID)))
+def _write_asap_record(pharmacy: Pharmacy, fill: Fill, submission: Submission) -> Dispensing:
+    first_name, last_name, born_on = _name_patient(pharmacy, fill)
+    filled_on = f"{to_date(fill.filled_day):%Y%m%d}"
+    fields = {"PAT07": last_name, "PAT08": first_name, "PAT18": born_on.replace("-", "")}
+    fields |= {"DSP01": submission.status, "DSP02": str(fill.number), "DSP03": filled_on, "DSP05": filled_on}
+    if fill.sold_day is not None:
+        fields["DSP17"] = f"{to_date(fill.sold_day):%Y%m%d}"
+    if submission.status == REVISION:
+        fields["DSP16"] = "01"
+    if submission.has_invalid_records:
+        fields["PAT18"] = "19801399"
+    return Dispensing(_TRAMADOL | fields)
 
 
-def _report_at_the_deadline(pharmacy: Pharmacy, _: Random) -> None:
-    """Open every day, and report late in the evening of the next business day."""
-    unreported_days = []
-    for day in YEAR:
-        if unreported_days and _is_business_day(day):
-            pharmacy.send_fills(day, EVENING_HOUR, unreported_days)
-            unreported_days = []
-        unreported_days.append(day)
-
-
-def _report_on_business_evenings(pharmacy: Pharmacy, _: Random) -> None:
-    """Open on business days only, and report at closing time."""
-    for day in filter(_is_business_day, YEAR):
-        pharmacy.send_fills(day, EVENING_HOUR, [day])
-
-
-def _report_business_days_at_the_deadline(pharmacy: Pharmacy, _: Random) -> None:
-    """Open on business days only, and report each one in the evening of the next."""
-    pharmacy.send_zero_report(FIRST_DAY, EVENING_HOUR, [FIRST_DAY])
-    for day in filter(_is_business_day, YEAR[:-1]):
-        pharmacy.send_fills(_find_business_day_after(day), EVENING_HOUR, [day])
-
-
-def _report_few_fills(pharmacy: Pharmacy, chance: Random) -> None:
-    """Dispense on one day in four. On the next business day, send a file or a zero report for each day."""
-    for day in YEAR[:-1]:
-        deadline = _find_business_day_after(day)
-        if chance.random() < 0.25:
-            pharmacy.send_fills(deadline, OFFICE_HOUR, [day])
-        else:
-            pharmacy.send_zero_report(deadline, OFFICE_HOUR, [day])
-
-
-_ROUTINES = {
-    "nightly, with voids, revisions and resent files": _report_nightly_with_corrections,
-    "open daily, reports at the deadline": _report_at_the_deadline,
-    "closed on weekends and holidays, reports the same day": _report_on_business_evenings,
-    "closed on weekends and holidays, reports at the deadline": _report_business_days_at_the_deadline,
-    "few fills, many zero reports": _report_few_fills,
-}
-
-
-# Incidents. Each begins with the fills of ``first_day``, which is a business day.
-
-
-def _fail_file(pharmacy: Pharmacy, first_day: int, damage: Callable[[str], str]) -> None:
-    pharmacy.send_damaged_file(first_day, damage)
-    pharmacy.send_nightly(pharmacy.days[pharmacy.days.index(first_day) + 1 : -1])
-    pharmacy.judged_from = first_day + 2
-
-
-def _send_cut_off_file(pharmacy: Pharmacy, first_day: int, _: Random) -> None:
-    _fail_file(pharmacy, first_day, _cut_off)
-
-
-def _send_unreadable_file(pharmacy: Pharmacy, first_day: int, _: Random) -> None:
-    _fail_file(pharmacy, first_day, _replace_with_error_page)
-
-
-def _resend_failed_file(pharmacy: Pharmacy, first_day: int, _: Random) -> None:
-    _fail_file(pharmacy, first_day, _cut_off)
-    pharmacy.send_fills(first_day + 3, OFFICE_HOUR, [first_day])
-    pharmacy.judged_from = first_day + 4
-
-
-def _skip_period(pharmacy: Pharmacy, first_day: int, chance: Random) -> None:
-    """Send nothing until the first day is overdue, and then resume with the newest day only."""
-    resumed_day = _find_business_day_after(first_day, chance.randint(2, 8))
-    pharmacy.send_nightly(range(resumed_day, pharmacy.days[-1]))
-    pharmacy.judged_from = resumed_day + 1
-
-
-def _send_skipped_period_late(pharmacy: Pharmacy, first_day: int, chance: Random) -> None:
-    _skip_period(pharmacy, first_day, chance)
-    resumed_day = pharmacy.judged_from - 1
-    pharmacy.send_fills(resumed_day + 3, OFFICE_HOUR, range(first_day, resumed_day))
-    pharmacy.judged_from = resumed_day + 4
-
-
-def _change_old_fill_while_silent(pharmacy: Pharmacy, first_day: int, status: str) -> None:
-    pharmacy.judged_from = first_day + 12
-    pharmacy.send_fills(pharmacy.judged_from, NIGHTLY_FILE_HOUR, [first_day - 2], status)
-
-
-def _void_while_silent(pharmacy: Pharmacy, first_day: int, _: Random) -> None:
-    _change_old_fill_while_silent(pharmacy, first_day, _VOID)
-
-
-def _revise_while_silent(pharmacy: Pharmacy, first_day: int, _: Random) -> None:
-    _change_old_fill_while_silent(pharmacy, first_day, _REVISION)
-
-
-def _send_old_fill_while_silent(pharmacy: Pharmacy, first_day: int, _: Random) -> None:
-    pharmacy.judged_from = first_day + 12
-    pharmacy.send_fills(pharmacy.judged_from, NIGHTLY_FILE_HOUR, [first_day - 60])
-
-
-_INCIDENTS = (
-    ("a file is cut off", Truth.UNRESOLVED, _send_cut_off_file),
-    ("a file names no pharmacy", Truth.UNRESOLVED, _send_unreadable_file),
-    ("reporting resumes, but skips the overdue days", Truth.UNRESOLVED, _skip_period),
-    ("voids an old fill", Truth.SILENT, _void_while_silent),
-    ("revises an old fill", Truth.SILENT, _revise_while_silent),
-    ("sends an old fill", Truth.SILENT, _send_old_fill_while_silent),
-    ("a failed file is sent again", Truth.RESOLVED, _resend_failed_file),
-    ("the skipped days are sent late", Truth.RESOLVED, _send_skipped_period_late),
-)
-
-
-def write_pharmacy_year(chance: Random) -> tuple[Script, list[Pharmacy]]:
-    """Return the script of the year, and what really happened in it."""
-    script = Script()
-    pharmacies = []
-    for kind, report in _ROUTINES.items():
-        pharmacy = Pharmacy(len(pharmacies), kind, Truth.COMPLIANT, script)
-        pharmacy.register()
-        report(pharmacy, chance)
-        pharmacies.append(pharmacy)
-    for kind, truth, add_incident in _INCIDENTS * _PHARMACIES_PER_INCIDENT:
-        first_day = _find_business_day_after(chance.randint(FIRST_DAY + 10, -_DAYS_AFTER_INCIDENT - 10))
-        days = range(first_day - _DAYS_BEFORE_INCIDENT, first_day + _DAYS_AFTER_INCIDENT)
-        pharmacy = Pharmacy(len(pharmacies), kind, truth, script, days)
-        pharmacy.register()
-        pharmacy.send_nightly(range(days[0], first_day))
-        add_incident(pharmacy, first_day, chance)
-        pharmacy.close()
-        pharmacies.append(pharmacy)
-    script.add_daily_jobs("dispensing", "operations")
-    for day in YEAR:
-        script.add(day, OFFICE_HOUR - 1, "read_list", request={"list": "dispensers", "state": "late"})
-    return script, pharmacies
+def _write_json_record(pharmacy: Pharmacy, fill: Fill) -> dict[str, Any]:
+    first_name, last_name, born_on = _name_patient(pharmacy, fill)
+    patient = {"first_name": first_name, "last_name": last_name, "date_of_birth": born_on, "gender": "F"}
+    address = {"address": "1 EXAMPLE ST", "city": "HARTFORD", "state": "CT", "zip": "06103"}
+    filled_on = str(to_date(fill.filled_day))
+    return {
+        "dispenser": {"dea": pharmacy.dea}, "patient": patient | address,
+        "prescriber": {"dea": "AS1234563", "last_name": "PRESCRIBER", "first_name": "SAM"},
+        "prescription_number": str(fill.number), "written_on": filled_on, "filled_on": filled_on, "refills_authorized": 0,
+        "fill_number": 0, "product_id": "00093005801", "quantity": "9", "days_supply": 3, "payment_type": "04",
+    }  # fmt: skip

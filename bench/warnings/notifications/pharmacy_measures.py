@@ -1,62 +1,117 @@
-"""Compare the follow-up on pharmacies with what they really reported."""
+"""Compare the follow-up on dispensers, as its readers see it, with the fills that are really missing."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from datetime import date
+from typing import Any
 
+from bench.warnings.notifications.incidents import Harm
 from bench.warnings.notifications.measures import Measure
-from bench.warnings.notifications.pharmacies import Pharmacy, Truth
-from bench.warnings.notifications.script import Transcript
+from bench.warnings.notifications.pharmacies import Pharmacy
+from bench.warnings.notifications.script import YEAR, Transcript, to_date
+from bench.warnings.notifications.seasons import Case
 
 _FOLLOW_UP_PAGES = ("admin_pharmacy", "admin_file")
 """The sections of the administrators' daily email that follow up on reporting link to these pages."""
 
 
-def measure_pharmacies(pharmacies: Sequence[Pharmacy], transcript: Transcript) -> list[Measure]:
-    wrongly_overdue = Measure("compliant pharmacies that are ever listed as overdue", "0")
-    wrongly_escalated = Measure("compliant pharmacies that the administrators' daily email ever names")
-    escalated = Measure("failed files and skipped overdue periods that reach administrators", "all")
-    still_overdue = Measure("silent pharmacies that stay overdue after sending an old record")
-    still_pursued = Measure("pharmacies that are still followed up after sending the missing fills")
+@dataclass
+class Observation:
+    """The days on which people were told something about one dispenser."""
+
+    reminders: list[int] = field(default_factory=list)
+    """A daily job emailed the dispenser. The file status report that answers each submission is not counted."""
+    cautions: set[int] = field(default_factory=set)
+    """A patient report had a caution that named it."""
+    tasks: set[int] = field(default_factory=set)
+    """The administrators' email asked them to follow up on it."""
+    volume_tasks: set[int] = field(default_factory=set)
+    """The administrators' email showed a fall in its volume."""
+    listings: set[int] = field(default_factory=set)
+    """The administrators' list of late dispensers had it."""
+    reported_through: date = date.max
+    """The date that the last patient report showed. If it showed none, it set no limit."""
+
+    @property
+    def follow_up_days(self) -> set[int]:
+        """Return the days on which anybody was told that data is missing."""
+        return {*self.reminders, *self.cautions, *self.tasks, *self.listings}
+
+
+def observe(pharmacy: Pharmacy, transcript: Transcript) -> Observation:
+    """Collect what the emails, lists and patient reports of a transcript say about a dispenser."""
+    seen = Observation()
+    for step, result in transcript.results.items():
+        if step.action == "run_jobs":
+            for email in result:
+                _read_email(pharmacy, email, step.day, seen)
+        elif step.action == "read_list" and any(row["number"] == pharmacy.dea for row in result):
+            seen.listings.add(step.day)
+        elif step.action == "read_report":
+            if any(pharmacy.name in caution for caution in result["cautions"]):
+                seen.cautions.add(step.day)
+            seen.reported_through = date.fromisoformat(result["reported_through"].get(pharmacy.dea, str(date.max)))
+    return seen
+
+
+def _read_email(pharmacy: Pharmacy, email: dict[str, Any], day: int, seen: Observation) -> None:
+    if email["recipient"] == pharmacy.email:
+        seen.reminders.append(day)
+    elif email["template"] == "administrators.digest":
+        for section in email["variables"]["sections"]:
+            rows = json.dumps(section["rows"])
+            if section["page"] in _FOLLOW_UP_PAGES and (pharmacy.dea in rows or pharmacy.sender in rows):
+                (seen.volume_tasks if "volume" in section["title"] else seen.tasks).add(day)
+
+
+def measure_pharmacies(observed: Iterable[tuple[Case, Observation]]) -> list[Measure]:
+    """Return the figures. A loss is followed up if it causes a reminder, a task, and a caution that stays."""
+    followed = Measure("lost or failed files that are followed up, if a day has no other evidence", "all")
+    missed = Measure("all lost or failed files that are not followed up, by routine")
+    stuck = Measure("stuck, silent or corrections-only exports that cause a reminder and a task", "all")
+    overstated = Measure('patient reports whose "Reported through" includes a lost day without evidence', "0")
+    disturbed = Measure("dispensers that follow the rules, but get a reminder, a caution or a task", "0")
+    still_open = Measure("follow-ups that are still open a day after all the data has arrived", "0")
+    fallen = Measure("falls in volume that are shown to administrators, and to nobody else", "all")
+    for case, seen in observed:
+        pharmacy = case.pharmacy
+        lost_days = pharmacy.find_days_without_evidence()
+        is_escalated = bool(seen.reminders and seen.tasks)
+        if case.harm is Harm.NONE:
+            disturbed.add(pharmacy.incident or pharmacy.routine, bool(seen.follow_up_days or seen.volume_tasks))
+        elif case.harm is Harm.LOW_VOLUME:
+            fallen.add(pharmacy.incident, bool(seen.volume_tasks) and not seen.follow_up_days)
+        elif case.harm is Harm.NO_NEW_FILLS:
+            stuck.add(pharmacy.incident, is_escalated)
+        elif pharmacy.find_missing_fills():
+            is_followed_up = is_escalated and pharmacy.days[-1] in seen.cautions
+            missed.add(pharmacy.routine, not is_followed_up)
+            if lost_days:
+                followed.add(pharmacy.incident, is_followed_up)
+        else:
+            complete_day = _find_complete_day(pharmacy)
+            still_open.add(pharmacy.incident, any(day > complete_day for day in seen.follow_up_days))
+        if lost_days:
+            overstated.add(pharmacy.incident, seen.reported_through >= to_date(min(lost_days)))
+    return [followed, missed, stuck, overstated, disturbed, still_open, fallen]
+
+
+def _find_complete_day(pharmacy: Pharmacy) -> int:
+    """Return the day on which an incident was repaired. Without a repair, routine files have made up for it."""
+    if pharmacy.recovered_day is not None:
+        return pharmacy.recovered_day
+    failed_days = [submission.day for submission in pharmacy.submissions if submission.damage]
+    return max(failed_days) + 1 if failed_days else pharmacy.days[0]
+
+
+def measure_emails(pharmacies: Iterable[Pharmacy], transcript: Transcript) -> list[Measure]:
+    """Return the number of reminders that each pharmacy got in a year, out of the days of the year."""
+    measures = []
     for pharmacy in pharmacies:
-        judged_days = set(range(pharmacy.judged_from, pharmacy.days[-1] + 1))
-        overdue_days = _find_overdue_days(pharmacy, transcript) & judged_days
-        escalation_days = _find_escalation_days(pharmacy, transcript) & judged_days
-        match pharmacy.truth:
-            case Truth.COMPLIANT:
-                notice_days = _find_email_days(pharmacy, transcript, "submission.overdue")
-                wrongly_overdue.add(pharmacy.kind, bool(overdue_days or notice_days))
-                wrongly_escalated.add(pharmacy.kind, bool(escalation_days))
-            case Truth.UNRESOLVED:
-                escalated.add(pharmacy.kind, bool(escalation_days))
-            case Truth.SILENT:
-                still_overdue.add(pharmacy.kind, overdue_days == judged_days)
-            case Truth.RESOLVED:
-                reminder_days = _find_email_days(pharmacy, transcript, "submission.error_reminder") & judged_days
-                still_pursued.add(pharmacy.kind, bool(overdue_days or escalation_days or reminder_days))
-    return [wrongly_overdue, wrongly_escalated, escalated, still_overdue, still_pursued]
-
-
-def _find_overdue_days(pharmacy: Pharmacy, transcript: Transcript) -> set[int]:
-    """Return the days on which the administrators' list of late pharmacies has this one."""
-    days = set()
-    for day, rows in transcript.find_lists().items():
-        if any(row["number"] == pharmacy.dea for row in rows):
-            days.add(day)
-    return days
-
-
-def _find_escalation_days(pharmacy: Pharmacy, transcript: Transcript) -> set[int]:
-    """Return the days on which the administrators' daily email names the pharmacy or its gateway."""
-    days = set()
-    for email in transcript.find_emails("administrators.digest"):
-        sections = [section for section in email.variables["sections"] if section["page"] in _FOLLOW_UP_PAGES]
-        text = json.dumps(sections)
-        if pharmacy.dea in text or pharmacy.sender in text:
-            days.add(email.day)
-    return days
-
-
-def _find_email_days(pharmacy: Pharmacy, transcript: Transcript, template: str) -> set[int]:
-    return {email.day for email in transcript.find_emails(template) if email.recipient == pharmacy.email}
+        reminders = Measure(f"reminders in a year without zero reports, {pharmacy.routine}", "at most 110")
+        reminders.add(pharmacy.routine, len(observe(pharmacy, transcript).reminders), len(YEAR))
+        measures.append(reminders)
+    return measures

@@ -22,11 +22,18 @@ from workers.scheduling.scheduler import Scheduler
 from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done
 from handlers.sweeps import Sweep, sweeps
-from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted, DispensationZeroReported
-from messages.dispenser import DispenserClosed, DispenserRegistered
+from messages import dispenser as dispenser_messages
+from messages.dispensation import (
+    DispensationFileSubmitted,
+    DispensationRecordsSubmitted,
+    DispensationRecordSubmitted,
+    DispensationZeroReported,
+)
+from messages.dispenser import DispenserExemptionDeclared, DispenserRegistered
 from messages.history_report import ListedPerson
 from messages.list import ListRequested
 from messages.message import Message
+from store.contract import is_postgres
 from tests.helpers import people
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE, Office
@@ -35,7 +42,13 @@ from workers.settings import load_settings
 
 _MESSAGE_TYPES = {
     message_type.kind: message_type
-    for message_type in (DispensationRecordsSubmitted, DispensationZeroReported, DispenserClosed, DispenserRegistered)
+    for message_type in (
+        DispensationRecordSubmitted,
+        DispensationRecordsSubmitted,
+        DispensationZeroReported,
+        DispenserExemptionDeclared,
+        DispenserRegistered,
+    )
 }
 _NEW_EMAILS = "SELECT name, destination, facts FROM outbox WHERE channel = 'mail' AND state = 'due' ORDER BY no"
 _MARK_EMAILS_AS_SENT = "UPDATE outbox SET state = 'sent' WHERE channel = 'mail' AND state = 'due'"
@@ -54,15 +67,23 @@ class _Player:
             await people.link(self.office.store, account_id, supervisor)
 
     async def send_message(self, kind: str, fields: dict[str, Any], sender: str) -> None:
+        if "closed_weekdays" not in _MESSAGE_TYPES[kind].model_fields:  # Releases before 0.7.0 cannot record them.
+            fields.pop("closed_weekdays", None)
         message = _MESSAGE_TYPES[kind].model_validate_json(json.dumps(fields))
         await self._send_valid(message, sender)
 
-    async def send_file(self, body: str, file_name: str, sender: str, is_valid: bool) -> None:
+    async def send_file(self, body: str, file_name: str, sender: str, refusal: str) -> None:
         message = DispensationFileSubmitted(body=body.encode())
         outcome = await self.office.send(message, sender=sender, file_name=file_name)
-        is_as_expected = isinstance(outcome, Done) if is_valid else outcome.code == "file_failed"
-        if not is_as_expected:
+        if refusal != ("" if isinstance(outcome, Done) else outcome.code):
             raise SystemExit(f"A file of {sender} had an unexpected result at {self.office.now}: {outcome}")
+
+    async def dismiss_prescription(self, number: str, contact: str, sender: str) -> None:
+        """Mark a prescription as not dispensed, if the contact's list of errors names it as missing from a failed file."""
+        for error in await self._read_rows({"list": "open_errors", "address": contact}):
+            if any(record["prescription_number"] == number for record in error.get("missing_records") or ()):
+                fields = {"contact": contact, "error_id": error["error_id"], "prescription_number": number}
+                await self._send_valid(dispenser_messages.DispenserErrorDismissed(**fields), sender)
 
     async def search(self, user: str, supervisor: str, typed: list[str], recognized: list[str], opens: bool) -> str:
         """Search for a patient. Return ``not_opened`` if the user left a list that has the patient, or else the outcome."""
@@ -77,6 +98,14 @@ class _Player:
             return "not_opened"
         report = await self.office.choose(user, answer, numbers[0])
         return report.outcome
+
+    async def read_report(self, user: str, typed: list[str]) -> dict[str, Any]:
+        """Return the cautions of a patient report, and the date through which it says each pharmacy has reported."""
+        report = (await self.office.ask(user, *typed)).report
+        if report is None:
+            return {"cautions": [], "reported_through": {}}
+        dates = {pharmacy.dea: str(pharmacy.reported_to) for pharmacy in report.pharmacies if pharmacy.reported_to}
+        return {"cautions": [caution.text for caution in report.cautions], "reported_through": dates}
 
     async def run_jobs(self, features: list[str]) -> list[dict[str, Any]]:
         """Bring the projection up to date, run the daily jobs of some features, and return the emails that they wrote."""
@@ -93,8 +122,11 @@ class _Player:
 
     async def read_list(self, request: dict[str, str]) -> list[dict[str, Any]]:
         """Return the rows of all pages of an administrator's list."""
+        return await self._read_rows(request | {"administrator": self.office.programme.administrators[0]})
+
+    async def _read_rows(self, request: dict[str, str]) -> list[dict[str, Any]]:
         key = make_key()
-        fields = request | {"administrator": self.office.programme.administrators[0], "answer_key": public_part(key)}
+        fields = request | {"answer_key": public_part(key)}
         items = []
         while True:
             outcome = await self._send_valid(ListRequested.model_validate(fields), "portal")
@@ -129,7 +161,9 @@ async def _play(script: dict[str, Any]) -> list[Any]:
     programme = replace(OFFICE, policy=policy, submitters=script["sender_addresses"])
     results = []
     async with open_store(load_settings(store=os.environ["PMP_STORE"])) as store:
-        await change(store, "PRAGMA synchronous=OFF")
+        await store.migrate()
+        if not is_postgres(os.environ["PMP_STORE"]):
+            await change(store, "PRAGMA synchronous=OFF")
         await use_patient_secret(store)
         player = _Player(Office(store, programme))
         for step in script["steps"]:

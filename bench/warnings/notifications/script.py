@@ -5,6 +5,7 @@ Days are numbered as in the patients' stories: the last day of the year is 0, an
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import shutil
@@ -12,7 +13,8 @@ import subprocess
 import sys
 import tempfile
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import AsyncExitStack, contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta
 from pathlib import Path
@@ -20,10 +22,12 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from bench.warnings.story import CLINIC, TODAY, Story, dispenser
+from tests.helpers.postgres import own_database
 
 FIRST_DAY = -365
 YEAR = range(FIRST_DAY, 1)
 SETUP_HOUR, NIGHTLY_FILE_HOUR, JOBS_HOUR, OFFICE_HOUR, EVENING_HOUR = 0, 3, 9, 12, 22
+_PLAYER = Path(__file__).with_name("player.py")
 _TIME_ZONE = ZoneInfo("America/New_York")
 
 
@@ -142,27 +146,45 @@ class Version:
 
     code: Path
     """The root of its checkout."""
-    empty_database: Path
-    """A SQLite database of this version that has only the drug table."""
+    empty_database: Path | None = None
+    """A SQLite database of this version that has only the drug table. Without it, the drug table is empty too."""
+    postgres_url: str = ""
+    """The PostgreSQL server on which to create an empty database instead."""
 
-    def play(self, script: Script) -> Transcript:
-        """Play a script in a process of its own, on a copy of the empty database."""
+    def play(self, script: Script, *, player: Path = _PLAYER, keep_as: Path | None = None) -> Transcript:
+        """Play a script in a process of its own, on a copy of the empty database.
+
+        ``player`` is the program that performs the actions. ``keep_as`` is where to leave the SQLite database afterward.
+        """
         steps = sorted(script.steps, key=lambda step: (step.day, step.hour))
         content = {
             "settings": script.settings,
             "sender_addresses": script.sender_addresses,
             "steps": [_encode_step(step) for step in steps],
         }
-        with tempfile.TemporaryDirectory(prefix="pmp-bench-") as folder:
-            database = shutil.copy(self.empty_database, folder)
+        with tempfile.TemporaryDirectory(prefix="pmp-bench-") as folder, self._create_database(folder) as database:
             script_path = Path(folder, "script.json")
             results_path = Path(folder, "results.json")
             script_path.write_text(json.dumps(content))
             environment = os.environ | {"PMP_STORE": database, "PYTHONPATH": str(self.code)}
-            command = [sys.executable, "-P", Path(__file__).with_name("player.py").resolve(), script_path, results_path]
+            command = [sys.executable, "-P", player.resolve(), script_path, results_path]
             subprocess.run(command, env=environment, cwd=folder, check=True)
             results = json.loads(results_path.read_text())
+            if keep_as:
+                shutil.move(database, keep_as)
         return Transcript(dict(zip(steps, results, strict=True)))
+
+    @contextmanager
+    def _create_database(self, folder: str) -> Iterator[str]:
+        if not self.postgres_url:
+            yield shutil.copy(self.empty_database, folder) if self.empty_database else f"{folder}/empty.db"
+            return
+        with asyncio.Runner() as runner:
+            stack = AsyncExitStack()
+            try:
+                yield runner.run(stack.enter_async_context(own_database(self.postgres_url, f"bench_{os.getpid()}")))
+            finally:
+                runner.run(stack.aclose())
 
 
 def _encode_step(step: Step) -> dict[str, Any]:

@@ -40,7 +40,7 @@ EXPECTED: Mapping[str, tuple[History, Days | None]] = {
     # by name: what was, then the first day not covered and the business days since its deadline, on Wednesday the 24th
     "silent": (History(), (2, 14)),
     "reports": (History(23), None),
-    "silent since the holiday": (History(18), (19, 2)),
+    "silent since the holiday": (History(18), (22, 1)),
     "has until midnight": (History(22), None),
     "nothing to report": (History(1, [(2, 23)]), None),
     "nothing to report, piece by piece": (History(1, [(12, 23), (9, 11), (2, 8)]), None),

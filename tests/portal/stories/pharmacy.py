@@ -53,7 +53,7 @@ async def test_story_9_a_pharmacy_corrects_a_record_that_no_other_can_see_or_voi
     await press(page, "Submissions")
     await press(page, "Submit a zero report")
     idle_on = own.now.date() - timedelta(days=1)
-    await fill(page, {"Start date": idle_on, "End date": idle_on, "No controlled substances": True})
+    await fill(page, {"Start date": idle_on, "End date": idle_on, "No reportable prescriptions": True})
     await check(page)
     await press(page, "Submit zero report")
     await expect(page.get_by_role("status")).to_contain_text("has been accepted")

@@ -1,17 +1,12 @@
 """The notification benchmark finds false and missing notifications, and none where the product is right."""
 
-from pathlib import Path
-
 import pytest
 
 from bench.warnings.notifications.alerts import compare_alerts, measure_alerts
-from bench.warnings.notifications.pharmacies import Pharmacy, Truth
-from bench.warnings.notifications.pharmacy_measures import measure_pharmacies
 from bench.warnings.notifications.prescriber_measures import measure_missed_reviews, measure_reminders
 from bench.warnings.notifications.prescribers import Behavior, Practice, Prescriber, Prescription, Searches, Treatment
-from bench.warnings.notifications.script import JOBS_HOUR, OFFICE_HOUR, Script, Step, Transcript, Version
+from bench.warnings.notifications.script import JOBS_HOUR, OFFICE_HOUR, Step, Transcript
 from bench.warnings.story import Story
-from tests.helpers.databases import create_tables
 
 _PRESCRIBER = Prescriber("doctor", {"dea": "AS1234563", "npi": "1234567893"})
 
@@ -88,33 +83,3 @@ def test_only_alerts_beyond_those_that_are_due_count_as_repeated():
     assert _summarize(delivered) == (2, 2)
     assert _summarize(compare_alerts([story], three_alerts, baseline=three_alerts)) == (1, 1)
     assert _summarize(compare_alerts([story], Transcript({}), baseline=three_alerts)) == (0, 1)
-
-
-@pytest.mark.parametrize(("page", "escalations"), [("admin_file", 1), ("admin_sender", 0)])
-def test_only_a_follow_up_section_brings_a_failed_file_to_administrators(page, escalations):
-    pharmacy = Pharmacy(0, "a file is cut off", Truth.UNRESOLVED, Script())
-    sections = [{"page": page, "rows": [f"sent by {pharmacy.sender}"]}]
-    transcript = _make_emails("administrators.digest", "a@example.org", {-5: {"sections": sections}})
-
-    _, _, escalated, _, _ = measure_pharmacies([pharmacy], transcript)
-
-    assert _summarize(escalated) == (escalations, 1)
-
-
-def test_a_played_script_shows_which_pharmacy_the_product_lists_as_overdue(tmp_path):
-    script = Script()
-    days = range(-6, 1)
-    reporting = Pharmacy(0, "reports", Truth.COMPLIANT, script, days)
-    silent = Pharmacy(1, "is silent", Truth.COMPLIANT, script, days)
-    reporting.register()
-    silent.register()
-    reporting.send_nightly(days[:-1])
-    script.add(0, JOBS_HOUR, "run_jobs", features=["dispensing"])
-    script.add(0, OFFICE_HOUR, "read_list", request={"list": "dispensers", "state": "late"})
-    version = Version(Path(__file__).parents[3], create_tables(tmp_path / "empty.db"))
-
-    transcript = version.play(script)
-
-    wrongly_overdue, *_ = measure_pharmacies([reporting, silent], transcript)
-    assert wrongly_overdue.counts == {"reports": 0, "is silent": 1}
-    assert [email.recipient for email in transcript.find_emails("submission.overdue")] == [silent.email]

@@ -1,14 +1,6 @@
-"""`pmp submissions`: show the files and records that pharmacies sent, and their status reports (rules 46, 47 in docs/rules.md).
+"""`pmp submissions`: show the files and records that pharmacies sent, and their status reports (rules 46, 47).
 
-A submission is one file in the ASAP format, or one list of records. Its status report has counts for each pharmacy, and the
-validation errors (``faults``). Its verdict refines its status: it may be a test, a zero report (nothing was dispensed), or a
-void of an earlier transaction. Other commands also use this module to print the workers' replies.
-
-A pharmacy is identified by its DEA number, its National Provider Identifier (NPI), or its number from the National Council for
-Prescription Drug Programs (NCPDP). ``transaction_control`` is the sender's own number for a file, and ``open_errors`` counts
-its records that still need correction.
-
-``seq`` is a message's sequence number in the inbox.
+Other commands also use this module to print the workers' replies.
 """
 
 from __future__ import annotations
@@ -153,7 +145,8 @@ async def report_(no: Number, /, *, json: AsJson = False) -> None:
 def _format_status(row: Row) -> str:
     """Return the status, and the type of a submission without records to store."""
     submission_type = row["verdict"] if row["verdict"] in ("zero_report", "test", "void") else ""
-    return _replace_underscores(f"{row['status']} ({submission_type})" if submission_type else row["status"])
+    status = "rejected" if row["status"] == "refused" else row["status"]
+    return _replace_underscores(f"{status} ({submission_type})" if submission_type else status)
 
 
 async def _load_submission(number: int) -> Row:

@@ -39,7 +39,7 @@ async def test_the_limits_of_a_file_are_settings(bench_of: OpenBench, numbers: d
 async def test_rule_47_how_many_faults_are_listed_is_a_setting(bench_of: OpenBench) -> None:
     """The report always has their full number."""
     bench = await bench_of(faults_listed_max=2)
-    report = await hand_in(bench, file("T1", *(dispensing(f"{number}", DSP05="20260611") for number in range(3))))
+    report = await hand_in(bench, file("T1", *(dispensing(f"{number}", DSP12="77") for number in range(3))))
     assert (len(report["faults"]), report["faults_total"]) == (2, 3)
 
 
@@ -56,7 +56,7 @@ async def test_check_r09_an_ndc_may_have_twelve_digits(bench_of: OpenBench) -> N
         dispensing("3", DSP08="999010000201", **short), dispensing("4", DSP08="99901000101"),
     ]  # fmt: skip
     report = await hand_in(bench, file("T1", *records))
-    wanted = [("R09", "error", "4"), ("R28", "warning", "1"), ("R28", "warning", "2"), ("R09", "warning", "3")]
+    wanted = [("R09", "error", "4"), ("R09", "warning", "3"), ("R28", "warning", "1"), ("R28", "warning", "2")]
     assert faults(report) == wanted
     report = await hand_in_list(bench, "L1", json_record("5", product_id="999010-0001-99", days_supply=2))
     assert await kept(bench, "product_id, marks") == [

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from calendar import MONDAY, THURSDAY, TUESDAY
 from datetime import date, datetime, timedelta
 from zoneinfo import ZoneInfo
 
@@ -14,7 +15,6 @@ from handlers.dispensing.deadlines import (
     compute_next_deadline,
     compute_overdue_cutoff,
     due_on,
-    extend_coverage,
 )
 from handlers.program.dates import is_business_day
 from handlers.program.policy import Policy
@@ -86,47 +86,19 @@ def june(day: int) -> date:
 
 
 @pytest.mark.parametrize(
-    ("kind", "covered_to", "periods", "reached"),
+    ("kind", "dispensed_on", "closed_weekdays", "due"),
     [
-        ("pharmacy", 9, [], 9),
-        ("pharmacy", 9, [(10, 11)], 11),
-        ("pharmacy", 9, [(11, 12)], 9),  # Wednesday is left out
-        ("pharmacy", 9, [(11, 12), (15, 15), (10, 10)], 15),  # it is covered, whatever came first
-        ("pharmacy", 9, [(1, 30)], 30),
-        ("pharmacy", 9, [(1, 5), (8, 9)], 9),
-        ("pharmacy", 9, [(10, 16), (11, 12), (17, 17)], 17),
-        ("pharmacy", 12, [(15, 15)], 15),  # a weekend is no gap
-        ("pharmacy", 12, [(14, 14)], 14),
-        ("pharmacy", 12, [(16, 16)], 12),
-        ("practitioner", 18, [(22, 22)], 22),  # nor is a holiday before it
-        ("practitioner", 18, [(23, 23)], 18),
-        ("veterinarian", 9, [(16, 20)], 20),  # its week is over on the 16th
-        ("veterinarian", 9, [(17, 20)], 9),
+        ("pharmacy", 12, (MONDAY,), 16),
+        ("pharmacy", 12, (MONDAY, TUESDAY), 17),
+        ("pharmacy", 12, (TUESDAY,), 15),
+        ("pharmacy", 17, (THURSDAY,), 22),  # The next day is a holiday.
+        ("veterinarian", 8, (MONDAY,), 15),
     ],
 )
-def test_rule_42_a_period_covers_its_own_days_and_none_before(
-    kind: DispenserKind, covered_to: int, periods: list[tuple[int, int]], reached: int
-) -> None:
-    """Days after a gap count when the gap is closed."""
-    given = [(june(begins), june(ends)) for begins, ends in periods]
-    assert extend_coverage(kind, june(covered_to), given, POLICY) == june(reached)
-
-
-SPANS = st.lists(st.tuples(st.integers(1, 30), st.integers(0, 5)), max_size=8)
-
-
-@given(st.integers(1, 20), SPANS)
-def test_rule_42_the_first_missing_day_is_exact(covered_to: int, spans: list[tuple[int, int]]) -> None:
-    """Every business day before it is covered."""
-    periods = [(june(begins), june(begins) + timedelta(days=longer)) for begins, longer in spans]
-    reached = extend_coverage("pharmacy", june(covered_to), periods, POLICY)
-    covered = {begins + timedelta(days=n) for begins, ends in periods for n in range((ends - begins).days + 1)}
-    before = {june(covered_to) + timedelta(days=n + 1) for n in range((reached - june(covered_to)).days)}
-    assert {day for day in before if is_business_day(day, POLICY)} <= covered
-    day = reached + timedelta(days=1)
-    while day not in covered and not is_business_day(day, POLICY):
-        day += timedelta(days=1)
-    assert day not in covered
+def test_rule_40_a_deadline_on_a_closed_weekday_moves_except_for_a_veterinarian(
+    kind, dispensed_on, closed_weekdays, due
+):
+    assert due_on(kind, june(dispensed_on), POLICY, closed_weekdays) == june(due)
 
 
 @pytest.mark.parametrize(

@@ -26,8 +26,8 @@ async def reminder_days(bench: Bench, *days: date) -> list[tuple[str, int]]:
     found = []
     for day in days:
         for one in await bench.sweep(day, "overdue_dispensers"):
-            assert one.destination == "pharmacy@example.org"
-            found.append((f"{day:%a %d}", int(str(one.facts["days_overdue"]))))
+            if one.destination == "pharmacy@example.org":
+                found.append((f"{day:%a %d}", int(str(one.facts["days_overdue"]))))
     return found
 
 
@@ -70,7 +70,7 @@ async def test_rule_42_the_administrators_digest_lists_who_stayed_overdue(bench:
     await bench.sweep(date(2026, 6, 26), "administrators_digest")
     assert bench.digest == {
         "Overdue submissions (1)": [
-            "EXAMPLE PHARMACY (AB1234563), 860-555-0123, pharmacy@example.org: submission was due on Wednesday, June 17, 2026"
+            "EXAMPLE PHARMACY (AB1234563), 860-555-0123, pharmacy@example.org: no data reported for June 16 to June 24, 2026"
         ]
     }
 
@@ -85,9 +85,11 @@ async def test_rule_42_the_notice_names_the_first_day_not_covered(bench: Bench) 
     """And the deadline."""
     bench.now = at(19)
     await register(bench)
-    (notice,) = await bench.sweep(date(2026, 6, 23), "overdue_dispensers")
-    assert (notice.facts["missing_from"], notice.facts["due_on"]) == ("2026-06-20", "2026-06-22")
-    assert "dispensed on Saturday, June 20, 2026." in " ".join(build_preview(bench.written[-1]).text.split())
+    (notice,) = await bench.sweep(date(2026, 6, 24), "overdue_dispensers")
+    assert (notice.facts["missing_from"], notice.facts["due_on"]) == ("2026-06-22", "2026-06-23")
+    text = " ".join(build_preview(bench.written[-1]).text.split())
+    assert "for these dates: - June 22, 2026 To end these reminders, please submit the prescriptions" in text
+    assert "submit a zero report for these dates" in text
 
 
 async def test_rule_42_a_reminder_of_a_missed_sweep_is_sent_later(bench: Bench) -> None:
@@ -97,18 +99,26 @@ async def test_rule_42_a_reminder_of_a_missed_sweep_is_sent_later(bench: Bench) 
     assert await reminder_days(bench, date(2026, 7, 6), date(2026, 7, 7)) == [("Mon 06", 11)]
 
 
-async def test_rule_42_a_submission_covers_what_was_dispensed_before(bench: Bench) -> None:
-    """A report made on Wednesday covers Tuesday. So the next deadline is on Thursday."""
+async def test_rule_42_a_submission_covers_the_days_of_its_records(bench: Bench) -> None:
+    """With Tuesday's fill, the next deadline is on Thursday. The first reminder does not wait for a business day."""
     await register(bench)
     bench.now = at(17)
-    await hand_in(bench, file("T1", dispensing("1"), created_at=at(17, 10)))
-    assert await reminder_days(bench, *from_monday(8)) == [("Mon 22", 1)]
+    await hand_in(bench, file("T1", dispensing("1", DSP05="20260616"), created_at=at(17, 10)))
+    assert await reminder_days(bench, *from_monday(8)) == [("Fri 19", 1)]
 
 
 async def test_rule_42_a_record_of_today_covers_today(bench: Bench) -> None:
     await register(bench)
     bench.now = at(17)
-    await hand_in(bench, file("T1", dispensing("1", DSP05="20260617"), created_at=at(17, 14)))
+    await hand_in(
+        bench,
+        file(
+            "T1",
+            dispensing("1", DSP05="20260617", DSP03="20260616"),
+            dispensing("2", DSP05="20260616"),
+            created_at=at(17, 14),
+        ),
+    )
     assert await reminder_days(bench, *from_monday(8)) == []
     assert await reminder_days(bench, date(2026, 6, 23)) == [("Tue 23", 1)]
 
@@ -119,49 +129,18 @@ async def test_rule_42_a_zero_report_covers_its_period(bench: Bench) -> None:
     await register(bench)
     bench.now = at(15)
     await zero(bench, date(2026, 6, 10), date(2026, 6, 12))
-    assert await reminder_days(bench, date(2026, 6, 15)) == []
-    assert await reminder_days(bench, date(2026, 6, 16)) == [("Tue 16", 1)]
+    assert await reminder_days(bench, *from_monday(3)) == [("Wed 17", 1)]
 
 
-@pytest.mark.parametrize("first", ["gap", "later"])
-async def test_rule_42_a_zero_report_does_not_close_a_gap_before_it(bench: Bench, first: str) -> None:
-    """Its days count when the gap is closed."""
+async def test_rule_42_a_zero_report_does_not_close_a_gap_before_it(bench: Bench) -> None:
     bench.now = at(8)
     await register(bench)
-    bench.now = at(16)
-    if first == "gap":
-        await zero(bench, date(2026, 6, 10), date(2026, 6, 12))
-        assert await reminder_days(bench, date(2026, 6, 12), date(2026, 6, 16)) == [("Fri 12", 2), ("Tue 16", 4)]
-        await zero(bench, date(2026, 6, 9), date(2026, 6, 9))
-    else:
-        await zero(bench, date(2026, 6, 9), date(2026, 6, 9))
-        await zero(bench, date(2026, 6, 10), date(2026, 6, 12), PHA03="", PHA01="")
-    assert await reminder_days(bench, date(2026, 6, 16)) == [("Tue 16", 1)]
-    await zero(bench, date(2026, 6, 16), date(2026, 6, 16))  # Monday is left out, the weekend is no gap
-    assert [one.missing_from for one in await long_overdue(bench, date(2026, 6, 25))] == [date(2026, 6, 13)]
-    await zero(bench, date(2026, 6, 15), date(2026, 6, 15))
-    assert await reminder_days(bench, date(2026, 6, 18), date(2026, 6, 22)) == [("Mon 22", 1)]
-
-
-async def test_rule_42_zero_reports_extend_the_covered_days_at_once(bench: Bench) -> None:
-    bench.now = at(8)
-    await register(bench)
-    bench.now = at(17)
-    for begins, ends, covered_to in ((11, 12, 8), (16, 16, 8), (9, 10, 12), (15, 15, 16)):
-        await zero(bench, date(2026, 6, begins), date(2026, 6, ends))
-        (row,) = await (await bench.store._reader.execute("SELECT covered_to FROM dispensers")).fetchall()
-        assert row[0] == f"2026-06-{covered_to:02}"
-
-
-async def test_rule_42_a_submission_closes_every_gap_before_it(bench: Bench) -> None:
-    """Then later zero reports count at once."""
-    bench.now = at(8)
-    await register(bench)
-    bench.now = at(17)
-    await zero(bench, date(2026, 6, 15), date(2026, 6, 17))
-    await hand_in(bench, file("T1", dispensing("1"), created_at=at(13, 14)))
-    assert await reminder_days(bench, date(2026, 6, 17), date(2026, 6, 22)) == []
-    assert await reminder_days(bench, date(2026, 6, 23)) == [("Tue 23", 1)]
+    bench.now = at(15)
+    await zero(bench, date(2026, 6, 10), date(2026, 6, 12), PHA03="", PHA01="")
+    assert await reminder_days(bench, MONDAY) == [("Mon 15", 3)]
+    await zero(bench, date(2026, 6, 9), date(2026, 6, 9))
+    assert await reminder_days(bench, *from_monday(3)) == [("Wed 17", 1)]
+    assert bench.mails[-1].facts["missing_days"] == "June 15, 2026"
 
 
 async def test_rule_41_a_veterinarian_has_seven_days(bench: Bench) -> None:
@@ -173,20 +152,21 @@ async def test_rule_41_a_veterinarian_has_seven_days(bench: Bench) -> None:
 
 
 async def test_rule_42_a_json_record_is_a_report_too(bench: Bench) -> None:
-    """It covers the days before it was sent."""
     await register(bench)
     bench.now = at(17)
-    message = DispensationRecordSubmitted.model_validate_json(json.dumps(json_record(dispenser={"npi": "1234567893"})))
+    message = DispensationRecordSubmitted.model_validate_json(
+        json.dumps(json_record(dispenser={"npi": "1234567893"}, filled_on="2026-06-16"))
+    )
     assert isinstance(await bench.send(message), Done)
-    assert await reminder_days(bench, *from_monday(8)) == [("Mon 22", 1)]
+    assert await reminder_days(bench, *from_monday(8)) == [("Fri 19", 1)]
 
 
-async def test_rule_42_a_file_whose_records_all_fail_covers_its_days(bench: Bench) -> None:
+async def test_rule_42_a_day_whose_records_all_fail_gets_no_second_reminder(bench: Bench) -> None:
     """There are reminders about its records instead (rule 47)."""
     await register(bench)
     bench.now = at(17)
-    await hand_in(bench, file("T1", dispensing("1", DSP09="none"), created_at=at(17, 10)))
-    assert await reminder_days(bench, *from_monday(5)) == []
+    await hand_in(bench, file("T1", dispensing("1", DSP05="20260616", DSP09="none"), created_at=at(17, 10)))
+    assert await reminder_days(bench, *from_monday(4)) == []
     assert [one.name for one in await bench.sweep(date(2026, 6, 18), "error_reminders")] == [
         "submission.error_reminder"
     ]
@@ -195,8 +175,8 @@ async def test_rule_42_a_file_whose_records_all_fail_covers_its_days(bench: Benc
 @pytest.mark.parametrize(
     ("verdict", "body"),
     [
-        ("failed", file("T1", dispensing("1"), created_at=at(17, 10)).replace(b"TT*", b"XX*")),
-        ("test", as_test(file("T1", dispensing("1"), created_at=at(17, 10)))),
+        ("failed", file("T1", dispensing("1", DSP05="20260616"), created_at=at(17, 10)).replace(b"TT*", b"XX*")),
+        ("test", as_test(file("T1", dispensing("1", DSP05="20260616"), created_at=at(17, 10)))),
         ("void", write_void("4.2B", "T0", at(17, 10))),
     ],
 )
@@ -220,7 +200,7 @@ async def test_rule_61_a_file_of_another_submitter_covers_nothing(bench: Bench, 
     """Even if a number of the pharmacy is wrong in it."""
     await register(bench, submitters=("chain",))
     bench.now = at(17)
-    body = file("T1", dispensing("1"), created_at=at(17, 10), **pharmacy)
+    body = file("T1", dispensing("1", DSP05="20260616"), created_at=at(17, 10), **pharmacy)
     await bench.send(DispensationFileSubmitted(body=body), sender="gateway")
     assert await reminder_days(bench, *from_monday(5)) == [("Thu 18", 1)]
 

@@ -110,14 +110,14 @@ async def test_checks_of_the_register_hold_for_lists_and_single_records(bench: B
     assert faults(report) == [
         ("R09", "warning", "1"),
         ("R22", "error", "2"),
-        ("R31", "warning", "3"),
         ("R28", "warning", "4"),
+        ("R31", "warning", "3"),
     ]
     assert [fault["field"] for fault in report["faults"]] == [
         "product_id",
         "prescriber.dea",
-        "filled_on",
         "days_supply",
+        "filled_on",
     ]
     again = [json_record(f"1{place}", **{k: v for k, v in one.items() if k != "prescription_number"})
              for place, one in enumerate(records)]  # fmt: skip

@@ -209,8 +209,8 @@ async def test_rule_47_a_fault_names_its_pharmacy_where_there_are_many(bench: Be
     header, *rows = attached(bench)["faults.csv"]
     named = [(row["check"], row["pharmacy"]) for row in (dict(zip(header, row, strict=True)) for row in rows)]
     assert named == [
-        ("R11", "DEA AB1234563"), ("R20", "NCPDP 0700012"), ("R11", "NCPDP 0700012"), ("R31", "NCPDP 0700012"),
-        ("R29", "NCPDP 0700012"),
+        ("R11", "DEA AB1234563"), ("R20", "NCPDP 0700012"), ("R11", "NCPDP 0700012"), ("R29", "NCPDP 0700012"),
+        ("R31", "NCPDP 0700012"),
     ]  # fmt: skip
     _, alone = await text_of(bench, file("T2", dispensing("9", **BAD)))
     assert "Prescription 9, filled on June 12, 2026: " in alone

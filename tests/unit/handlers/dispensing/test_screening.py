@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from datetime import UTC, date, datetime, timedelta
 from typing import Any
 
@@ -345,9 +346,38 @@ async def test_rule_43_records_during_an_exemption_are_marked(bench: Bench) -> N
 
 async def test_faults_beyond_the_list_are_counted(bench: Bench) -> None:
     """The report lists a hundred faults and the number of all."""
-    report = await hand_in(bench, file("T1", *(dispensing(f"{n}", DSP05="20260611") for n in range(130))))
+    report = await hand_in(bench, file("T1", *(dispensing(f"{n}", DSP12="77") for n in range(130))))
     assert (len(report["faults"]), report["faults_total"]) == (100, 130)
     assert counts_above_zero(report) == {"stored": 130, "with_warnings": 130}
+
+
+async def test_late_records_get_one_line_after_the_warnings_that_need_action(bench: Bench) -> None:
+    await load_drugs(bench)
+    await hand_in(bench, file("T0", dispensing("changed", DSP09="60")))
+    late = [dispensing(f"{n}", DSP05="20260611") for n in range(120)]
+    others = [dispensing("changed", "01", DSP09="30"), dispensing("unknown", DSP08=UNLISTED)]
+    report = await hand_in(bench, file("T1", *late, *others))
+    *first, last = faults(report)
+    assert {("R09", "warning", "unknown"), ("R32", "warning", "changed")} <= set(first)
+    assert last == ("R31", "warning", "0")
+    assert "120 records" in report["faults"][-1]["message"]
+    assert report["faults_total"] == len(report["faults"]) < 10
+
+
+@pytest.mark.parametrize(
+    ("frequent", "expected"),
+    [({"DSP12": "77"}, {"R13": 50, "R09": 50}), ({"DSP10": "2"}, {"R28": 40, "R09": 60})],
+)
+async def test_a_frequent_warning_hides_no_other(
+    bench: Bench, frequent: dict[str, str], expected: dict[str, int]
+) -> None:
+    """Two checks that need action share the list. R28 needs none, so it gets only the room that is left."""
+    await load_drugs(bench)
+    first = [dispensing(f"A{n}", **frequent) for n in range(120)]
+    unknown_drugs = [dispensing(f"B{n}", DSP08=UNLISTED) for n in range(60)]
+    report = await hand_in(bench, file("T1", *first, *unknown_drugs))
+    assert Counter(check for check, _, _ in faults(report)) == expected
+    assert (faults(report)[0][0] == "R09", report["faults_total"]) == ("R28" in expected, 180)
 
 
 async def test_errors_are_listed_before_warnings(bench: Bench) -> None:

@@ -49,7 +49,7 @@ def test_rule_47_submissions_are_listed_the_newest_first(pmp: Pmp) -> None:
     rows = json.loads(pmp("submissions", "list", "--json")[1])
     assert [(row["no"], row["sender"], row["status"], row["open_errors"]) for row in rows] == [
         (3, "third", "partly_accepted", 0),
-        (2, "other", "refused", 1),  # A file that failed completely is one open error.
+        (2, "other", "refused", 0),  # A file that is not ASAP opens no error.
         (1, "gateway", "partly_accepted", 1),
     ]
     for argv in (["--sender", "gateway"], ["--status", "partly_accepted", "--before", "3"], ["--before", "2"]):
@@ -57,6 +57,7 @@ def test_rule_47_submissions_are_listed_the_newest_first(pmp: Pmp) -> None:
     table = pmp("submissions", "list")[1]
     assert "T1" in table
     assert "partly accepted (test)" in table
+    assert ("rejected" in table, "refused" in table) == (True, False)
 
 
 def test_rule_47_one_is_shown_with_its_counts_and_its_report(pmp: Pmp) -> None:

@@ -1,17 +1,4 @@
-"""Let administrators maintain the register of dispensers: find, add, change, exempt and close them.
-
-A *dispenser* is a pharmacy or practice that must report what it dispenses. It is identified by a DEA, NPI or NCPDP
-number. Its *contacts* are email addresses that may report through the portal. A *sender* or *submitter* is the login of
-a system that may submit files for it; the portal's own login is one of them.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. Its keyword
-arguments add to or replace the form's values. The second argument of ``@page`` is the permission that a user needs.
-
-A DEA number is a Drug Enforcement Administration registration, and an NPI is a National Provider Identifier. NCPDP is
-the National Council for Prescription Drug Programs, which issues pharmacy IDs.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
-"""
+"""Let administrators maintain the register of dispensers: find, add, change, exempt and close them."""
 
 from __future__ import annotations
 
@@ -26,6 +13,7 @@ from starlette.responses import Response
 
 from messages.dispenser import (
     FURTHER_CONTACTS_MAX,
+    WEEKDAYS,
     DispenserChanged,
     DispenserClosed,
     DispenserExemptionDeclared,
@@ -134,6 +122,16 @@ _DETAIL_FIELDS: Final[Sequence[Field | Group]] = (
         ),
         Text("contact_phone", "Phone number", type="tel", is_optional=True, is_short=True),
     ),
+    Choice(
+        "closed_weekdays",
+        "Days closed every week",
+        hint="No submission is required for these days, and a deadline that falls on one moves to the next open business "
+        "day. This does not change a veterinarian’s weekly deadline.",
+        options={weekday: weekday.capitalize() for weekday in WEEKDAYS},
+        is_multiple=True,
+        is_optional=True,
+        errors={"not_valid": "Leave at least one day from Monday to Friday unselected."},
+    ),
 )
 
 
@@ -145,6 +143,7 @@ def _validate_details(form: Form) -> dict[str, Any]:
     return {
         "facility": None if facility == "none" else facility,
         "further_contacts": form.values.get("further_contacts") or [],
+        "closed_weekdays": form.values.get("closed_weekdays") or [],
     }
 
 

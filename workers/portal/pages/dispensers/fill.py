@@ -8,10 +8,6 @@ errors and warnings.
 
 No page reads more of a stored fill than its key. Answers reach the next form by POST, never in a URL or a cookie.
 Each form posts its name in the hidden input ``_form``, and the main form has the default name "form".
-
-The second argument of ``@page`` says who may open the page.
-
-PAT is the ASAP patient segment. PAT23 is field 23 of PAT.
 """
 
 from __future__ import annotations
@@ -88,8 +84,8 @@ async def how_to_report(context: RequestContext) -> Response:
     """Lead to the form, or say how to become able to use it."""
     if context.visitor is not None and "pharmacy" in context.visitor.rights:
         return context.redirect("/reports/fill")
-    days = (await context.read_one("programme", ListedProgramme)).veterinarian_report_days
-    return context.render("pharmacy/how.html", "How to report dispensations", report_days=days)
+    programme = await context.read_one("programme", ListedProgramme)
+    return context.render("pharmacy/how.html", "How to report dispensations", programme=programme)
 
 
 @page("/reports/fill", "signed_in")

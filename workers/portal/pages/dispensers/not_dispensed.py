@@ -1,4 +1,4 @@
-"""Let a pharmacy confirm that a rejected record was never dispensed.
+"""Let a pharmacy confirm that a rejected record was never dispensed, or that a rejected file was sent again.
 
 A rejected record remains an *open error*, with reminders, until it is corrected or dismissed here.
 """
@@ -25,27 +25,48 @@ _BACK: Final = ("Submissions", "/reports")
 @page("/reports/not-dispensed", "pharmacy")
 async def confirm_not_dispensed(context: RequestContext) -> Response:
     """Close the error after one confirmation. The prescription number is posted, so that it stays out of the URL."""
-    error_id = context.posted.get("error_id")
-    if not (error_id.isascii() and error_id.isdecimal() and len(error_id) < 19):  # It must fit into 64 bits.
+    error_id = _read_error_id(context)
+    if error_id is None:
         return context.redirect("/reports")
     prescription_number = context.posted.get("prescription_number")
+    of_file = context.posted.get("of_file")  # The error is that of a failed file, which may await other records too.
     form = Form(
         context,
         Hidden("error_id", is_sent=False),
-        Hidden("prescription_number", is_optional=True, is_sent=False),
+        Hidden("prescription_number", is_optional=not of_file, is_sent=bool(of_file)),
+        Hidden("of_file", is_optional=True, is_sent=False),
         button="Dismiss error",
-        initial={"error_id": error_id, "prescription_number": prescription_number},
+        initial={"error_id": str(error_id), "prescription_number": prescription_number, "of_file": of_file},
     )
-    if await form.send(DispenserErrorDismissed, error_id=int(error_id)):
+    if await form.send(DispenserErrorDismissed, error_id=error_id):
         return context.redirect("/reports", "The error has been dismissed.")
     return context.render(
         "pharmacy/not_dispensed.html",
         "Mark as not dispensed",
         form=form,
-        error=await _find_error(context, int(error_id), prescription_number),
+        error=await _find_error(context, error_id, prescription_number),
+        prescription_number=prescription_number,
+        is_of_file=bool(of_file),
         answers_of=prefill_from_fill,
         back=_BACK,
     )
+
+
+@page("/reports/resubmitted", "pharmacy")
+async def confirm_resubmitted(context: RequestContext) -> Response:
+    """End the wait for the unreadable records of a failed file, after one confirmation."""
+    error_id = _read_error_id(context)
+    if error_id is None:
+        return context.redirect("/reports")
+    form = Form(context, Hidden("error_id", is_sent=False), button="Confirm", initial={"error_id": str(error_id)})
+    if await form.send(DispenserErrorDismissed, error_id=error_id, is_sent_again=True):
+        return context.redirect("/reports", "You have confirmed that the file was resubmitted.")
+    return context.render("pharmacy/resubmitted.html", "Confirm that a file was resubmitted", form=form, back=_BACK)
+
+
+def _read_error_id(context: RequestContext) -> int | None:
+    text = context.posted.get("error_id")
+    return int(text) if text.isascii() and text.isdecimal() and len(text) < 19 else None  # It must fit into 64 bits.
 
 
 async def _find_error(context: RequestContext, error_id: int, prescription_number: str) -> OpenError | None:

@@ -1,16 +1,4 @@
-"""Serve the pages of a pharmacy's contact: missing days and errors, file upload, and the zero report.
-
-A *zero report* states that nothing was dispensed. The back end replies to each submission with a status report, whose
-``faults`` are validation errors and warnings. An *open error* is a rejected record or file that awaits a correction. A
-pharmacy's ``dispenser`` is its DEA, NPI or NCPDP number.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. After a
-rejection, ``form.refusal`` holds the reply. ``form.is_unanswered`` means that the message is queued, but the reply did
-not arrive in time. ASAP is the pharmacy reporting standard, and NCPDP is the National Council for Prescription Drug
-Programs, which issues pharmacy IDs.
-
-The second argument of ``@page`` is the permission that the page requires.
-"""
+"""Serve the pages of a pharmacy's contact: missing days and errors, file upload, and the zero report."""
 
 from __future__ import annotations
 
@@ -28,6 +16,7 @@ from messages.codec import Limits
 from messages.dispensation import DispensationFileUploaded, DispensationZeroReported
 from messages.list import MissingDays, OpenError, Submission
 from messages.lists.pharmacies import OwnPharmacy
+from messages.lists.programme import ListedProgramme
 from messages.problems import problems
 from messages.results import ReportedFault, SubmissionReport
 from workers.portal import wording
@@ -65,6 +54,8 @@ class Correction:
     """What an open error fills in on the form for one fill."""
     heading: str = ""
     """What to call it, if it is not about a prescription."""
+    error: OpenError | None = None
+    """The open error, which decides what the user can do about it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +86,7 @@ async def show_submissions(context: RequestContext) -> Response:
         "pharmacy/reports.html",
         "Submissions",
         missing=missing_days,
+        programme=await context.read_one("programme", ListedProgramme),
         errors=errors,
         sent=submissions,
         corrections=corrections,
@@ -154,7 +146,7 @@ async def zero_report(context: RequestContext) -> Response:
         Date("from_on", "Start date", hint=example),
         Date("to_on", "End date", hint="To report a single day, enter the same date as the start date."),
         # The box must be checked, but ``is_sent=False`` leaves its value out of the message.
-        Checkbox("is_confirmed", "No controlled substances were dispensed during this period", is_sent=False),
+        Checkbox("is_confirmed", "No reportable prescriptions were dispensed during this period", is_sent=False),
         button="Submit zero report",
         initial={"dispenser": next(iter(options))} if len(options) == 1 else {},
     )
@@ -176,6 +168,7 @@ async def zero_report(context: RequestContext) -> Response:
         form=form,
         pharmacies=pharmacies,
         missing=missing,
+        programme=await context.read_one("programme", ListedProgramme),
         back=_BACK,
     )
 
@@ -242,12 +235,17 @@ def _describe_open_error(error: OpenError, names: dict[str, str]) -> Correction:
     answers = prefill_from_error(error)
     if faults := [ReportedFault.model_validate(fault) for fault in error.faults]:
         correction = _build_correction(error.prescription_number, error.filled_on, faults, pharmacy)
-        return replace(correction, answers=answers)
+        return replace(correction, answers=answers, error=error)
     # ``problems()`` is the catalog of error codes with their explanations.
     advice = [problems()[check].cause for check in error.checks if check in problems()]
     advice.append("To see which field caused the error, resubmit this prescription in a smaller file.")
     return Correction(
-        error.prescription_number, _format_date(error.filled_on), advice, pharmacy=pharmacy, answers=answers
+        error.prescription_number,
+        _format_date(error.filled_on),
+        advice,
+        pharmacy=pharmacy,
+        answers=answers,
+        error=error,
     )
 
 
@@ -255,9 +253,8 @@ def _describe_failed_file(error: OpenError, pharmacy: str) -> Correction:
     faults = [ReportedFault.model_validate(fault) for fault in error.faults]
     correction = _build_correction("", "", faults, pharmacy)
     name = error.file_name or error.transaction
-    return replace(
-        correction, heading=f"The entire file {name} was rejected on {wording.format_date(error.reported_on)}"
-    )
+    heading = f"The entire file {name} was rejected on {wording.format_date(error.reported_on)}"
+    return replace(correction, heading=heading, error=error)
 
 
 def _format_date(text: str) -> str:
