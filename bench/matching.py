@@ -2,7 +2,7 @@
 
     python -m bench.matching FOLDER [--half tuning] [--persons 200] [--only people] [--other ../before]
 
-docs/matching.md has the method, and says how to write the files in FOLDER.
+bench/README.md has the method, and says how to write the files in FOLDER.
 """
 
 from __future__ import annotations
@@ -24,7 +24,8 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--persons", type=int, default=sys.maxsize, help="so many are asked for among strangers")
     parser.add_argument("--split", type=int, default=sys.maxsize, help="so many with two keys are asked for")
     parser.add_argument("--febrl", type=int, default=sys.maxsize, help="so many of Febrl's persons are stored")
-    parser.add_argument("--only", action="append", choices=(*_PARTS, "splink"))
+    parser.add_argument("--only", action="append", choices=(*_PARTS, "splink", "merges"))
+    parser.add_argument("--seed", type=int, default=1, help="of the relatives and typing errors in --only merges")
     parser.add_argument("--splink", type=Path, metavar="PYTHON", help="the interpreter that has Splink")
     parser.add_argument("--other", type=Path, help="measure this version instead; 0.4.0 or later")
     parser.add_argument("--cases", type=int, default=0, help="print so many of the cases that count against each row")
@@ -62,6 +63,10 @@ async def _measure(given: argparse.Namespace) -> None:
         show(figures.splink(scene, given.folder, given.splink.absolute()))
     if "strangers" in given.only:
         show(await figures.strangers(given.folder))
+    if "merges" in given.only:
+        from bench.matching_merges import merges  # noqa: PLC0415 - as above
+
+        show(await merges(given.folder, given.half, given.persons, given.seed))
     if "febrl" in given.only:
         show(await figures.febrl(given.folder, given.febrl))
     if "speed" in given.only:

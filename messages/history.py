@@ -1,18 +1,6 @@
-"""Messages that request patient reports, which show a patient's prescription history (rules 80–119 in docs/rules.md).
+"""Messages that request patient reports, which show a patient's prescription history (rules 80–119).
 
-Every reply that contains patient data is encrypted to the message's ``answer_key``. A fill is one dispensation of a drug.
-A launch is a session that an EHR (electronic health record system) opens for one patient. ``requester`` is an account ID.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
-the events that it publishes.
-
-A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
-An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy. ``refuses_with`` is the type of the
-result that some rejections carry.
-
-In ``allow``, a keyword such as ``requester`` is the field that names the acting user, and its value is the required role.
-``is_query`` means that a denial is recorded, and ``never_own`` that nobody may decide on their own request.
+Every reply that contains patient data is encrypted to the message's ``answer_key``. ``requester`` is an account ID.
 """
 
 from __future__ import annotations
@@ -81,6 +69,8 @@ RegistrantNumber = Annotated[
 
 Number = Annotated[int, Field(ge=1, le=999)]
 """A person's number in a list of search results."""
+
+_PatientId = Annotated[str, Format(r"^[0-9a-f]{32}([0-9a-f]{8})?$", "must be the patient_id of a listed patient")]
 
 
 OTHER_NAMES_MAX = 20
@@ -161,6 +151,12 @@ class HistoryRequested(Message):
     For a veterinary search, set ``animal`` and describe the owner in ``patient``. Aliases in ``other_names`` are searched with
     the same date of birth, sex and ZIP code. Investigators cannot search by alias. If ``session`` comes from an EHR launch, the
     user and request ID must match that launch (rule 123).
+
+    To open a row of the list ``reviews_due`` or ``alerts``, send the row's name and date of birth, and its ``patient_id``. Of
+    several people with that name, the one who has this prescriber's fills is then selected (rule 105).
+
+    With ``pause_at_limit``, a search that would exceed the search limit is neither run nor recorded as denied. The reply has
+    the outcome ``deferred``, and its ``retry_at`` says when to search again.
     """
 
     about = "request_id"
@@ -170,6 +166,10 @@ class HistoryRequested(Message):
         "not_a_birth_date", "not_a_delegate", "not_answered", "not_linked", "not_valid", "period_not_possible",
         "report_erased", "report_key_missing", "request_exists", "session_over", "supervisor_missing", "too_many",
         "too_many_fills", "too_old", "training_missing",
+        terms_not_accepted=(
+            "The user of an EHR launch has not accepted the current terms of use.",
+            "Show the terms, send `account.terms_accepted`, and search again with a new message ID.",
+        ),
     )  # fmt: skip
     events = publishes("conduct.reported")
     refuses_with = DisallowedQuery
@@ -185,6 +185,8 @@ class HistoryRequested(Message):
     other_names: Annotated[tuple[OtherName, ...], Items(OTHER_NAMES_MAX)] | None = None
     animal: Animal | None = None
     period: Period | None = None
+    patient_id: _PatientId | None = None
+    pause_at_limit: bool | None = None
     session: SessionHash | None = None
     answer_key: AnswerKey
 
@@ -356,7 +358,6 @@ class HistoryRequestsListed(Message):
 
 
 _Cursor = Annotated[str, Format(r"^[0-9]{1,17}-[0-9]{1,18}$", "must be the value of next from the previous page")]
-_PatientId = Annotated[str, Format(r"^[0-9a-f]{32}([0-9a-f]{8})?$", "must be the patient_id of a listed patient")]
 _AUDIT_REFUSALS = (
     "account_not_active", "no_queries", "no_reply_to", "not_an_administrator", "not_valid", "period_not_possible",
     "supervisor_missing", "too_old",

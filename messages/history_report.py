@@ -2,10 +2,6 @@
 
 A field is absent if the user may not see it or if its value is unknown. ``Audience`` determines who sees which fields.
 ``no`` is an entry's number within one report, and fields such as a fill's ``prescriber`` and ``pharmacy`` refer to it.
-
-A fill is one dispensation of a drug. MME (morphine milligram equivalents) is the standard measure of an opioid dose.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -48,6 +44,7 @@ __all__ = [
     "ProposedPerson",
     "ReportedPatient",
     "Result",
+    "ReviewStatus",
     "Rule",
     "SearchAudit",
     "Shown",
@@ -224,6 +221,7 @@ class Pharmacy(Shown):
     """A dispenser. ``reported_to`` is the date through which it has reported all fills.
 
     If the pharmacy skipped the days after that, ``resumed_to`` is the last day that it has reported since.
+    ``overdue_days`` counts its missing days whose deadline has passed, which the caution ``missing_days`` describes.
     """
 
     no: int
@@ -235,6 +233,7 @@ class Pharmacy(Shown):
     reported_to: Day | None = None
     ncpdp: str | None = None
     resumed_to: Day | None = None
+    overdue_days: int | None = None
 
 
 class Summary(Shown):
@@ -531,6 +530,20 @@ class Proposal(Shown):
     reason: str | None = None
 
 
+class ReviewStatus(Shown):
+    """Whether a search completed the prescriber's required review of the patient (rule 105).
+
+    ``next_due_on`` is when the next periodic review is due if the treatment continues. It is absent if there is no
+    ongoing treatment. A review that is not complete has a ``text`` for the user, and the ``reason`` ``past_period`` or
+    ``other_patient``. More reasons may be added.
+    """
+
+    is_complete: bool
+    next_due_on: Day | None = None
+    reason: str | None = None
+    text: str | None = None
+
+
 class HistoryAnswer(Shown):
     """The decrypted content of ``sealed``.
 
@@ -551,6 +564,8 @@ class HistoryAnswer(Shown):
     """In a reply without a report: records that were received after this time may be missing (rule 90)."""
     animal: Animal | None = None
     """The animal that was not found, or whose report this is. A report without fills does not identify it."""
+    review: ReviewStatus | None = None
+    """For a prescriber or delegate: whether the report completed the review. ``no-data`` has it only if it did not."""
     requests: tuple[ListedRequest, ...] | None = None
     """A page of requests, newest first."""
     next: int | None = None

@@ -1,7 +1,7 @@
-"""Derive the schedule, class, route and strength of a drug from its ingredients (rule 44 in docs/rules.md).
+"""Derive the schedule, class, route and strength of a drug from its ingredients (rule 44).
 
-A schedule is the DEA's level of control, II to V. A class is a group such as opioid. Both follow from the substances, which are
-looked up in ``substances.toml``. What the source (the FDA or an operator) says counts only where that table has no answer.
+A drug's schedule and its class, such as opioid, follow from the substances, which are looked up in ``substances.toml``.
+What the source (the FDA or an operator) says counts only where that table has no answer.
 """
 
 from __future__ import annotations
@@ -118,6 +118,13 @@ def is_gabapentinoid(drug: Drug) -> bool:
 def is_buprenorphine(drug: Drug) -> bool:
     """Return whether the drug contains buprenorphine, alone or with naloxone."""
     return any(substance.name == "buprenorphine" for substance in find_drug_substances(drug))
+
+
+def is_narcotic(drug: Drug) -> bool:
+    """Return whether the drug is an opioid, or contains another narcotic, such as diphenoxylate (rule 53)."""
+    return complete_drug(drug).drug_class == "opioid" or any(
+        substance.is_narcotic for substance in find_drug_substances(drug)
+    )
 
 
 def find_drug_substances(drug: Drug) -> tuple[Substance, ...]:

@@ -3,8 +3,6 @@
 A schedule (II to V) is the DEA's level of control. It usually follows from the substance, but some products are exceptions:
 codeine is in Schedule II, a tablet of 30 mg with acetaminophen is in III, and a weak cough syrup is in V. A suspect word is a
 brand, a word stem or a substance name that suggests a monitored substance.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -63,6 +61,7 @@ class Substance:
         is_any_supply: Whether every supply is reported, and not only one for more than 48 hours.
         is_hidden: Whether its fills are shown to administrators only (rule 88).
         is_decontrolled: Whether it is no longer controlled. Older listings may still give it a schedule.
+        is_narcotic: Whether it is a narcotic in law, although its class is not ``opioid``.
     """
 
     name: str
@@ -76,6 +75,7 @@ class Substance:
     is_any_supply: bool = False
     is_hidden: bool = False
     is_decontrolled: bool = False
+    is_narcotic: bool = False
 
     def allows(self, amount: Amount) -> bool:
         """Return whether a product can plausibly have this strength."""

@@ -1,7 +1,7 @@
-"""List all fills (dispensations) of a prescriber or a pharmacy (rules 100, 102 in docs/rules.md).
+"""List all fills (dispensations) of a prescriber or a pharmacy (rules 100, 102).
 
-Prescribers get the fills under their own numbers, which are their DEA numbers and National Provider Identifier (NPI).
-Administrators may name any prescriber or pharmacy. ``asker.sees`` is the user's access level; "animals" is a veterinarian's.
+Prescribers get the fills under their own numbers, which are their DEA numbers and NPI. Administrators may name any
+prescriber or pharmacy.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from handlers.history.release import build_report_request, release_again, send_r
 from handlers.history.report import list_fills
 from handlers.history.requests import find_existing_request, new_request, store_new_request
 from handlers.history.supplies import FILLS_MAX, Dispensed, build_fills_from_rows, filter_visible_fills
+from handlers.history.unmatched_prescriptions import mark_unmatched_prescriptions
 from handlers.outcomes import Done, Refuse
 from handlers.patients.search import resolve_patient_ids
 from handlers.registry import ReplyPolicy, handles
@@ -91,6 +92,8 @@ async def activity_requested(context: HandlerContext[HistoryActivityRequested]) 
     report = await list_fills(
         context.tx, report_parameters, visible_fills, context.policy, now=context.now, complete_to=newest.complete_to
     )
+    if not message.pharmacy:
+        report = await mark_unmatched_prescriptions(context.tx, report, visible_fills, context.policy)
     # The audit trail records each patient whose fills are released. A patient key and a ZIP code identify one.
     patient_ids = await resolve_patient_ids(
         context.tx, {(fill.record.patient_key, fill.record.zip) for fill in visible_fills}

@@ -1,18 +1,13 @@
-"""Define the sections of the administrators' digest that are about patient reports (rules 96, 115, 117 in docs/rules.md).
+"""Define the sections of the administrators' digest that are about patient reports (rules 96, 115, 117).
 
 The digest is an email that lists pending work, and it never names a patient. These sections cover investigators' requests,
 possible patient matches and mix-ups, and unusual use. A user treats a patient if the patient recently had a prescription
 that the user prescribed or that the user's pharmacy dispensed.
-
-A section's decorator takes its position in the digest, its title, and the instruction for administrators. ``page`` is the
-portal page that a row opens, and ``about`` says what a row's ``reference`` names. In an entry's text, ``{by}`` stands for
-the user whose ID is in ``by``. The portal shows the same sections as a task list.
 """
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
@@ -26,6 +21,7 @@ from handlers.digest import (
     first_rows,
     follow_up_section,
 )
+from handlers.history.misses import Miss, find_guessing_hours, find_screening_days, read_miss
 from handlers.history.treating import TreatmentChecker, find_users_with_many_untreated_looks, has_many_looks
 from handlers.patients.names import name_words
 from handlers.program.dates import format_count
@@ -41,8 +37,6 @@ from store.registration import registrations
 
 _USERS_MAX: Final = 5
 """It is unusual if this many users who do not treat a patient get that patient's report."""
-_GUESSES_MAX: Final = 20
-"""A user with this many searches without a report in one clock hour may be guessing names."""
 
 
 @dataclass(slots=True)
@@ -53,8 +47,8 @@ class _Usage:
     """The account of every user who made a request, by user ID."""
     pattern_times: dict[tuple[str, str], list[datetime]] = field(default_factory=lambda: defaultdict(list))
     """When each unusual pattern occurred, by user ID and pattern."""
-    misses: Counter[tuple[str, datetime]] = field(default_factory=Counter)
-    """The number of searches that released no report, by user ID and hour."""
+    misses: dict[str, list[Miss]] = field(default_factory=lambda: defaultdict(list))
+    """The searches that released no report, by user ID."""
     untreated_requests: dict[str, dict[str, datetime]] = field(default_factory=lambda: defaultdict(dict))
     """For each patient ID, the users who got the report without treating the patient, and when."""
 
@@ -76,13 +70,13 @@ async def requests_waiting(context: DigestContext) -> SectionRows:
 @digest_section(
     46,
     "Possible patient mix-ups",
-    "A user flagged a patient report that may combine two different patients. Compare the records. Select “Separate "
-    "records” if they belong to different patients, or “Keep as one patient” if they do not.",
+    "A user or an automatic check found a patient report that may combine two different patients. Compare the records. "
+    "Select “Separate records” if they belong to different patients, or “Keep as one patient” if they do not.",
     page="admin_proposal",
     about="Possible mix-up",
 )
 async def mixes_reported(context: DigestContext) -> SectionRows:
-    """Return the reports in which a user saw two people, until an administrator decides."""
+    """Return the patients whose records may belong to two people, until an administrator decides."""
     return await collect_rows(
         proposals.page_mix_ups(context.tx),
         lambda mix_up: DigestEntry(
@@ -104,7 +98,6 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
     """
     # ``since_last`` is the start and the end of the time since the last digest.
     waiting, new = await proposals.count_pending(context.tx, *context.since_last)
-    # ``includes_today`` is set for the task list, and not for the email.
     number = waiting if context.includes_today else new
     text = f"Review {format_count(waiting, 'possible patient match', 'possible patient matches')}"
     if new:
@@ -121,13 +114,15 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
     code_descriptions=UNUSUAL_USE_DESCRIPTIONS,  # The email shows these in place of the names of the patterns.
 )
 async def unusual_use(context: DigestContext) -> list[DigestEntry]:
-    """Return each user with an unusual pattern since the last email, and how often (rule 115)."""
+    """Return each user with an unusual pattern since the last email, the most frequent first (rule 115)."""
     # This object checks whether a user treats a patient, and caches each user's identifiers.
     treating = TreatmentChecker(context)
     usage = await _scan_requests(context, treating)
-    for (user_id, hour), miss_count in usage.misses.items():
-        if miss_count >= _GUESSES_MAX:
+    for user_id, misses in usage.misses.items():
+        for hour in find_guessing_hours(misses):
             usage.pattern_times[user_id, "guessing"].append(hour)
+        for passed_at in find_screening_days(misses, context.policy):
+            usage.pattern_times[user_id, "many unmatched people"].append(passed_at)
     for request_times in usage.untreated_requests.values():
         if len(request_times) >= _USERS_MAX:
             for user_id, requested_at in request_times.items():
@@ -144,6 +139,7 @@ async def unusual_use(context: DigestContext) -> list[DigestEntry]:
             if user_id in usage.accounts:
                 # This pattern covers a whole period, so it has no time of its own.
                 findings[user_id, "no treatment"] = count, ""
+    most_frequent_first = sorted(findings.items(), key=lambda finding: (-finding[1][0], finding[0]))
     # ``task`` identifies the follow-up, and a later ``newest`` time reopens one that was finished.
     return [
         DigestEntry(
@@ -153,13 +149,13 @@ async def unusual_use(context: DigestContext) -> list[DigestEntry]:
             task=f"{user_id} {pattern}",
             newest=newest,
         )
-        for (user_id, pattern), (count, newest) in sorted(findings.items())
+        for (user_id, pattern), (count, newest) in most_frequent_first
     ]
 
 
 def _describe_pattern(pattern: str, count: int) -> str:
     """Return a row's text. It begins with the pattern's name, which the email and the portal replace with a description."""
-    if pattern == "guessing":  # This pattern is counted by the hour.
+    if pattern in ("guessing", "many unmatched people"):  # These patterns are counted by the hour and by the day.
         return f"{pattern} ({format_count(count, 'occurrence')})"
     return f"{pattern} ({format_count(count, 'search', 'searches')})"
 
@@ -168,11 +164,12 @@ async def _scan_requests(context: DigestContext, treating: TreatmentChecker) -> 
     """Read the requests since the last digest, and collect the signs of unusual use."""
     usage = _Usage()
     async for page in requests.page_requests(context.tx, *context.since_last):
-        usage.misses.update(_find_misses(page))
         # A look is one user's access to one patient's fills. ``among`` keeps those in which the user treats the patient.
         treated_looks = await treating.among(look for request in page for look in request.looks)
         for request in page:
             user_id = request.requester_id
+            if miss := read_miss(request):
+                usage.misses[user_id].append(miss)
             if user_id not in usage.accounts:
                 usage.accounts[user_id] = await accounts.get(context.tx, user_id)
             account = usage.accounts[user_id]
@@ -206,10 +203,3 @@ async def _detect_name_pattern(context: DigestContext, request: Request, account
         if registration is not None and registration.applicant.date_of_birth in (None, criteria.date_of_birth):
             return "own record"
     return "" if is_treated else "same last name"
-
-
-def _find_misses(page: Sequence[Request]) -> Iterator[tuple[str, datetime]]:
-    """Yield the user and the hour of each request that was answered with a list of candidates or with no data."""
-    for request in page:
-        if request.state in ("choose", "no-data"):
-            yield request.requester_id, request.asked_at.replace(minute=0, second=0, microsecond=0)

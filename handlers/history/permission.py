@@ -1,16 +1,14 @@
-"""Check who may request a patient report, and what the request must contain (rules 94–101 in docs/rules.md).
+"""Check who may request a patient report, and what the request must contain (rules 94–101).
 
-Each role has an access level (``History``), such as "treating", "investigator", or "animals" for veterinarians. A delegate is a
-user who searches on behalf of a supervisor. A check that fails raises ``Refuse``, which becomes the reply to the request.
-
-PRE is the ASAP prescriber segment. PRE05 is field 5 of PRE.
+Each role has an access level (``History``), such as "treating", "investigator", or "animals" for veterinarians. A check
+that fails raises ``Refuse``, which becomes the reply to the request.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from types import MappingProxyType
 from typing import Any, Final, Literal, get_args
 
@@ -26,6 +24,7 @@ from handlers.rights.users import Actor
 from messages.asap.fields import PLACEHOLDERS
 from messages.history import HistoryCopyRequested, HistoryPatientAudited, HistoryRequested, HistoryUserAudited, Period
 from messages.history_report import Audience
+from messages.values.date_display import format_time
 from store.accounts import accounts
 from store.contract import Row, Transaction
 from store.history import requests
@@ -69,8 +68,8 @@ class Asker:
         return "" if self.actor.acts_for == self.actor.account_id else self.actor.acts_for
 
 
-async def check_may_ask(context: HandlerContext[HistoryRequested]) -> Asker:
-    """Return who asks.
+async def check_may_ask(context: HandlerContext[HistoryRequested], *, checks_limit: bool = True) -> Asker:
+    """Return who asks. A caller that turns off ``checks_limit`` applies the search limit itself.
 
     Raises:
         Refuse: this user may not ask for a history, or the request is not complete.
@@ -81,7 +80,8 @@ async def check_may_ask(context: HandlerContext[HistoryRequested]) -> Asker:
         if not getattr(message, name):
             raise Refuse("field_missing", f"The field {name} is required for your role (rules 94–100).", field=name)
     _check_patient_details(context)
-    return Asker(actor, access_level, await validate_request(context, last_day=message.date_of_death))
+    period = await validate_request(context, last_day=message.date_of_death, checks_limit=checks_limit)
+    return Asker(actor, access_level, period)
 
 
 async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker:
@@ -125,7 +125,9 @@ async def check_may_audit(context: HandlerContext[Any]) -> None:
     check_can_answer(context)
 
 
-async def validate_request(context: HandlerContext[Any], last_day: date | None = None, *, days: int = 0) -> Period:
+async def validate_request(
+    context: HandlerContext[Any], last_day: date | None = None, *, days: int = 0, checks_limit: bool = True
+) -> Period:
     """Return the days of the report. ``days`` is how many it covers if the request names none.
 
     With ``days=0``, the program's default applies. ``last_day``, such as a date of death, is the latest day that the report
@@ -136,17 +138,32 @@ async def validate_request(context: HandlerContext[Any], last_day: date | None =
     """
     period = _validate_period(context, last_day or context.today, days or context.policy.history_days)
     check_can_answer(context)
-    requester = context.message.requester
-    search_count = await requests.count_recent_searches(
-        context.tx, requester, now=context.now, minutes=_RATE_LIMIT_MINUTES
-    )
-    limit = context.policy.history_searches_max
-    if search_count >= limit:
-        raise Refuse(
-            "too_many",
-            f"You have reached the search limit ({limit} in {_RATE_LIMIT_MINUTES} minutes). Please try again later.",
-        )
+    if checks_limit and (retry_at := await find_search_limit_end(context)):
+        raise build_limit_refusal(context, retry_at)
     return period
+
+
+async def find_search_limit_end(context: HandlerContext[Any]) -> datetime | None:
+    """Return the first full minute in which the user may search again, or None if the user may search now."""
+    requester = context.message.requester
+    limit = context.policy.history_searches_max
+    if (
+        await requests.count_recent_searches(context.tx, requester, now=context.now, minutes=_RATE_LIMIT_MINUTES)
+        < limit
+    ):
+        return None
+    window = timedelta(minutes=_RATE_LIMIT_MINUTES)
+    search_times = await requests.load_recent_search_times(context.tx, requester, since=context.now - window)
+    counts_until = search_times[-limit] + window
+    return (counts_until.replace(second=0, microsecond=0) + timedelta(minutes=1)).astimezone(context.policy.zone)
+
+
+def build_limit_refusal(context: HandlerContext[Any], retry_at: datetime) -> Refuse:
+    """Return the refusal of a search past the limit."""
+    limit = f"{context.policy.history_searches_max} in {_RATE_LIMIT_MINUTES} minutes"
+    return Refuse(
+        "too_many", f"You have reached the search limit ({limit}). You can search again at {format_time(retry_at)}."
+    )
 
 
 async def match_prescriber_names(tx: Transaction, account_id: str, records: Iterable[Row]) -> Iterator[bool]:

@@ -1,10 +1,4 @@
-"""Release a patient report to a user, and record who got it (rules 85, 88, 104–106 in docs/rules.md).
-
-A release is the stored evidence that a user got a patient's fills (dispensations). A review is the record that a prescriber
-checked a patient, as the law requires. It is stored under the patient key, a hash of the name, birth date and sex.
-
-``context.seq`` is the inbox sequence number of the message being handled.
-"""
+"""Release a patient report to a user, and record who got it (rules 85, 88, 104–106)."""
 
 from __future__ import annotations
 
@@ -14,13 +8,15 @@ from typing import Any
 
 from handlers.context import HandlerContext
 from handlers.history.answers import store_repeated_reply, store_reply
+from handlers.history.approved_records import load_approved_records
 from handlers.history.permission import Asker
 from handlers.history.report import ReportRequest, build_report
+from handlers.history.review_status import ReportReview, is_current_period, mark_alerts_viewed
 from handlers.outcomes import Done, Refuse
 from handlers.patients.keys import Person, patient_key, split_patient_id
 from handlers.reviews.reviews import key_without_sex
 from messages.history import Animal, Criteria
-from messages.history_report import HistoryReport, ListedPerson, ReportedPatient, Similar
+from messages.history_report import HistoryReport, ListedPerson, ReportedPatient, ReviewStatus, Similar
 from store.accounts import accounts
 from store.contract import Row
 from store.history import releases, requests
@@ -40,6 +36,7 @@ async def release(
     listed: str = "",
     animal: Animal | None = None,
     records: Sequence[Row] | None = None,
+    review: ReportReview | None = None,
 ) -> Done:
     """Reply with the report of these patients. For prescribers, it counts as a review (rules 85, 88, 105).
 
@@ -53,8 +50,13 @@ async def release(
         listed: All persons that the replies to this request have listed, as JSON.
         animal: The animal that the report is about, if any.
         records: All of the patients' records, if the caller has already read them.
+        review: What the report means for the prescriber's duty to review.
     """
+    review = review or ReportReview()
     similar = tuple(similar)
+    if asker.sees == "investigator":  # An approval covers one patient.
+        approved_records = await load_approved_records(context.tx, request, patient_ids[0])
+        records = records if approved_records is None else approved_records
     parameters = await build_report_request(context, asker, request, patient_ids, similar)
     parameters = replace(parameters, born_on=born_on, records=records)
     # A request has patient IDs once it has produced a report. The user is then adding a person to that report.
@@ -72,11 +74,25 @@ async def release(
     # A person's ``likeness`` says how sure the match is: "weak", "probable" or "same".
     has_close_match = any(person.likeness != "weak" for person in similar)
     additional_key = "" if has_close_match else _derive_key_without_sex(report.patient)
-    await record_review(context, asker, patient_ids, also_key=additional_key)
+    if not review.is_withheld:
+        await record_review(context, asker, patient_ids, also_key=additional_key)
+        await mark_alerts_viewed(context, review)
+    warning = review.status.text if review.status else None
+    if warning:  # Every format of the report has its notices, including FHIR and a saved file.
+        report = report.model_copy(update={"notices": (warning, *report.notices)})
     # A report without fills has no `patient` to hold the similar persons, so the reply lists them.
     similar_in_reply = similar if report.patient is None else ()
     return await send_report(
-        context, asker, request, report, patient_ids, listed=listed, similar=similar_in_reply, animal=animal
+        context,
+        asker,
+        request,
+        report,
+        patient_ids,
+        warning,
+        listed=listed,
+        similar=similar_in_reply,
+        animal=animal,
+        review=review.status,
     )
 
 
@@ -120,6 +136,7 @@ async def send_report(
     listed: str = "",
     similar: tuple[ListedPerson, ...] = (),
     animal: Animal | None = None,
+    review: ReviewStatus | None = None,
 ) -> Done:
     """Store that the user got these patients' fills, and answer with the report (rules 104, 109)."""
     # An investigator collects an approved report, and that is a state of its own.
@@ -141,6 +158,7 @@ async def send_report(
         text=text,
         persons=similar,
         animal=animal,
+        review=review,
     )
 
 
@@ -181,8 +199,10 @@ async def record_review(
 ) -> None:
     """Store that the prescriber, or a delegate for the prescriber, reviewed these patients (rules 105, 106).
 
-    ``also_key`` is another patient key for which the review counts.
+    ``also_key`` is another patient key for which the review counts. Nothing is stored for a period in the past.
     """
+    if not is_current_period(asker.period, context.today):
+        return
     numbers = await reviews.load_prescriber_numbers(context.tx, asker.actor.acts_for)
     # ``numbers`` are the DEA numbers and National Provider Identifier of the user, or of a delegate's supervisor.
     # The "treating" audience is prescribers, pharmacists and their delegates.

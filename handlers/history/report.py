@@ -1,8 +1,8 @@
-"""Build the patient report that one user gets (rules 88 to 93, 98 in docs/rules.md).
+"""Build the patient report that one user gets (rules 88 to 93, 98).
 
-A report lists the patient's fills (dispensations). Its audience is the kind of reader, and decides what else it contains.
-Clinical readers also get indicators, which are the times when a risk threshold was reached, such as a high daily opioid dose in
-morphine milligram equivalents (MME). A caution is a warning that the data may be incomplete or wrong.
+A report's audience is the kind of reader, and decides what else it contains. Clinical readers also get indicators,
+which are the times when a risk threshold was reached, such as a high daily opioid dose in morphine milligram
+equivalents (MME).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from handlers.history import cautions, facts
 from handlers.history.completeness import Completeness, assess_completeness
 from handlers.history.fills import build_fill_line, is_for_animal
 from handlers.history.indicators import build_indicators, build_thresholds, describe_assessment, report_policy
-from handlers.history.missing_days import find_missing_days
+from handlers.history.missing_days import check_reported_days
 from handlers.history.oversight import load_accesses, posted_alerts
 from handlers.history.people import (
     adjust_reporting_dates,
@@ -301,8 +301,9 @@ async def _build_base_report(
     prescribers = build_prescribers(fills)
     pharmacies = await load_pharmacies(tx, fills)
     pharmacies = await adjust_reporting_dates(tx, pharmacies, policy, today)  # Adjusts each "reported through" date.
-    # These are gaps in the pharmacies' reporting. The result has cautions about them, and the pharmacies with their gaps noted.
-    missing_days = await find_missing_days(tx, pharmacies, request.period)
+    # No deadline counts as missed while submissions from before it are still waiting in our own queue.
+    processed_before = policy.local_date(coverage.complete_to)
+    missing_days = await check_reported_days(tx, pharmacies, request.period, processed_before, policy)
     line_numbers = {fill.record.key: number for number, fill in enumerate(fills, start=1)}
     lines = tuple(
         build_fill_line(
@@ -310,11 +311,9 @@ async def _build_base_report(
         )
         for number, fill in enumerate(fills, start=1)
     )
-    # ``coverage.is_doubtful`` means that the newest records may still be missing.
     general_cautions = (
         *cautions.about_fills(lines, is_pending=coverage.is_doubtful),
         *cautions.about_animals(fills),
-        # ``first_day`` is the day from which pharmacies must report to this system instead of the previous one.
         *cautions.about_cutover(policy.first_day, today),
         *missing_days.cautions,
     )

@@ -1,30 +1,25 @@
-"""Answer a user who requests a patient report (rules 80–87, 94–100 in docs/rules.md).
+"""Answer a user who requests a patient report (rules 80–87, 94–100).
 
-A search that matches one person exactly releases that person's fills (dispensations) in a report. Otherwise the reply is a
-numbered list of candidates, from which the user chooses in a second message. ``asker.sees`` is the user's access level, such
-as "treating" or "investigator". A review is the record that a prescriber checked a patient, as the law requires.
-
-With ``ReplyPolicy.private(sealed_answer)``, the reply is encrypted to the client's key after the commit, and is sent directly
-instead of through the outbox. ``check_repeat`` runs for a duplicate of an accepted message, and can refuse it.
-
-``context.seq`` is the inbox sequence number of the message being handled. PAT is the ASAP patient segment. PAT20 is field 20 of
-PAT.
+A search that matches one person exactly releases that person's fills in a report. Otherwise the reply is a numbered
+list of candidates, from which the user chooses in a second message.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from handlers.accounts.launches import check_launch
+from handlers.accounts.launches import check_launch, check_launch_terms
 from handlers.context import HandlerContext
 from handlers.history.answers import sealed_answer, store_reply, validate_reply_key
 from handlers.history.completeness import assess_completeness
-from handlers.history.permission import Asker, check_may_ask, check_may_copy
+from handlers.history.permission import Asker, build_limit_refusal, check_may_ask, check_may_copy, find_search_limit_end
 from handlers.history.release import release, release_again
+from handlers.history.required import find_required_matches
+from handlers.history.review_status import assess_report, assess_search_without_report
 from handlers.history.searched_names import count_searched_names, find_names_without_fills
 from handlers.outcomes import Done, Refuse
 from handlers.patients.candidates import LISTED_MAX
@@ -38,6 +33,7 @@ from handlers.rights.refused_queries import record_refused_query
 from messages.history import Animal, Criteria, HistoryCopyRequested, HistoryPersonChosen, HistoryRequested, Period
 from messages.history_report import AnswerOutcome, ListedPerson
 from messages.values.patient_codes import species_code
+from store.accounts import last_uses
 from store.history import requests, searches
 from store.history.requests import Request
 from store.patients import patients, proposals
@@ -55,6 +51,8 @@ _ADVICE: Final = {
     "Try searching with the owner's name and date of birth.",
     "pending": "Select the records that belong to your patient. New records are still being processed, so this list may be "
     "incomplete. If your patient is not listed, please search again in a few minutes.",
+    "own-namesakes": "More than one patient with this name and date of birth has prescriptions from this prescriber. "
+    "They share one reminder, so please view the report of each.",
     "many": "Only the 10 closest matches are shown. Add a ZIP code to narrow your search.",
 }
 _ROUTINE_ADVICE: Final = frozenset(
@@ -79,6 +77,19 @@ Candidates = Mapping[str, ListedPerson]
 """The candidates from which the user may choose, by patient ID."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Found:
+    """The result of a search."""
+
+    search: Search
+    matches: Sequence[Match]
+    """Everyone whom the user may mean."""
+    certain: Sequence[Match]
+    """The matches that make up the report. There are none if the user must choose."""
+    is_required: bool = False
+    """Whether the matches are on the prescriber's own list of due reviews or clinical alerts."""
+
+
 @handles(HistoryRequested, reply=ReplyPolicy.private(sealed_answer), check_repeat=check_launch)
 async def requested(context: HandlerContext[HistoryRequested]) -> Done:
     """Answer a request at once, or let an investigator's request wait for an administrator (rules 81, 96)."""
@@ -86,7 +97,8 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
     try:
         validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
         await check_launch(context)  # Refuses a request from an EHR session that is no longer valid.
-        asker = await check_may_ask(context)
+        await check_launch_terms(context)
+        asker = await check_may_ask(context, checks_limit=False)
         draft = replace(
             new_request(context, asker),
             case_number=message.case_number or "",
@@ -98,12 +110,28 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
         existing = await find_existing_request(context, draft)
     except Refuse as refusal:
         raise await record_refused_query(context, refusal, message.requester, message.on_behalf_of) from None
-    request = existing or await store_new_request(context, draft)
+    # Only the search shows whether this is required work, which the limit must not block. Nothing is stored yet.
+    found = None if existing or asker.sees == "investigator" else await _find_for_user(context, asker, draft)
+    request = existing or replace(draft, is_required=found is not None and found.is_required)
+    if not request.is_required and (retry_at := await find_search_limit_end(context)):
+        return await _stop_at_limit(context, retry_at)
+    if not existing:
+        request = await store_new_request(context, request)
+        await last_uses.record(context.tx, asker.actor.account_id, context.today)
     if asker.sees == "investigator":  # No search runs before the approval, so this reply reveals nothing (rule 96).
         return Done({"request_id": request.request_id, "outcome": "deferred"})
-    if existing:
-        return await release_again(context, asker, existing)
-    return await search_and_reply(context, asker, request)
+    if found is None:
+        return await release_again(context, asker, request)
+    return await _reply(context, asker, request, found)
+
+
+async def _stop_at_limit(context: HandlerContext[HistoryRequested], retry_at: datetime) -> Done:
+    """Say when the user can search again. The search is recorded as denied unless the sender asked to pause."""
+    message = context.message
+    if message.pause_at_limit:
+        return Done({"request_id": message.request_id, "outcome": "deferred", "retry_at": retry_at.isoformat()})
+    refusal = build_limit_refusal(context, retry_at)
+    raise await record_refused_query(context, refusal, message.requester, message.on_behalf_of)
 
 
 @handles(HistoryCopyRequested, reply=ReplyPolicy.private(sealed_answer))
@@ -130,19 +158,46 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
 
 async def search_and_reply(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
     """Search for the patient of a request, and reply with a report, a list of candidates, or no data (rules 82, 83, 87)."""
-    names = _read_searched_names(request)
-    animal = _read_requested_animal(request, asker)
+    return await _reply(context, asker, request, await _find(context, asker, request))
+
+
+async def _find(context: HandlerContext[Any], asker: Asker, request: Request) -> _Found:
+    """Search for the patient of a request, without changing anything."""
     search = Search(context.tx)
-    matches = await search.find_by_names(names, animal)
-    await _propose_namesakes(context, search, matches)
+    matches = await search.find_by_names(_read_searched_names(request), _read_requested_animal(request, asker))
     exact = [match for match in matches if match.is_exact]
     # Two exact matches count as one patient if they are separate only because one of them lacks the sex.
-    if len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact)):
-        return await _answer_with_report(context, asker, request, search, [match.patient_id for match in exact])
-    if animal is None:
+    is_one_patient = len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact))
+    return _Found(search, matches, certain=exact if is_one_patient else ())
+
+
+async def _find_for_user(context: HandlerContext[HistoryRequested], asker: Asker, request: Request) -> _Found:
+    """Search like ``_find``, but keep only the prescriber's own patient if the report is required work (rule 105)."""
+    found = await _find(context, asker, request)
+    listed_id = context.message.patient_id
+    # Additional names are searches for anybody, so a listed patient among them does not lift the limit.
+    if asker.sees != "treating" or request.animal or request.other_names or not (found.certain or listed_id):
+        return found
+    required = await find_required_matches(
+        context, asker.actor.acts_for, found.search, found.matches, certain=found.certain, listed_id=listed_id
+    )
+    if not required:
+        return found
+    is_one_patient = len(required) == 1 or required == found.certain
+    return _Found(found.search, required, certain=required if is_one_patient else (), is_required=True)
+
+
+async def _reply(context: HandlerContext[Any], asker: Asker, request: Request, found: _Found) -> Done:
+    search, matches = found.search, found.matches
+    await _propose_namesakes(context, search, matches)
+    if found.certain:
+        patient_ids = [match.patient_id for match in found.certain]
+        return await _answer_with_report(context, asker, request, search, patient_ids)
+    if _read_requested_animal(request, asker) is None and not found.is_required:
+        names = _read_searched_names(request)
         await _count_search_without_patient(context, asker, search, names, matches)
-    if animal is None and not exact:
-        matches = [*await _find_animals_named_alike(search, names[0]), *matches]
+        if not any(match.is_exact for match in matches):
+            matches = [*await _find_animals_named_alike(search, names[0]), *matches]
     return await _answer_without_report(context, asker, request, search, matches)
 
 
@@ -201,6 +256,8 @@ async def _answer_without_report(
         return await _answer_no_data(context, asker, request, search, complete_to)
     if listed and complete_to:
         text = _ADVICE["pending"]
+    elif request.is_required:
+        text = _ADVICE["own-namesakes"]
     elif len(matches) > LISTED_MAX:
         text = _ADVICE["many"]
     else:
@@ -222,8 +279,18 @@ async def _answer_no_data(
         text = _ADVICE["no-animal"]
     if animal is None and asker.sees == "treating" and await _has_presumed_animal(search, criteria):
         text = f"{text} {_ADVICE['presumed-animal']}"
+    review = None if animal else await assess_search_without_report(context, asker)
+    if review:
+        text = f"{text} {review.text}"
     return await store_reply(
-        context, request.request_id, "no-data", text=text, criteria=criteria, animal=animal, complete_to=complete_to
+        context,
+        request.request_id,
+        "no-data",
+        text=text,
+        criteria=criteria,
+        animal=animal,
+        complete_to=complete_to,
+        review=review,
     )
 
 
@@ -285,7 +352,6 @@ async def _answer_with_report(
             # Within a request, a list number always means the same person.
             already_listed = candidates.get(match.patient_id)
             list_number = already_listed.no if already_listed else len(candidates) + 1
-            # ``shown`` returns the details that the user sees in a list.
             person = match.shown(list_number)
             candidates[match.patient_id] = person
             similar_persons.append(person)
@@ -302,6 +368,7 @@ async def _answer_with_report(
         listed=_serialize_candidates(candidates),
         animal=animal,
         records=search.get_loaded_records(patient_ids),
+        review=None if animal else await assess_report(context, asker, search, patient_ids),
     )
     # ``request`` still has the patient IDs from before this report.
     is_first_report = not request.patient_ids

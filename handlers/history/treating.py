@@ -1,7 +1,8 @@
-"""Determine whether users treat the patients whose reports they get (rule 115 in docs/rules.md).
+"""Determine whether users treat the patients whose reports they get (rule 115).
 
-A look is one user's access to one patient's fills (dispensations). Its ``acts_for`` is the user, or a delegate's supervisor.
-A user treats a patient if a recent fill has one of the user's prescriber numbers, or the number of the user's pharmacy.
+A look is one user's access to one patient's fills. Its ``acts_for`` is the user, or a delegate's supervisor. A user
+treats a patient if a recent fill has one of the user's prescriber numbers, or the number of the user's pharmacy. So
+does a user who opens a patient from the prescriber's own due reviews or clinical alerts.
 """
 
 from __future__ import annotations
@@ -67,7 +68,7 @@ class TreatmentChecker:
         treated_looks = set()
         for look, numbers in numbers_by_look.items():
             patient_key = look.patient_id[:KEY_DIGITS]
-            if any((patient_key, number) in relationships for number in numbers):
+            if look.is_required or any((patient_key, number) in relationships for number in numbers):
                 treated_looks.add(look)
         return treated_looks
 

@@ -1,14 +1,4 @@
-"""Define the lists that name patients: reviews that are due, and clinical alerts (rules 28, 29, 55 in docs/rules.md).
-
-A list is a paged, read-only query that a portal requests by name. A review is a prescriber's required look at the
-report of a patient under ongoing treatment. A fill is one dispensed prescription. A patient ID consists of a key, which
-is a hash of the name, birth date and sex, and a suffix (``part``) that separates different people with the same key.
-
-In the decorators, the first argument checks who may read the list and whose rows they get. ``page`` is the page size, ``states``
-are the states by which a reader may filter, and ``query`` names the SQL statement that loads ``rows``. ``by_day`` means that the
-paging cursor begins with a date. ``patients.resolve`` returns whether several people share a key, and the person's current ID
-after any merges.
-"""
+"""Define the lists that name patients: reviews that are due, and clinical alerts (rules 28, 29, 55)."""
 
 from __future__ import annotations
 
@@ -33,7 +23,7 @@ _YEAR: Final = timedelta(days=366)
 _FILLS_MAX: Final = 500
 
 
-@oldest_first(owners.prescriber, page=25, states=("open",))
+@oldest_first(owners.prescriber, page=25, states=("open",), counted_column="patient_id")
 async def reviews_due(context: AnyContext, rows: Sequence[Row]) -> Sequence[DueReview]:
     """Reviews that are due soon or overdue. A review is not overdue if the last supply ended before its due date."""
     items = []
@@ -44,9 +34,9 @@ async def reviews_due(context: AnyContext, rows: Sequence[Row]) -> Sequence[DueR
     return items
 
 
-@newest_first(owners.prescriber, page=25, by_day=True)
+@newest_first(owners.prescriber, page=25, by_day=True, states=("open",), counted_column="patient_id")
 async def alerts(context: AnyContext, rows: Sequence[Row]) -> Sequence[RaisedAlert]:
-    """Clinical alerts about your patients."""
+    """Clinical alerts about your patients. The state `open` selects those whose report has not been viewed."""
     return [
         row_to_model(RaisedAlert, row, patient=await _describe_recent_patient(context, row["patient_id"]))
         for row in rows

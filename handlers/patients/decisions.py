@@ -1,12 +1,6 @@
 """Handle decisions to merge, split and separate patients, and the posting and withdrawal of patient alerts (rule 28).
 
-A patient key is a hash of the names, birth date and sex. A patient ID is a key, followed by a suffix if an administrator has
-separated ("told apart") the people who share that key. A proposal is a possible match between two patients, or a possible mix-up
-of two people under one ID. No decision loses data. A changed patient is flagged so that their treatments are recounted.
-
-``context.seq`` is the inbox sequence number of the message being handled.
-
-Rule numbers refer to docs/rules.md.
+No decision loses data. A changed patient is flagged so that their treatments are recounted.
 """
 
 from __future__ import annotations
@@ -32,6 +26,7 @@ from messages.patient import (
     PatientSplit,
     PatientToldApart,
 )
+from store.contract import Transaction
 from store.patients import alerts, identities, patients, proposals
 from store.patients.patients import Decision
 from store.patients.proposals import Proposal, State
@@ -56,24 +51,28 @@ async def merged(context: HandlerContext[PatientMerged]) -> Done:
     message = context.message
     await patients.lock_decisions(context.tx)
     await _check_ids_are_unambiguous(context, {message.patient_id, *message.same_as})
-    # ``find_patient_id`` follows earlier merges to the current ID. ``same_as`` lists the patients to merge into the target.
     target_id = await patients.find_patient_id(context.tx, message.patient_id)
     source_ids = {await patients.find_patient_id(context.tx, patient_id) for patient_id in message.same_as} - {
         target_id
     }
-    keys_by_source = await patients.load_keys(context.tx, source_ids)
+    if not source_ids:
+        return Done({"patient_id": target_id, "merged": 0})
+    key_count, proposal_number = await merge_patients(context.tx, source_ids, target_id, _build_decision(context))
+    return Done({"patient_id": target_id, "merged": key_count, "proposal": proposal_number})
+
+
+async def merge_patients(tx: Transaction, source_ids: Set[str], target_id: str, decision: Decision) -> tuple[int, int]:
+    """Merge current patients into another. Return how many keys moved, and the number by which the merge can be undone."""
+    keys_by_source = await patients.load_keys(tx, source_ids)
     # Each move is a patient key, with the ID of the patient that it leaves.
     moves = [(key, source_id) for source_id, keys in keys_by_source.items() for key in keys]
-    if not moves:
-        return Done({"patient_id": target_id, "merged": 0})
-    decision = _build_decision(context)
     for key, source_id in sorted(moves):
-        await patients.merge(context.tx, key, was=source_id, becomes=target_id, decision=decision)
+        await patients.merge(tx, key, was=source_id, becomes=target_id, decision=decision)
     moved_keys = {key for key, _ in moves}
     # Every merge is recorded as a proposal, even if none was pending, so that it has a number.
-    proposal_number = await proposals.record_merge(context.tx, source_ids, target_id, moved_keys, decision)
-    await treatments.mark_for_recount(context.tx, {target_id, *moved_keys})
-    return Done({"patient_id": target_id, "merged": len(moves), "proposal": proposal_number})
+    proposal_number = await proposals.record_merge(tx, source_ids, target_id, moved_keys, decision)
+    await treatments.mark_for_recount(tx, {target_id, *moved_keys})
+    return len(moves), proposal_number
 
 
 @handles(PatientMergeUndone)
@@ -132,7 +131,9 @@ async def merge_declined(context: HandlerContext[PatientMergeDeclined]) -> Done:
     for number in proposal_numbers:
         await proposals.decide(context.tx, number, "declined", _build_decision(context))
     # For alerts, the records of namesakes now count together, and those of two patients no longer do.
-    await treatments.mark_for_recount(context.tx, [key for person in persons for key in keys[person]])
+    affected_keys = [key for person in persons for key in keys[person]]
+    await treatments.mark_for_recount(context.tx, affected_keys)
+    await proposals.request_check(context.tx, affected_keys)
     return DONE
 
 

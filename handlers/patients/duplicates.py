@@ -1,11 +1,10 @@
-"""Find patients who may be duplicates of each other, and propose merging them (rules 117, 118 in docs/rules.md).
+"""Find patients who may be duplicates of each other, and propose merging them (rules 117, 118).
 
-There are three sources: new entries in the search index (``Identity``), blocking keys (hashes of a birth date with a phone or
-identity number) that two patients share, and prescriptions that were reported under two patients. A proposal is a possible
-match that an administrator decides, and its evidence is a set of short texts such as "same birth date".
+There are three sources: new entries in the search index (``Identity``), blocking keys (hashes of a birth date with a
+phone or identity number) that two patients share, and prescriptions that were reported under two patients.
 
-Each new index entry is compared only with the few that an index lookup finds. Only the projection (the background job that
-indexes records) calls this, when it has no other work. It reads first and writes afterward, so that nobody waits for it.
+Each new index entry is compared only with the few that an index lookup finds. Only the projection calls this, when it
+has no other work. It reads first and writes afterward, so that nobody waits for it.
 """
 
 from __future__ import annotations
@@ -145,7 +144,6 @@ async def _collect_evidence(
         if (person, other) in new_pairs or not await proposals.load_by_patients(tx, patient_id, other_id):
             id_pair = (patient_id, other_id)
             evidence[id_pair] |= _describe_evidence(verdict)
-            # ``bits`` is the matching model's score.
             scores[id_pair] = max(scores.get(id_pair, 0), int(verdict.bits))
     return evidence, scores
 
@@ -175,6 +173,7 @@ async def _store_proposals(
         await proposals.propose_match(tx, *id_pair, evidence, now=now, bits=scores.get(id_pair))
         if id_pair in scores:  # Their records may now count together for alerts, so flag both for a recount (rule 29).
             await treatments.mark_for_recount(tx, id_pair)
+            await proposals.request_check(tx, id_pair)
 
 
 async def _store_progress(tx: Transaction, result: Comparison) -> None:
@@ -219,7 +218,6 @@ async def _select_probable_pairs(
         rows = await fills.load_by_patient_keys(tx, [key], from_on=date.min, to_on=date.max, limit=_FILLS_MAX)
         for entry in parse_distinct_records(rows):
             if entry.traits.animal is None:
-                # A record's ``form`` is its name variant, which has the details that the model compares.
                 variants_by_person[entry.key, entry.zip].add(entry.form)
     await load_value_frequencies(
         tx, (variant for variants in variants_by_person.values() for variant in variants), counts

@@ -1,4 +1,4 @@
-"""Determine which patients the records under some patient keys currently belong to (rule 82 in docs/rules.md).
+"""Determine which patients the records under some patient keys currently belong to (rule 82).
 
 A patient key is a hash of the names, birth date and sex, and normally it is also the patient's ID. Two records belong to the
 same patient if they have the same key, with these exceptions:
@@ -8,13 +8,6 @@ same patient if they have the same key, with these exceptions:
    if their addresses differ and nothing else links them (``namesakes.py``). These people are
    namesakes, and the ID of each is the key followed by a hash of their traits (middle name, suffix and identity numbers).
 3. Each animal is a separate patient.
-
-A ``ParsedRecord`` is a stored record with its parsed patient details.
-The projection is the background job that indexes new records.
-
-ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT12 is field 12 of PAT.
-
-``select_distinct_records`` keeps one record for each distinct set of patient details, as they were submitted.
 """
 
 from __future__ import annotations
@@ -138,9 +131,7 @@ async def _separate_patients(
     tx: Transaction, decided_id: str, entries: Sequence[ParsedRecord], lookup: PatientLookup, counts: ValueFrequencies
 ) -> list[LoadedPatient]:
     """Split the records under one ID into animals and namesakes. Most IDs have a single patient."""
-    # ``lookup.unclear`` has the IDs whose records fit several of the people whom an administrator separated.
     single_patient = LoadedPatient(decided_id, decided_id, entries, is_unclear=decided_id in lookup.unclear)
-    # ``traits.animal`` is the animal's name, and ``original`` reads a field of the record as it was submitted.
     descriptions = {
         (entry.traits, entry.zip, normalize_street(entry.original(_ADDRESS_FIELD)))
         for entry in select_distinct_records(entries)
@@ -162,7 +153,7 @@ async def _separate_patients(
     # This loads into ``counts`` how common these names and addresses are, which the matching model needs.
     await load_value_frequencies(tx, collect_name_variants(human_entries), counts)
     # Addresses separate people only until an administrator has decided. The lookup covers only patients with such a decision.
-    by_home = decided_id not in lookup.patients
+    by_home = decided_id not in lookup.patients or await _has_only_automatic_merges(tx, entries)
     evidence = _collect_namesake_evidence(human_entries, lookup, counts, by_home=by_home)
 
     people = []
@@ -176,6 +167,14 @@ async def _separate_patients(
         # The person then gets a suffix from empty traits, so that the ID does not also cover the animals.
         people.append(LoadedPatient(Traits().build_patient_id(key), decided_id, human_entries))
     return animals + people
+
+
+async def _has_only_automatic_merges(tx: Transaction, entries: Iterable[ParsedRecord]) -> bool:
+    """Return whether these records are together only because the system merged them, so that nobody has seen the addresses."""
+    keys = {entry.key for entry in entries}
+    decisions = await patients.load_decisions(tx, keys)
+    # One key is the target of the merges. Every other one must have a decision of its own.
+    return len(decisions) >= max(len(keys) - 1, 1) and all(decision.is_automatic for decision in decisions)
 
 
 def _collect_namesake_evidence(

@@ -2,11 +2,6 @@
 
 An episode continues across short gaps. It has one stage, and one more each time the daily MME rises by half.
 Each prescriber whose fill counts during a stage gets one alert for that stage.
-
-MME is the opioid dose in morphine milligram equivalents. A supply is a fill with the days that it covers, and a level is a
-rule's value over consecutive days on which the same supplies count.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -21,10 +16,11 @@ from typing import Literal, NamedTuple
 
 from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import Level, Rule, calculate_levels, find_counted_period, find_reached_runs
+from handlers.reviews.dose_rises import DoseRise, find_dose_rises
 from handlers.reviews.supply import Supply
 from handlers.reviews.treatments import DAY
 from messages.values.alert_gaps import is_short_gap
-from store.patients.alert_notices import Risk, has_risen_by_half
+from store.patients.alert_notices import Risk
 from store.reviews.treatments import RecordKey
 
 Origin = Literal["new", "before_upgrade", "imported"]
@@ -76,7 +72,8 @@ def find_prescriber_alerts(rule: Rule, fills: CountedFills, policy: Policy, sinc
     if rule != "opioid_with_benzodiazepine":
         # Methadone from an opioid treatment program counts only toward an overlap with a benzodiazepine.
         supplies = [supply for supply in supplies if not supply.is_clinic_methadone]
-    runs = [run for run in find_reached_runs(calculate_levels(rule, supplies, policy)) if run[-1].last_on >= since]
+    all_levels = list(calculate_levels(rule, supplies, policy))
+    runs = [run for run in find_reached_runs(all_levels) if run[-1].last_on >= since]
     if not runs:
         return
     uses = []
@@ -84,7 +81,7 @@ def find_prescriber_alerts(rule: Rule, fills: CountedFills, policy: Policy, sinc
         if days := find_counted_period(rule, supply, policy):
             uses.append(_Use(days[0], days[1], supply, fills.origins[supply.key]))
     for episode in _join_runs(runs):
-        yield from _find_episode_alerts(rule, episode, uses, fills, policy)
+        yield from _find_episode_alerts(rule, episode, all_levels, uses, fills, policy)
 
 
 def _join_runs(runs: Iterable[_Run]) -> list[list[_Run]]:
@@ -99,16 +96,25 @@ def _join_runs(runs: Iterable[_Run]) -> list[list[_Run]]:
 
 
 def _find_episode_alerts(
-    rule: Rule, runs: Sequence[_Run], uses: Iterable[_Use], fills: CountedFills, policy: Policy
+    rule: Rule,
+    runs: Sequence[_Run],
+    all_levels: Iterable[Level],
+    uses: Sequence[_Use],
+    fills: CountedFills,
+    policy: Policy,
 ) -> Iterator[PrescriberAlert]:
     levels, episode_uses = _skip_imported_days(runs, uses)
     if not levels:
         return
     last_on = runs[-1][-1].last_on
-    # The other rules have a single stage, without a dose.
-    doses = _find_stage_doses(levels) if rule == "daily_mme" else {levels[0].first_on: 0}
-    stages = _periods_from(list(doses), last_on)
-    for stage, stage_uses in zip(stages, _split_uses(episode_uses, stages), strict=True):
+    if rule == "daily_mme":
+        episode_levels = [level for level in all_levels if levels[0].first_on <= level.first_on <= last_on]
+        alert_days = {level.first_on for level in levels}
+        rises = list(find_dose_rises(episode_levels, alert_days, [use.supply for use in uses]))
+    else:  # The other rules have a single stage, without a dose.
+        rises = [DoseRise(levels[0].first_on, mme_tenths=0, lowered_baseline=None)]
+    stages = _periods_from([rise.rose_on for rise in rises], last_on)
+    for rise, stage_uses in zip(rises, _split_uses(episode_uses, stages), strict=True):
         start_days = sorted(use.first_on for use in stage_uses)
         new_fill_days = sorted(use.first_on for use in stage_uses if use.origin == "new")
         for own_uses in _group_by_prescriber(stage_uses):
@@ -120,7 +126,9 @@ def _find_episode_alerts(
                 # These are the last days on which any fill, and a new fill, began to count while one of this prescriber's did.
                 continued_on=_find_latest_day(start_days, own_uses) or first_use.first_on,
                 new_fill_on=_find_latest_day(new_fill_days, own_uses),
-                mme_tenths=doses[stage.first_on],
+                mme_tenths=rise.mme_tenths,
+                rose_on=rise.rose_on,
+                lowered_baseline=rise.lowered_baseline,
                 is_certain=fills.is_certain,
                 # This is set if only imported fills, or those from before the last software upgrade, raised the alert.
                 predates_upgrade=first_use.first_on not in new_fill_days,
@@ -151,18 +159,6 @@ def _skip_imported_days(runs: Sequence[_Run], uses: Iterable[_Use]) -> tuple[lis
                     use._replace(first_on=max(use.first_on, begins_on), last_on=max(use.last_on, begins_on))
                 )
     return kept_levels, kept_uses
-
-
-def _find_stage_doses(levels: Iterable[Level]) -> dict[date, int]:
-    """Return the first day of each stage, with that day's MME in tenths."""
-    doses = {}
-    stage_mme_tenths = 0
-    for level in levels:
-        mme_tenths = round(level.value * 10)
-        if has_risen_by_half(stage_mme_tenths, mme_tenths):
-            stage_mme_tenths = mme_tenths
-            doses[level.first_on] = mme_tenths
-    return doses
 
 
 def _periods_from(first_days: Sequence[date], last_on: date) -> list[_Period]:

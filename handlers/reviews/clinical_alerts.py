@@ -1,9 +1,8 @@
 """Calculate a patient's risk indicators day by day, for both patient reports and emailed alerts (rules 29, 92).
 
-A rule is a type of alert (``Rule``), whereas a numbered rule is a requirement in docs/rules.md.
-A supply is a fill with the days that it covers. MME stands for morphine milligram equivalents, the unit of opioid doses.
-A level is an indicator's value over consecutive days on which the same supplies count. For example, 30 MME for March 1–30
-and 60 MME for March 21–25 give three levels: 30 for March 1–20, 90 for March 21–25, and 30 for March 26–30.
+A rule is a type of alert (``Rule``), whereas a numbered rule is a requirement in docs/rules.md. A level is an
+indicator's value over consecutive days on which the same supplies count. For example, 30 MME for March 1–30 and 60 MME
+for March 21–25 give three levels: 30 for March 1–20, 90 for March 21–25, and 30 for March 26–30.
 
 Each emailed alert is off until a site switches it on. Alerts are informational and accuse nobody.
 """
@@ -11,7 +10,7 @@ Each emailed alert is off until a site switches it on. Alerts are informational 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import date
 from decimal import Context, Decimal
@@ -20,7 +19,6 @@ from operator import attrgetter, itemgetter
 from typing import Literal, NamedTuple
 
 from handlers.program.policy import Policy
-from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.supply import Supply, daily_mme
 from handlers.reviews.treatments import DAY
 
@@ -30,19 +28,6 @@ _STARTS = 1
 _STOPS = -1
 
 Rule = Literal["prescribers_and_dispensers", "opioid_with_benzodiazepine", "daily_mme"]
-
-
-@dataclass(frozen=True, slots=True)
-class ClinicalAlert:
-    """A threshold was crossed on a day, and stayed crossed until ``last_on``.
-
-    ``prescribers`` wrote the records that were counted on the first day.
-    """
-
-    rule: Rule
-    raised_on: date
-    prescribers: frozenset[str]
-    last_on: date = date.max
 
 
 class Level(NamedTuple):
@@ -58,22 +43,6 @@ class Level(NamedTuple):
     """Whether the rule's threshold is reached."""
     prescribers: frozenset[str]
     """The prescribers of the counted supplies. It is empty except on the level that first reaches the threshold."""
-
-
-def find_alerts(supplies: Sequence[Supply], policy: Policy, since: date = date.min) -> list[ClinicalAlert]:
-    """Return each crossing of a threshold since a day. A threshold that was reached the day before is not crossed again."""
-    # An early refill is moved to the end of the previous supply, so that it does not look like a double dose.
-    placed = adjust_for_refills(supplies)
-    # Methadone from an opioid treatment program counts only toward an overlap with a benzodiazepine.
-    without_clinic_methadone = [supply for supply in placed if not supply.is_clinic_methadone]
-    alerts = []
-    for rule in list_enabled_rules(policy):
-        counted = placed if rule == "opioid_with_benzodiazepine" else without_clinic_methadone
-        for run in find_reached_runs(calculate_levels(rule, counted, policy)):
-            first_level = run[0]
-            if first_level.first_on >= since:
-                alerts.append(ClinicalAlert(rule, first_level.first_on, first_level.prescribers, run[-1].last_on))
-    return sorted(alerts, key=attrgetter("raised_on"))
 
 
 def sum_daily_mme(supplies: Iterable[Supply], day: date) -> Decimal:

@@ -1,15 +1,8 @@
-"""Build the sections of the administrators' digest about posted alerts, refused searches and missed reviews (rules 24, 28, 51).
-
-The digest is a daily email of things to follow up, and it never names a patient. The number in each decorator is the
-section's position. An entry's ``task`` identifies the item to follow up, and ``newest`` is the time of its latest event.
-Its ``reference`` is the ID that it is about, and ``by`` is the user who replaces ``{by}`` in its text. A section's ``page`` is
-the portal page to which its references link. Without one, ``about`` says what they identify.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Build the digest's sections about posted alerts, refused searches and missed reviews (rules 24, 28, 51)."""
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import date, timedelta
 
 from handlers.digest import DigestContext, DigestEntry, follow_up_section
@@ -45,8 +38,10 @@ async def alerts_posted(context: DigestContext) -> list[DigestEntry]:
     code_descriptions={code.replace("_", " "): text for code, text in REFUSAL_DESCRIPTIONS.items()},
 )
 async def queries_refused(context: DigestContext) -> list[DigestEntry]:
-    """Return who was refused a patient's record since the last digest, why, and how often (rule 24)."""
+    """Return who was refused a patient's record since the last digest, and why, the most attempts first (rule 24)."""
     from_at, to_at = context.since_last
+    pages = reviews.page_refusals(context.tx, from_at=from_at, to_at=to_at)
+    refusals = [refused async for page in pages for refused in page]
     return [
         DigestEntry(
             # ``queries`` is the number of this user's searches that were refused with this error code.
@@ -56,10 +51,16 @@ async def queries_refused(context: DigestContext) -> list[DigestEntry]:
             task=f"{refused.requester_id} {refused.code}",
             newest=refused.last_at,
         )
-        async for page in reviews.page_refusals(context.tx, from_at=from_at, to_at=to_at)
-        for refused in page
+        for refused in sorted(refusals, key=lambda refused: -refused.queries)
         if refused.code not in HARMLESS_REFUSAL_CODES  # Harmless input mistakes need no follow-up.
     ]
+
+
+async def _add_total(context: DigestContext, entry: DigestEntry) -> DigestEntry:
+    """Add how many prescriptions the prescriber wrote in all, which tells a habit from a busy practice's few lapses."""
+    from_on = context.today - timedelta(days=_MISSED_DAYS)
+    total = await treatments.count_prescriptions(context.tx, entry.reference, from_on=from_on, to_on=context.today)
+    return replace(entry, text=f"{entry.text}, out of {total:,} in total")
 
 
 @follow_up_section(
@@ -68,8 +69,10 @@ async def queries_refused(context: DigestContext) -> list[DigestEntry]:
     f"These prescribers wrote prescriptions in the last {_MISSED_DAYS} days for which no matching search was found. A "
     "search does not count if the patient report was not opened. A prescriber may have searched under a different name "
     "or date of birth than the pharmacy reported, so please contact the prescriber before drawing any conclusions. "
-    "Prescribers cannot see this list.",
+    "Prescribers cannot see this list, but their activity reports mark the same prescriptions.",
     about="Prescriber",
+    is_standing=True,
+    add_details=_add_total,
 )
 async def reviews_missed(context: DigestContext) -> list[DigestEntry]:
     """Return the prescribers with prescriptions of the last 30 days for which no review was found, and how many (rule 51)."""

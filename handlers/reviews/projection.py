@@ -1,8 +1,6 @@
-"""Keep treatments, missed reviews and clinical alerts up to date with the records and reviews (rules 29, 51–56 in docs/rules.md).
+"""Keep treatments, missed reviews and clinical alerts up to date with the records and reviews (rules 29, 51–56).
 
-These derived tables are called the projection. A course of treatment is a series of fills for one patient from one
-prescriber. A review is a prescriber's check of the patient's prescription history. A patient key is a hash of the patient's
-identifying details; one patient can have several keys after a merge, and several people can share one key.
+These derived tables are called the projection.
 
 There are three ways to update the projection, and all give the same rows:
 
@@ -64,7 +62,9 @@ def build_policy_fingerprint(policy: Policy) -> str:
             "alert_daily_mme",
         }
     )
-    return format_rule_versions(policy) + str(policy.begins_on or "") + settings
+    # Setting the interval changes the rule for narcotics, even if the value is the default.
+    narcotics_rule = "" if policy.has_own_schedule_v_interval else "narcotics"
+    return format_rule_versions(policy) + str(policy.begins_on or "") + settings + narcotics_rule
 
 
 @dataclass(frozen=True, slots=True)

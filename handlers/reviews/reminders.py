@@ -1,14 +1,4 @@
-"""Decide on which days prescribers are reminded of reviews, and recount a reminder just before it is sent (rule 55).
-
-A review is a prescriber's check of a patient's prescription history, and a treatment is a series of fills for one patient from
-one prescriber. The projection is the background job that applies new records and reviews to the stored treatments.
-
-The ``facts`` of a reminder are the variables of its email template.
-
-A patient key is a hash of the names, birth date and sex in a record, so a patient ID has several after a merge.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Decide on which days prescribers are reminded of reviews, and recount a reminder just before it is sent (rule 55)."""
 
 from __future__ import annotations
 
@@ -27,7 +17,7 @@ from handlers.reviews.treatments import add_days, apply_reviews, list_reminder_d
 from store.accounts import accounts
 from store.contract import Transaction
 from store.reviews import reviews, treatments
-from store.reviews.treatments import Treatment
+from store.reviews.treatments import ReviewCounts, Treatment
 
 
 def includes_weekly_reminder(days: Collection[date], policy: Policy) -> bool:
@@ -63,7 +53,23 @@ async def refresh_review_reminder(
     if not due_dates:
         return None
     overdue_count = sum(due_on < today for due_on in due_dates)
-    return {**facts, "due_count": len(due_dates) - overdue_count, "overdue_count": overdue_count}
+    counts = ReviewCounts(
+        due=len(due_dates) - overdue_count,
+        overdue=overdue_count,
+        due_today=due_dates.count(today),
+        earliest_due_on=min(due_dates),
+    )
+    return {**facts, **build_reminder_variables(counts)}
+
+
+def build_reminder_variables(counts: ReviewCounts) -> dict[str, str | int]:
+    """Return the template variables that describe a prescriber's due reviews."""
+    return {
+        "due_count": counts.due,
+        "overdue_count": counts.overdue,
+        "due_today": counts.due_today,
+        "earliest_due_on": counts.earliest_due_on.isoformat(),
+    }
 
 
 async def _load_due_dates(tx: Transaction, account_id: str, today: date, policy: Policy) -> list[date]:

@@ -1,10 +1,7 @@
 """Record who reviewed or requested a patient's prescription history, and on whose behalf (rules 7, 8, 24, 51–56).
 
-A review is made by a prescriber, or by a delegate who is linked to that prescriber. It is stored under a patient key, a hash of
-the patient's name, birth date and sex. If several people share a key, a suffix (``part``) identifies the person. A case is an
-investigation under which an account may request histories.
-
-Rule numbers refer to docs/rules.md.
+A review is made by a prescriber, or by a delegate who is linked to that prescriber. A case is an investigation under
+which an account may request histories.
 """
 
 from __future__ import annotations
@@ -19,6 +16,7 @@ from handlers.registry import handles
 from handlers.rights.refused_queries import record_refused_query
 from handlers.rights.users import resolve_actor
 from messages.review import ReviewCaseClosed, ReviewCaseOpened, ReviewRecorded, ReviewRequested
+from store.accounts import last_uses
 from store.contract import Transaction
 from store.patients import identities
 from store.reviews import reviews
@@ -33,7 +31,6 @@ _NO_FILLS = (
 async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
     """Store a review for its prescriber. It counts from its own day on (rules 51, 52, 56)."""
     message = context.message
-    # ``acts_for`` is the reviewer or, for a delegate, the supervisor. ``field`` is the message field that a refusal names.
     actor = await resolve_actor(context, message.reviewer, message.on_behalf_of, field="reviewer")
     if message.reviewed_at > context.now:
         raise Refuse("in_the_future", "The review date and time cannot be in the future.", field="reviewed_at")
@@ -60,6 +57,7 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         seq=context.seq,  # This is the message's sequence number.
         also_key=await find_alternate_key(context.tx, build_person(demographics)) if demographics else "",
     )
+    await last_uses.record(context.tx, actor.account_id, context.policy.local_date(message.reviewed_at))
     # The review is accepted in any case. If the patient has no fills, the reply adds a warning.
     result = {"patient_id": patient.patient_id}
     if demographics is None or await _has_fills(context.tx, patient.key, build_person(demographics)):
@@ -101,7 +99,6 @@ async def _find_keys_with_fills(unprojected: UnprojectedRecords, key: str, born_
 
     ``unprojected`` searches the records that are stored but not yet indexed by patient.
     """
-    # ``identities`` is the patient search index, which has the patient keys of the projected records.
     if await identities.is_indexed(unprojected.tx, key, born_on=born_on):
         return {key}
     unprojected.note({key: born_on})  # It needs the birth date to find the records of a key.
@@ -128,6 +125,7 @@ async def requested(context: HandlerContext[ReviewRequested]) -> Done:
         now=context.now,
         seq=context.seq,
     )
+    await last_uses.record(context.tx, message.requester, context.today)
     return Done({"patient_id": patient.patient_id})
 
 

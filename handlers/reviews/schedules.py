@@ -1,20 +1,18 @@
 """Find the controlled substance schedule of each record, which decides whether it creates a duty to review (rules 51–53).
 
-The duty is the prescriber's obligation to check the patient's prescription history. The drug table lists the monitored drugs
-by National Drug Code (NDC). A compound has several NDCs, and its strictest schedule counts.
-
-Rule numbers refer to docs/rules.md.
+The duty is the prescriber's obligation to check the patient's prescription history. A compound has several NDCs, and
+its strictest schedule counts.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from handlers.drugs.derived_fields import complete_drug
+from handlers.drugs.derived_fields import complete_drug, is_narcotic
 from handlers.patients.originals import read_original
 from handlers.reviews.attribution import attribute_records
 from handlers.reviews.supply import read_reported_schedules
-from handlers.reviews.treatments import SCHEDULES
+from handlers.reviews.treatments import NARCOTIC_V, SCHEDULES
 from store.contract import Transaction
 from store.dispensing import drugs
 from store.reviews import supplies
@@ -22,6 +20,8 @@ from store.reviews.treatments import PatientRecord
 
 ScheduledFill = tuple[str, PatientRecord, str]
 """A patient, a record of a scheduled drug, and the strictest schedule in it."""
+
+_STRICTEST_FIRST = (*sorted(SCHEDULES - {"V"}), NARCOTIC_V, "V")  # The numerals sort as text in that order.
 
 
 async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, PatientRecord]]) -> list[ScheduledFill]:
@@ -66,14 +66,20 @@ def _look_up_schedules(
     schedule_by_product = {}
     unknown_products = set()
     for product_id, ndcs in ndcs_by_product.items():
-        # ``complete_drug`` derives the details that an entry of the table leaves out.
-        schedules = (complete_drug(monitored[ndc]).schedule for ndc in ndcs if ndc in monitored)
+        schedules = (_read_schedule(monitored[ndc]) for ndc in ndcs if ndc in monitored)
         schedule_by_product[product_id] = _choose_strictest(schedules)
         if not all(ndc in drug_table for ndc in ndcs):
             unknown_products.add(product_id)
     return schedule_by_product, unknown_products
 
 
+def _read_schedule(drug: drugs.Drug) -> str:
+    # ``complete_drug`` derives the details that an entry of the table leaves out.
+    schedule = complete_drug(drug).schedule
+    return NARCOTIC_V if schedule == "V" and is_narcotic(drug) else schedule
+
+
 def _choose_strictest(schedules: Iterable[str]) -> str:
-    """Return the strictest of Schedules II to V, or an empty string. The numerals sort as text in that order."""
-    return min(SCHEDULES.intersection(schedules), default="")
+    """Return the strictest of Schedules II to V, or an empty string."""
+    present = set(schedules)
+    return next((schedule for schedule in _STRICTEST_FIRST if schedule in present), "")

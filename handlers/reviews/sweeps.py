@@ -1,11 +1,4 @@
-"""Email prescribers about clinical alerts and due reviews, without naming any patient (rules 27, 29, 55 in docs/rules.md).
-
-These are daily scheduled jobs (sweeps). Each one yields after a page of prescribers, so that it runs in short steps. A review is
-a prescriber's check of a patient's prescription history. An email's ``occasion`` is its deduplication key.
-
-With ``catches_up``, a job also runs for the days that it missed. Its emails wait until ``reminders_due_at``, so that a person
-who has several reminders that day gets them in one email.
-"""
+"""Email prescribers about clinical alerts and due reviews, without naming any patient (rules 27, 29, 55)."""
 
 from __future__ import annotations
 
@@ -16,7 +9,12 @@ from functools import partial
 
 from handlers.context import Context
 from handlers.program.schedule import DAILY_TIMES
-from handlers.reviews.reminders import includes_weekly_reminder, last_announced_due_date, list_triggering_due_dates
+from handlers.reviews.reminders import (
+    build_reminder_variables,
+    includes_weekly_reminder,
+    last_announced_due_date,
+    list_triggering_due_dates,
+)
 from handlers.sweeps import change, daily
 from store.operations import sweep_runs
 from store.patients import alerts
@@ -121,7 +119,7 @@ def _send_review_digest(context: Context, prescriber: Prescriber, counts: Review
     context.notify(
         "review.due_digest",
         prescriber.email,
-        {"name": prescriber.name, "due_count": counts.due, "overdue_count": counts.overdue},
+        {"name": prescriber.name, **build_reminder_variables(counts)},
         occasion=f"{prescriber.account_id}:{context.occasion}",
         is_per_address=False,  # A changed email address does not get a second copy.
         due_at=context.reminders_due_at,

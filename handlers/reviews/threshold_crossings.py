@@ -1,17 +1,10 @@
 """Find the clinical alerts that are emailed to prescribers, from the same supplies that a patient report uses (rule 29).
 
-A supply is a fill with its daily dose and the days that it covers. A crossing is an alert: the day on which a patient reached a
-risk threshold, and a prescriber to notify. Its basis is the evidence, including how certain it is. Fills are counted in groups,
-because records with different spellings may belong to one person. MME stands for morphine milligram equivalents.
+A crossing is an alert: the day on which a patient reached a risk threshold, and a prescriber to notify. Its basis is
+the evidence, including how certain it is. Fills are counted in groups, because records with different spellings may
+belong to one person.
 
 Days in mappings are text (YYYY-MM-DD), and an empty day means "from the first record".
-
-A patient key is a hash of the names, birth date and sex in a record, so a patient ID has several after a merge. A record key
-(``RecordKey``) identifies one fill.
-
-ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT12 is field 12 of PAT.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -48,7 +41,7 @@ from store.reviews.treatments import RETURNED, PatientRecord, RecordKey, Treatme
 
 # These are the versions of the counting rules. Raising one makes the projection recount every patient.
 _SCHEDULES_EDITION = "3"
-_ALERTS_EDITION = "4"
+_ALERTS_EDITION = "5"
 _STREET_FIELD = "PAT12"
 
 
@@ -93,13 +86,6 @@ class _GroupAlert(NamedTuple):
 def format_rule_versions(policy: Policy) -> str:
     """Return the versions of the rules that a site uses. If one changes, every patient is counted again."""
     return f"{_SCHEDULES_EDITION}.{_ALERTS_EDITION}" if any(list_enabled_rules(policy)) else _SCHEDULES_EDITION
-
-
-async def list_crossings(
-    tx: Transaction, lookup: PatientLookup, since: Mapping[str, str], courses: Iterable[Treatment], policy: Policy
-) -> list[Crossing]:
-    """Return the crossings of ``find_crossings_with_evidence``, in order."""
-    return sorted(await find_crossings_with_evidence(tx, lookup, since, courses, policy))
 
 
 async def find_recount_days(
@@ -174,8 +160,6 @@ async def _load_fills(
     tx: Transaction, lookup: PatientLookup, first_days: Mapping[str, str], policy: Policy
 ) -> dict[RecordKey, _Fill]:
     """Return the fills that may count on each patient's first day or later."""
-    # The alert window is the period over which a patient's prescribers and dispensers are counted. ``LOOKBACK_DAYS`` is the
-    # longest time after its fill date for which a supply can still be running.
     window_days = policy.alert_window_days
     lookback_days = max(LOOKBACK_DAYS, window_days)
     first_months = {}
@@ -205,9 +189,7 @@ async def _load_fills(
         supply = build_alert_supply(record, row, drug_table, time_zone, reported_at=reported_at)
         if supply is None:
             continue
-        # The flag ``RETURNED`` is on a person's record that an earlier release stored as an animal's.
         counts_as_imported = is_imported(reported_at) or RETURNED in row["marks"]
-        # ``seq`` is the sequence number of the message that stored the record.
         is_earlier = row["seq"] <= last_seq_before_upgrade
         fills[record_key] = _Fill(patient_id, supply, row, counts_as_imported, is_earlier)
     return fills
@@ -221,7 +203,6 @@ async def _group_fills(tx: Transaction, fills: Mapping[RecordKey, _Fill]) -> lis
     uniform = [patient for patient, own_fills in by_patient.items() if _have_same_details(own_fills.values())]
     groups = []
     for match in await load_alert_groups(tx, by_patient, uniform=uniform):
-        # A person's ``entries`` are their parsed records, and an entry's ``record`` is the key of its fill.
         record_keys = (entry.record for person in match.persons for entry in person.entries)
         person_ids = [person.patient_id for person in match.persons]
         matched_fills = {key: fills[key] for key in record_keys if key in fills}
@@ -333,7 +314,8 @@ def _is_repetition(alert: _GroupAlert, earlier: Risk) -> bool:
     if not is_short_gap(earlier.last_on, date.fromisoformat(alert.crossing.raised_on)):
         return False
     # An alert is news if the risk has become certain, or if the daily dose (in tenths of an MME) has risen by half.
-    return not is_news(alert.risk, notified_mme_tenths=earlier.mme_tenths, was_certain=earlier.is_certain)
+    reference_dose = alert.risk.find_reference_dose(earlier.rose_on, earlier.mme_tenths)
+    return not is_news(alert.risk, notified_mme_tenths=reference_dose, was_certain=earlier.is_certain)
 
 
 def _extend_risk(risk: Risk, repetition: Risk) -> Risk:

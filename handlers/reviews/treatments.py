@@ -6,8 +6,6 @@ A review is missed if a prescription needed one and none was made in time.
 
 Days are text (YYYY-MM-DD), as in the tables, and sort like dates. This code runs for every record, so it builds each
 ``Treatment`` from positional arguments, which is faster than using keywords or ``_replace``.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -23,6 +21,8 @@ from store.reviews.treatments import FUTURE_DUTY, PatientRecord, Treatment
 
 SCHEDULES: Final = frozenset({"II", "III", "IV", "V"})
 """The schedules that create a duty to review."""
+NARCOTIC_V: Final = "V narcotic"
+"""This stands for the schedule of a narcotic in Schedule V, which the yearly review does not cover (rule 53)."""
 
 DAY: Final = timedelta(days=1)
 _DAY_CHARS = len("YYYY-MM-DD")
@@ -57,6 +57,7 @@ def build_course(patient_id: str, record: PatientRecord, schedule: str, policy: 
     # This is the last day on which another fill continues the course: the day after the allowed gap.
     ends_on = add_days(supply_ends_on, policy.treatment_gap_days + 1)
     missed = record.written_on if needs_review else ""
+    has_schedule_v_interval = schedule == "V" or (schedule == NARCOTIC_V and policy.has_own_schedule_v_interval)
     return Treatment(
         patient_id,
         record.prescriber,
@@ -66,7 +67,7 @@ def build_course(patient_id: str, record: PatientRecord, schedule: str, policy: 
         supply_ends_on,
         ends_on,
         1,  # records
-        int(schedule == "V"),  # is_schedule_v_only
+        int(has_schedule_v_interval),  # is_schedule_v_only
         None,  # reviewed_on
         None,  # due_on
         missed,

@@ -1,10 +1,8 @@
-"""Store the requests for patient reports, and an encrypted copy of each reply (rules 84, 109, 112 and 114 in docs/rules.md).
+"""Store the requests for patient reports, and an encrypted copy of each reply (rules 84, 109, 112 and 114).
 
-A request searches for a patient, and may first be answered with a list of candidates to choose from. Fills are "released"
-when a reply contains them. An investigator's request waits for an administrator's approval, and the investigator then
-collects the report. ``seq`` is the sequence number of the message being handled.
-
-A name such as "history.insert" refers to an SQL statement in ``store/sql/history.sql``.
+A request searches for a patient, and may first be answered with a list of candidates to choose from. Fills are
+"released" when a reply contains them. An investigator's request waits for an administrator's approval, and the
+investigator then collects the report.
 """
 
 from __future__ import annotations
@@ -16,7 +14,7 @@ from datetime import date, datetime, timedelta
 from typing import NamedTuple
 
 from messages.history import Period
-from store.contract import Row, Transaction, format_db_timestamp
+from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
 from store.fields import build_from_row, read_count, read_one, run_with_attribute_parameters
 from store.paging import PageKey, SortColumn, paged
 
@@ -28,6 +26,8 @@ class PatientAccess(NamedTuple):
     acts_for: str
     """The supervisor's account if the requester is a delegate, and otherwise the requester's own."""
     patient_id: str
+    is_required: bool = False
+    """As in ``Request``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,6 +66,8 @@ class Request:
     """The row number. It is 0 until the request is stored."""
     other_names: str = ""
     """Additional names of the patient that were searched for, as JSON."""
+    is_required: bool = False
+    """Whether the patient was on the prescriber's own list of due reviews or clinical alerts (rule 105)."""
 
     @property
     def question(self) -> tuple[str, ...]:
@@ -85,7 +87,9 @@ class Request:
     def looks(self) -> Sequence[PatientAccess]:
         """Return one access for each patient whose fills were released."""
         acts_for = self.on_behalf_of or self.requester_id
-        return [PatientAccess(self.requester_id, acts_for, patient_id) for patient_id in self.patient_ids]
+        return [
+            PatientAccess(self.requester_id, acts_for, patient_id, self.is_required) for patient_id in self.patient_ids
+        ]
 
     @property
     def record(self) -> str:
@@ -112,6 +116,8 @@ async def insert(tx: Transaction, request: Request, *, seq: int) -> Request | No
         return None
     if request.other_names:
         await tx.run("history.set_other_names", request_id=request.request_id, other_names=request.other_names)
+    if request.is_required:
+        await tx.run("history.mark_required", request_id=request.request_id)
     return await get(tx, request.request_id)
 
 
@@ -197,7 +203,9 @@ async def page_accesses(
         tx, "history.looks", page=page, after={"after": SortColumn("no", starts_after=first_request["no"] - 1)}
     ):
         yield [
-            PatientAccess(row["requester_id"], row["on_behalf_of"] or row["requester_id"], patient_id)
+            PatientAccess(
+                row["requester_id"], row["on_behalf_of"] or row["requester_id"], patient_id, bool(row["is_required"])
+            )
             for row in rows
             for patient_id in json.loads(row["patient_ids"])
         ]
@@ -234,10 +242,16 @@ async def count_since(tx: Transaction, since: datetime, *, limit: int) -> int:
 
 
 async def count_recent_searches(tx: Transaction, requester_id: str, *, now: datetime, minutes: int) -> int:
-    """Return how often a user has searched in the last minutes."""
+    """Return how often a user has searched in the last minutes. Required reports do not count."""
     since = format_db_timestamp(now - timedelta(minutes=minutes))
     row = await tx.row("history.searches_since", requester_id=requester_id, since=since)
     return 0 if row is None else int(row["number"])
+
+
+async def load_recent_search_times(tx: Transaction, requester_id: str, *, since: datetime) -> list[datetime]:
+    """Return when a user has searched since a time, oldest first. Required reports do not count."""
+    rows = await tx.rows("history.search_times", requester_id=requester_id, since=format_db_timestamp(since))
+    return [parse_timestamp(row["asked_at"]) for row in rows]
 
 
 async def store_copy(tx: Transaction, copy: ReportCopy, *, seq: int) -> None:

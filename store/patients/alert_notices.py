@@ -1,14 +1,11 @@
 """Decide which clinical alerts are news to a prescriber, given what that prescriber was already notified of (rule 29).
 
-A clinical alert is raised when a patient's fills reach a threshold, such as a high daily opioid dose in morphine milligram
-equivalents (MME). Alerts are recalculated whenever the patient's records change. A ``Risk`` is an alert as just calculated,
-and a ``NotificationState`` is the stored state of its notification.
+Alerts are recalculated whenever the patient's records change. A ``Risk`` is an alert as just calculated, and a
+``NotificationState`` is the stored state of its notification.
 
 A late, revised or voided record can move the day of an alert, so alerts are compared by their periods and not by their
 days. For example, a late record moves an alert from March 10 to March 8. The new alert inherits the old one's state, and so
 causes no second email. Two periods count as one if only a short gap lies between them.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -46,6 +43,20 @@ class Risk:
     """Whether the alert was raised only by fills that were imported, or received before the last software upgrade."""
     window_days: int = 90
     """For how many days after ``continued_on`` the alert is listed and can be emailed."""
+    rose_on: date = date.min
+    """The day on which the alert began or last rose by half."""
+    lowered_baseline: int | None = None
+    """The daily MME from which it rose, in tenths, if the dose had fallen since the rise before."""
+
+    def find_reference_dose(self, notified_on: date, notified_mme_tenths: int) -> int:
+        """Return the dose with which to compare this risk, given the day and the dose of an alert that was announced.
+
+        An alert from before the dose fell does not cover a later rise. The exception is a rise from before the last upgrade,
+        which may be years old.
+        """
+        if self.lowered_baseline is None or notified_on >= self.rose_on or self.predates_upgrade:
+            return notified_mme_tenths
+        return min(notified_mme_tenths, self.lowered_baseline)
 
 
 class NotificationState(NamedTuple):
@@ -108,10 +119,11 @@ def decide_notifications(
     previous.sort(key=lambda alert: alert.notice.noticed_on)
     # No alert is raised on the days of these any more, so each can pass its state on to one alert of another day.
     moved = [alert for alert in previous if alert.raised_on not in risks]
+    new_days = risks.keys() - {alert.raised_on for alert in previous}
     notices = {}
     for raised_on, risk in sorted(risks.items(), reverse=True):
         same_day = [alert for alert in previous if alert.raised_on == raised_on]
-        covering = [alert for alert in previous if _covers(alert, risk, risks, today)]
+        covering = [alert for alert in previous if _covers(alert, risk, risks, new_days, today)]
         predecessor = next((alert for alert in (*same_day, *moved) if alert in covering), None)
         if predecessor is not None:
             notice = predecessor.notice
@@ -132,7 +144,9 @@ def decide_notifications(
     return notices
 
 
-def _covers(alert: StoredAlert, risk: Risk, risks: Mapping[date, Risk], today: date) -> bool:
+def _covers(
+    alert: StoredAlert, risk: Risk, risks: Mapping[date, Risk], new_days: Collection[date], today: date
+) -> bool:
     """Return whether the email of a stored alert, sent or still due, says all there is to say about a risk."""
     notice = alert.notice
     own_risk = risks.get(alert.raised_on)
@@ -142,7 +156,11 @@ def _covers(alert: StoredAlert, risk: Risk, risks: Mapping[date, Risk], today: d
         return False
     if not _is_same_period(alert.raised_on, date.fromisoformat(notice.last_on), risk):
         return False
-    return not is_news(risk, notified_mme_tenths=notice.notified_mme_tenths, was_certain=bool(notice.was_certain))
+    current_day = alert.raised_on
+    if own_risk is None and new_days:  # A late or voided record has moved it to the nearest day without a stored alert.
+        current_day = min(new_days, key=lambda day: (abs(day - alert.raised_on), day))
+    reference_dose = risk.find_reference_dose(current_day, notice.notified_mme_tenths)
+    return not is_news(risk, notified_mme_tenths=reference_dose, was_certain=bool(notice.was_certain))
 
 
 def _is_same_period(first_on: date, last_on: date, risk: Risk) -> bool:

@@ -5,10 +5,6 @@ change that in two ways:
 
 * A merge makes one key an alias of another patient, for example after a change of name.
 * A split ("told apart" in the schema) says that two people share a key. Each one's ID is the key plus a suffix, ``part``.
-
-A name such as "sharing.named" refers to an SQL statement in ``store/sql/sharing.sql``.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -19,20 +15,39 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction
-from store.fields import run_with_attribute_parameters
+from store.contract import Transaction, parse_timestamp
+from store.fields import build_from_row, run_with_attribute_parameters
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
-    """An administrator's decision about patients."""
+    """A decision about patients."""
 
     by: str
-    """The administrator."""
+    """The administrator, or the system for an automatic merge."""
     reason: str
     now: datetime
     seq: int
-    """The sequence number of the message that contained the decision."""
+    """The sequence number of the message that contained the decision.
+
+    An automatic merge has no message. It has the negative of its possible match's number, which is just as unique.
+    """
+
+
+@dataclass(frozen=True, slots=True)
+class PastDecision:
+    """An entry in the history of a key. ``act`` is "merged", "undone", "split", "told_apart" or "rejoined"."""
+
+    act: str
+    from_patient_id: str
+    decided_at: datetime
+    seq: int
+    undone_seq: int | None
+
+    @property
+    def is_automatic(self) -> bool:
+        """Whether the system made the decision."""
+        return self.seq < 0
 
 
 async def find_patient_id(tx: Transaction, key: str) -> str:
@@ -72,6 +87,26 @@ async def merge(tx: Transaction, key: str, *, was: str, becomes: str, decision: 
     """Move a key from the patient ``was`` to the patient ``becomes``, and record the decision."""
     await tx.run("patients.point", patient_key=key, patient_id=becomes)
     await record_decision(tx, "merged", key, was=was, becomes=becomes, decision=decision)
+
+
+async def load_decisions(tx: Transaction, keys: Iterable[str]) -> list[PastDecision]:
+    """Return the history of each of these keys, oldest first."""
+    decisions = []
+    for key in keys:
+        decisions += [build_from_row(PastDecision, row) for row in await tx.rows("patients.decisions", patient_key=key)]
+    return decisions
+
+
+async def find_ids_at_approval(tx: Transaction, patient_id: str, request_id: str) -> dict[str, str]:
+    """Return the keys that were merged into a patient since a request was approved, each with its patient ID back then."""
+    (request,) = await tx.rows("patients.approved_at", request_id=request_id)
+    approved_at = parse_timestamp(request["decided_at"])
+    earlier_ids: dict[str, str] = {}
+    for key in (await load_keys(tx, [patient_id]))[patient_id]:
+        for decision in await load_decisions(tx, [key]):
+            if decision.act == "merged" and decision.undone_seq is None and decision.decided_at >= approved_at:
+                earlier_ids.setdefault(key, decision.from_patient_id)
+    return earlier_ids
 
 
 async def load_moved_keys(tx: Transaction, merge_seq: int) -> Mapping[str, str]:

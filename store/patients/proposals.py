@@ -1,12 +1,7 @@
 """Store possible patient matches and possible patient mix-ups, on which administrators decide (rules 117 to 119).
 
 Both are called proposals. A match says that two patients may be one person. A mix-up says that one patient's report may
-show two people. A patient ID is a patient key (a hash of the name, birth date and sex), followed by a suffix if the key was
-split between two people. After a merge, a patient has several keys, and old proposals still name the earlier IDs.
-
-``seq`` is a message's sequence number in the inbox.
-
-Rule numbers refer to docs/rules.md.
+show two people.
 """
 
 from __future__ import annotations
@@ -178,6 +173,23 @@ async def load_ranked_page(tx: Transaction, state: State, *, before: int, limit:
         "proposals.ranked", bits=previous["bits"] if previous else sys.maxsize, before=before, limit=limit
     )
     return [_read_proposal(row) for row in rows]
+
+
+async def load_unchecked(tx: Transaction, *, limit: int) -> Sequence[Proposal]:
+    """Return the oldest pending matches that must still be checked for an automatic merge."""
+    return [_read_proposal(row) for row in await tx.rows("proposals.unchecked", most=limit)]
+
+
+async def mark_checked(tx: Transaction, no: int) -> None:
+    """Store that a match was checked for an automatic merge."""
+    await tx.run("proposals.set_checked", no=no, is_checked=1)
+
+
+async def request_check(tx: Transaction, patient_ids: Iterable[str]) -> None:
+    """Have the pending matches of these patients checked again, because an obstacle to their merge may be gone."""
+    for proposal in await load_by_keys(tx, patient_ids):
+        if proposal.state == "open" and not proposal.is_mix:
+            await tx.run("proposals.set_checked", no=proposal.no, is_checked=0)
 
 
 async def load_by_keys(tx: Transaction, keys: Iterable[str]) -> Sequence[Proposal]:

@@ -1,17 +1,9 @@
-"""Store the projection: the tables that are derived from each patient's dispensation records (rules 51–55 in docs/rules.md).
+"""Store the projection: the tables that are derived from each patient's dispensation records (rules 51–55).
 
-They hold the records by month and patient, the courses of treatment, and the missed reviews. A course of treatment is a
-series of fills for one patient from one prescriber. A review is the check of the patient's prescription history that the
-prescriber must make at its start and at intervals. A patient key is a hash of the patient's name, birth date and sex.
+They hold the records by month and patient, the courses of treatment, and the missed reviews.
 
 When a patient's records change, the patient is marked for a recount, which recalculates these tables in the background.
 Days are text (YYYY-MM-DD), and months are numbers such as 202612.
-
-An NPI is a National Provider Identifier.
-
-A name such as "lists.reviews_due" refers to an SQL statement in ``store/sql/lists.sql``.
-
-``insert_all`` runs a statement for each row. Despite the name, the statement can be an upsert or a DELETE.
 """
 
 from __future__ import annotations
@@ -104,7 +96,7 @@ class Treatment(NamedTuple):
     records: int
     """The number of fills."""
     is_schedule_v_only: int
-    """1 if all of its drugs are in Schedule V, which has a longer interval between reviews."""
+    """1 if the longer interval between reviews for Schedule V applies to all of its drugs (rule 53)."""
     reviewed_on: str | None
     """The day of the last review, if there was one."""
     due_on: str | None
@@ -307,9 +299,19 @@ class ReviewCounts:
     overdue: int = 0
     has_turn: bool = False
     """Whether a reminder should be sent today."""
+    due_today: int = 0
+    """How many of those that are due soon are due today."""
+    earliest_due_on: date = date.max
+    """The earliest due date, including those of overdue reviews."""
 
     def __add__(self, other: ReviewCounts) -> ReviewCounts:
-        return ReviewCounts(self.due + other.due, self.overdue + other.overdue, self.has_turn or other.has_turn)
+        return ReviewCounts(
+            due=self.due + other.due,
+            overdue=self.overdue + other.overdue,
+            has_turn=self.has_turn or other.has_turn,
+            due_today=self.due_today + other.due_today,
+            earliest_due_on=min(self.earliest_due_on, other.earliest_due_on),
+        )
 
 
 async def count_due_reviews(
@@ -323,8 +325,14 @@ async def count_due_reviews(
     reminded = json.dumps([day.isoformat() for day in reminded_on])
     rows = await tx.rows("treatments.due", today=today.isoformat(), to_on=to_on.isoformat(), reminded=reminded)
     return {
-        prescriber: ReviewCounts(due=total - overdue, overdue=overdue, has_turn=reminders > 0)
-        for prescriber, total, overdue, reminders in rows
+        prescriber: ReviewCounts(
+            due=total - overdue,
+            overdue=overdue,
+            has_turn=reminders > 0,
+            due_today=due_today,
+            earliest_due_on=date.fromisoformat(earliest_due_on),
+        )
+        for prescriber, total, overdue, reminders, due_today, earliest_due_on in rows
     }
 
 
@@ -355,9 +363,17 @@ async def missed_counts(tx: Transaction, *, from_on: date, to_on: date) -> Mappi
 
 
 async def missed_by_prescriber(tx: Transaction, *, from_on: date, to_on: date) -> list[tuple[str, int, str]]:
-    """Return each prescriber with missed reviews in a period: the number, the count, and the last date written."""
+    """Return each prescriber with missed reviews in a period, the most first: the number, count and last date written."""
     rows = await tx.rows("treatments.missed_counts", from_on=from_on.isoformat(), to_on=to_on.isoformat())
     return [(row["prescriber"], row["missed"], row["last_on"]) for row in rows]
+
+
+async def count_prescriptions(tx: Transaction, prescriber: str, *, from_on: date, to_on: date) -> int:
+    """Return how many reported prescriptions were written in a period. Those of one patient and day count once."""
+    period = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
+    first_month = to_month_number(period["from_on"])
+    (row,) = await tx.rows("treatments.prescription_count", prescriber=prescriber, first_month=first_month, **period)
+    return int(row["number"])
 
 
 async def counts(tx: Transaction) -> Mapping[str, int]:

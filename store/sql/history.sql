@@ -9,15 +9,18 @@ ON CONFLICT DO NOTHING
 -- name: set_other_names
 UPDATE history_requests SET other_names = :other_names WHERE request_id = :request_id
 
+-- name: mark_required
+UPDATE history_requests SET is_required = 1 WHERE request_id = :request_id
+
 -- name: one sqlite
 -- Rule 97: Two messages about one request take effect one after the other. SQLite has one writer, so it needs no lock.
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
-    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required
 FROM history_requests WHERE request_id = :request_id
 
 -- name: one postgres
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
-    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required
 FROM history_requests WHERE request_id = :request_id FOR UPDATE
 
 -- name: settle
@@ -27,8 +30,13 @@ UPDATE history_requests SET state = :state, persons = coalesce(nullif(CAST(:pers
 WHERE request_id = :request_id
 
 -- name: searches_since
--- How often a user has searched since a moment.
-SELECT count(*) AS number FROM history_requests WHERE requester_id = :requester_id AND asked_at >= :since
+-- How often a user has searched since a moment. Required reports do not count.
+SELECT count(*) AS number FROM history_requests WHERE requester_id = :requester_id AND asked_at >= :since AND is_required = 0
+
+-- name: search_times
+-- The times of those searches.
+SELECT asked_at FROM history_requests WHERE requester_id = :requester_id AND asked_at >= :since AND is_required = 0
+ORDER BY asked_at
 
 -- name: keep_copy
 INSERT INTO history_copies (request_id, seq, made_at, key_id, content, sha256)
@@ -54,13 +62,13 @@ WHERE state IN ('received', 'approved') AND state = 'approved' AND collect_until
 -- name: waiting
 -- The requests that wait for an administrator.
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
-    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required
 FROM history_requests WHERE state IN ('received', 'approved') AND state = 'received' AND no > :after ORDER BY no LIMIT :most
 
 -- name: of_user
 -- Rule 114: A user's own requests and those of delegates for this user, newest first.
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
-    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required
 FROM history_requests WHERE no IN (
     SELECT no FROM (
         SELECT no FROM history_requests WHERE requester_id = :account_id AND no < :before ORDER BY no DESC LIMIT :most) AS own
@@ -72,12 +80,12 @@ ORDER BY no DESC LIMIT :most
 
 -- name: of_all
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
-    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required
 FROM history_requests WHERE no < :before ORDER BY no DESC LIMIT :most
 
 -- name: between
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
-    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required
 FROM history_requests WHERE asked_at >= :from_at AND asked_at < :to_at ORDER BY no
 
 -- name: uncollected
@@ -90,7 +98,7 @@ UPDATE history_requests SET state = 'expired' WHERE no = :no AND state = 'approv
 
 -- name: page_between
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
-    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required
 FROM history_requests WHERE asked_at >= :from_at AND asked_at < :to_at AND (asked_at > :from_at OR no > :after)
 ORDER BY asked_at, no LIMIT :most
 
@@ -103,5 +111,5 @@ SELECT no FROM history_requests WHERE asked_at >= :since ORDER BY asked_at, no L
 
 -- name: looks
 -- Rule 115: Requests of people who treat patients, with those whose fills they got, page by page.
-SELECT no, requester_id, on_behalf_of, patient_ids FROM history_requests
+SELECT no, requester_id, on_behalf_of, patient_ids, is_required FROM history_requests
 WHERE no > :after AND audience = 'treating' AND patient_ids <> '[]' ORDER BY no LIMIT :most

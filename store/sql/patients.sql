@@ -35,6 +35,14 @@ DELETE FROM patient_aliases WHERE patient_key = :patient_key
 SELECT no, patient_key, from_patient_id FROM patient_links
 WHERE act = 'merged' AND undone_seq IS NULL AND (seq = :merge_seq OR from_patient_id = :patient_id) ORDER BY no
 
+-- name: decisions
+-- The history of one key.
+SELECT act, from_patient_id, decided_at, seq, undone_seq FROM patient_links WHERE patient_key = :patient_key ORDER BY no
+
+-- name: approved_at
+-- Rule 97: Merges from this time on do not apply to an investigator's request.
+SELECT decided_at FROM history_requests WHERE request_id = :request_id
+
 -- name: undo
 -- This merge and the later ones do not count for the key any more.
 UPDATE patient_links SET undone_seq = :undone_seq

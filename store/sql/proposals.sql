@@ -2,7 +2,7 @@
 -- Rules 117 and 118: Two patients may be one person, or there is new evidence for it.
 INSERT INTO patient_proposals (patient_id, other_id, evidence, text, state, found_at)
 VALUES (:patient_id, :other_id, :evidence, :text, 'open', :found_at)
-ON CONFLICT (patient_id, other_id) DO UPDATE SET evidence = excluded.evidence, text = excluded.text, state = 'open',
+ON CONFLICT (patient_id, other_id) DO UPDATE SET evidence = excluded.evidence, text = excluded.text, state = 'open', is_checked = 0,
     found_at = CASE WHEN patient_proposals.state = 'open' THEN patient_proposals.found_at ELSE excluded.found_at END
 
 -- name: weigh
@@ -46,9 +46,9 @@ UPDATE patient_proposals SET state = :state, decided_at = :decided_at, decided_b
 WHERE patient_id = :patient_key AND other_id = ''
 
 -- name: of_key
--- All proposals that name a patient id.
+-- All proposals that name a patient id. With + 0, no engine reads the whole table to avoid the sorting.
 SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
-FROM patient_proposals WHERE patient_id = :patient_key OR (other_id = :patient_key AND other_id <> '') ORDER BY no
+FROM patient_proposals WHERE patient_id = :patient_key OR (other_id = :patient_key AND other_id <> '') ORDER BY no + 0
 
 -- name: open_with sqlite
 -- The open proposals to merge that name one of these patients, or an id that was merged into one.
@@ -72,6 +72,14 @@ FROM patient_proposals WHERE no = :no
 -- name: listed
 SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
 FROM patient_proposals WHERE state = :state AND no < :before ORDER BY no DESC LIMIT :most
+
+-- name: unchecked
+-- Rule 117: The oldest pending matches that were not checked for an automatic merge since they last changed.
+SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
+FROM patient_proposals WHERE state = 'open' AND is_checked = 0 AND other_id <> '' ORDER BY no LIMIT :most
+
+-- name: set_checked
+UPDATE patient_proposals SET is_checked = :is_checked WHERE no = :no
 
 -- name: bits
 SELECT bits FROM patient_proposals WHERE no = :no

@@ -148,7 +148,7 @@ ORDER BY written_on, prescriber, patient_id LIMIT :limit
 -- A review is not overdue if the last supply ended before its due date. lists.reviews_due has the same condition.
 -- One pass through the table is faster than the index by prescriber. With length(), SQLite does not choose that index.
 SELECT prescriber, count(*) AS standing, sum(due_on < :today) AS overdue,
-    sum(due_on IN (SELECT value FROM json_each(:reminded))) AS turns
+    sum(due_on IN (SELECT value FROM json_each(:reminded))) AS turns, sum(due_on = :today) AS due_today, min(due_on) AS earliest_due_on
 FROM treatments
 WHERE due_on IS NOT NULL AND length(prescriber) > 0 AND due_on <= :to_on AND ends_on >= :today
     AND (due_on >= :today OR supply_ends_on >= due_on)
@@ -156,17 +156,34 @@ GROUP BY prescriber
 
 -- name: due postgres
 SELECT prescriber, count(*) AS standing, count(*) FILTER (WHERE due_on < :today) AS overdue,
-    count(*) FILTER (WHERE due_on IN (SELECT jsonb_array_elements_text(CAST(:reminded AS jsonb)))) AS turns
+    count(*) FILTER (WHERE due_on IN (SELECT jsonb_array_elements_text(CAST(:reminded AS jsonb)))) AS turns,
+    count(*) FILTER (WHERE due_on = :today) AS due_today, min(due_on) AS earliest_due_on
 FROM treatments
 WHERE duty_ends_in >= substr(:today, 1, 4) AND length(prescriber) > 0 AND due_on <= :to_on AND ends_on >= :today
     AND (due_on >= :today OR supply_ends_on >= due_on)
 GROUP BY prescriber
 
 -- name: missed_counts
--- Rule 51: how many prescriptions each prescriber wrote without a review in time, between two days.
+-- Rule 51: how many prescriptions each prescriber wrote without a review in time, between two days, the most first.
 SELECT prescriber, count(*) AS missed, max(written_on) AS last_on FROM missed_reviews
 WHERE written_on >= :from_on AND written_on <= :to_on AND prescriber <> ''
-GROUP BY prescriber ORDER BY prescriber
+GROUP BY prescriber ORDER BY missed DESC, last_on DESC, prescriber
+
+-- name: prescription_count sqlite
+-- How many prescriptions a prescriber wrote between two days. Like missed reviews, they are counted by patient and day.
+SELECT count(*) AS number FROM (
+    SELECT DISTINCT patient_key, written_on FROM patient_records INDEXED BY patient_records_by_prescriber
+    WHERE month IN (SELECT month FROM record_months WHERE month >= :first_month) AND prescriber = :prescriber
+        AND prescriber <> '' AND written_on >= :from_on AND written_on <= :to_on
+) AS prescriptions
+
+-- name: prescription_count postgres
+SELECT count(*) AS number FROM (
+    SELECT DISTINCT r.patient_key, r.written_on FROM record_months AS m
+    CROSS JOIN LATERAL (SELECT patient_key, written_on FROM patient_records
+        WHERE month = m.month AND prescriber = :prescriber AND prescriber <> '' OFFSET 0) AS r
+    WHERE m.month >= :first_month AND r.written_on >= :from_on AND r.written_on <= :to_on
+) AS prescriptions
 
 -- name: counts
 -- How many rows each table has.

@@ -134,6 +134,71 @@ async def test_a_slow_rise_is_measured_from_the_last_notification(practice):
     assert emails == [{0: 1}, {}, {0: 1}, {}, {0: 1}]
 
 
+async def test_an_earlier_peak_does_not_silence_a_later_rise(practice):
+    await practice.register(0, 1, 2)
+    fills = [(on, p.MORPHINE_ER_30, 90, 30, 0) for on in range(-219, 0, 31)]  # 90 MME
+    fills += [(-180, p.OXYCODONE_10, 20, 5, 1)]  # 90 + 60
+    fills += [(on, p.MORPHINE_ER_60, 60, 30, 2) for on in (-70, -39, -8)]  # 90 + 120
+    emails = {}
+    for on, ndc, tablets, days, prescriber in sorted(fills):
+        if counts := await practice.fill(ndc, tablets, days, on, prescriber=prescriber):
+            emails[on] = counts
+    assert emails == {-219: {0: 1}, -180: {0: 1, 1: 1}, -70: {0: 1, 2: 1}}
+    assert {alert.raised_on for alert in await practice.list_alerts()} >= {day(-70)}
+
+
+async def test_a_taper_sends_nothing_and_the_return_to_the_first_dose_is_a_rise(practice):
+    await practice.register(0)
+    tablets_by_day = dict(zip(range(-250, 0, 31), (360, 300, 240, 180, 135, 90, 90, 360, 360), strict=True))
+    emails = [await practice.fill(p.MORPHINE_ER_30, tablets, 30, on) for on, tablets in tablets_by_day.items()]
+    assert emails == [{0: 1}, {}, {}, {}, {}, {}, {}, {0: 1}, {}]
+
+
+@pytest.mark.parametrize(
+    ("lower_mme", "days", "later_mme", "emails"),
+    [(120, 14, 180, {0: 1}), (120, 13, 240, {}), (120, 14, 179, {}), (60, 14, 90, {0: 1})],
+)
+async def test_a_lower_dose_becomes_the_baseline_after_14_days(practice, lower_mme, days, later_mme, emails):
+    await practice.register(0)
+    assert await practice.fill(p.MORPHINE_ER_30, 240, 30, -60) == {0: 1}
+    assert await practice.fill(p.MORPHINE_ER_30, lower_mme * days // 30, days, -30) == {}
+    assert await practice.fill(p.MORPHINE_ER_30, later_mme, 30, -30 + days) == emails
+
+
+@pytest.mark.parametrize(("days_late", "emails"), [(30, {}), (31, {0: 1})])
+async def test_a_late_refill_of_one_of_two_opioids_is_not_a_rise(practice, days_late, emails):
+    await practice.register(0)
+    await practice.clinic.fill(p.MORPHINE_ER_60, 180, 90, -80)  # 120 MME
+    assert await practice.fill(p.OXYCODONE_10, 240, 30, -80) == {0: 1}  # 120 + 120
+    assert await practice.fill(p.OXYCODONE_10, 240, 30, -50 + days_late) == emails
+
+
+async def test_a_prescriber_who_took_over_at_the_lower_dose_is_told_of_the_rise_once(practice):
+    await practice.register(0, 1)
+    rise = {"prescription_number": "rise", "prescriber": 1}
+    assert await practice.fill(p.MORPHINE_ER_30, 360, 30, -100) == {0: 1}
+    assert await practice.fill(p.MORPHINE_ER_30, 90, 30, -70, prescriber=1) == {1: 1}
+    assert await practice.fill(p.MORPHINE_ER_30, 180, 30, -40, **rise) == {1: 1}
+    assert await practice.fill(p.MORPHINE_ER_30, 180, 30, -10, prescriber=1) == {}
+    assert await practice.fill(p.MORPHINE_ER_30, 180, 30, -40, reported_on=-5, status="void", **rise) == {}
+
+
+async def test_days_with_an_unknown_dose_do_not_lower_the_baseline(practice):
+    await practice.register(0)
+    await practice.clinic.fill(p.MORPHINE_ER_60, 180, 90, -80)  # 120 MME
+    assert await practice.fill(p.OXYCODONE_10, 240, 30, -80) == {0: 1}  # 120 + 120
+    assert await practice.fill(p.OXYCODONE_10, 1, 999, -50) == {}
+    assert await practice.fill(p.OXYCODONE_10, 240, 30, -20) == {}
+
+
+async def test_after_a_correction_has_lowered_the_dose_a_rise_is_measured_from_the_corrected_dose(practice):
+    await practice.register(0)
+    record = {"prescription_number": "mistyped"}
+    assert await practice.fill(p.MORPHINE_ER_60, 120, 15, -10, **record) == {0: 1}  # 480 MME
+    assert await practice.fill(p.MORPHINE_ER_60, 120, 60, -10, reported_on=-8, status="revise", **record) == {}  # 120
+    assert await practice.fill(p.OXYCODONE_10, 120, 30, -5) == {0: 1}  # 120 + 60
+
+
 async def test_a_second_fill_of_the_same_day_that_is_reported_later_is_a_rise(practice):
     await practice.register(0)
     assert await practice.fill(p.MORPHINE_ER_60, 60, 30, -10) == {0: 1}

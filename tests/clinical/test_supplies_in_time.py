@@ -236,8 +236,8 @@ async def test_extended_release_that_the_directory_lists_as_a_plain_tablet_adds_
     assert today(await clinic.report()) == 2 * 30 + 2 * 30
 
 
-async def test_a_narcotic_of_schedule_v_needs_a_review_only_after_a_year(clinic):
+async def test_a_narcotic_of_schedule_v_needs_a_review_after_90_days(clinic):
     for on in range(-390, 1, 30):
         await clinic.fill(p.CODEINE_GUAIFENESIN_10_IN_5, 473, 30, on, dosage_units=ML)
     await clinic.review(-390)
-    assert await clinic.reviews_due() == {-390 + 365}
+    assert await clinic.reviews_due() == {-390 + 90}

@@ -19,7 +19,7 @@ from messages.history import AnswerKey, Criteria, HistoryRequested
 from messages.history_report import HistoryAnswer
 from tests.helpers.people import open_account
 from tests.helpers.records import bring, know_drugs, record
-from tests.helpers.servers import ask_management
+from tests.helpers.servers import ask_management, local_rabbitmq
 from tests.helpers.site import Site
 from workers import factory
 from workers.client import Publisher
@@ -30,6 +30,13 @@ USERS, QUESTIONS = 8, 25
 """Each user may search 30 times in ten minutes. With 40 users there are 1,000 answers, and the result is the same."""
 ROBIN = Criteria(last_name="Wrenfeather", first_name="Robin", date_of_birth=date(1980, 1, 1))
 MESSAGE_TABLES = ("inbox", "outbox", "deferred", "dead_letters", "audit", "refused_queries", "attempts")
+
+
+@pytest.fixture(scope="module")
+def rabbitmq(say):
+    """Provide a broker whose files can be searched."""
+    with local_rabbitmq(say) as broker:
+        yield broker
 
 
 @pytest.fixture
@@ -100,7 +107,7 @@ async def test_scenario_13(site: Site, rabbitmq: Broker) -> None:
     left["broker"] = b"".join(_files_of(rabbitmq))
     for place, content in left.items():
         words = (b"WRENFEATHER",) if place == "broker" else (b"WRENFEATHER", b"OXYCODONE", b"1980-01-01")
-        assert not [word for word in words if word in content.upper()], place  # other tests use the same broker
+        assert not [word for word in words if word in content.upper()], place
     assert b"Plainfeather" in left["broker"]
 
 
@@ -114,6 +121,6 @@ def _files_of(broker: Broker) -> list[bytes]:
     contents = []
     for folder, _, names in os.walk(node["db_dir"]):
         for name in names:
-            with suppress(FileNotFoundError):  # other tests delete their virtual hosts meanwhile
+            with suppress(FileNotFoundError):  # RabbitMQ deletes files meanwhile.
                 contents.append(Path(folder, name).read_bytes())
     return contents

@@ -76,7 +76,6 @@ def has_known_end(fill: Fill) -> bool:
 
 def latest_possible_end(fill: Fill) -> date:
     """Return the last day on which the patient may still use a fill."""
-    # ``UNKNOWN_DAYS_MAX`` is the longest supply that is assumed if none was reported.
     days = fill.days_supply if has_days(fill) else UNKNOWN_DAYS_MAX
     return fill.ends_on if has_known_end(fill) else fill.starts_on + timedelta(days=days - 1)
 
@@ -102,6 +101,16 @@ def is_treatment_methadone(fill: Fill) -> bool:
 def has_questionable_days(fill: Fill) -> bool:
     """Return whether the days' supply is too long to be true, so that the daily dose may be higher."""
     return "days_supply_doubted" in fill.marks
+
+
+def has_no_matching_search(fill: Fill) -> bool:
+    """Return whether the prescription needed a review, and no search for the patient was found in time."""
+    return "no_matching_search" in fill.marks
+
+
+def list_unmatched(report: HistoryReport) -> list[Fill]:
+    """Return the fills of an activity report that have no matching search."""
+    return list(filter(has_no_matching_search, report.fills))
 
 
 def is_superseded(fill: Fill) -> bool:
@@ -203,7 +212,7 @@ def remarks(fill: Fill, report: HistoryReport) -> Iterator[str]:
 
 def _describe_flags(fill: Fill, report: HistoryReport) -> Iterator[str]:
     """Yield a text for each flag that no other remark covers."""
-    omitted_flags: tuple[str, ...] = ("possible_duplicate", "repeat", "superseded")
+    omitted_flags: tuple[str, ...] = ("possible_duplicate", "repeat", "superseded", "no_matching_search")
     if is_treatment_methadone(fill):
         # "Exempt" is about the clinic's duty to report. Next to methadone, it would seem to describe the drug.
         omitted_flags += ("treatment_program", "exempt")

@@ -23,6 +23,7 @@ from functools import partial
 from typing import NamedTuple
 
 from handlers.context import Programme
+from handlers.patients.automatic_merges import apply_check, check_next_match
 from handlers.patients.duplicates import compare_new, plan_writes
 from handlers.patients.rekeying import next_moves, write_moves
 from handlers.reviews.backlog import Backlog
@@ -303,10 +304,11 @@ class TreatmentsProjection:
             await asyncio.sleep(min(self._compares_at - started_at, _PAUSE_STEP_SECONDS))
             return 1
         comparison = await self.store.read(compare_new)
-        if not comparison.is_any_new:
+        if comparison.is_any_new:
+            for write_results in plan_writes(comparison, now=self.clock()):
+                await self._write(write_results)
+        elif not await self._merge_next_match():
             return 0
-        for write_results in plan_writes(comparison, now=self.clock()):
-            await self._write(write_results)
 
         horizon = await self.store.read(projection_progress.horizon)
         are_messages_arriving = horizon.seq > state.horizon.seq
@@ -314,6 +316,16 @@ class TreatmentsProjection:
             ended_at = time.monotonic()
             self._compares_at = ended_at + (ended_at - started_at) * _PAUSE_FACTOR
         return 1
+
+    async def _merge_next_match(self) -> bool:
+        """Merge the patients of one possible match if they are clearly one person. Return False if there was none to check."""
+        if not self.programme.policy.merge_same_patients:
+            return False
+        check = await self.store.read(check_next_match)
+        if check is None:
+            return False
+        await self._write(partial(apply_check, check=check, audit_keys=self.programme.audit_keys, now=self.clock()))
+        return True
 
     async def _flag_all_patients(self) -> None:
         """Flag all patients as stale. The policy's fingerprint is stored last, so that the work restarts after a crash."""

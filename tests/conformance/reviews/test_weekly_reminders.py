@@ -7,14 +7,16 @@ from datetime import date
 import pytest
 
 from store.reviews import treatments
+from tests.helpers.databases import rows
 from tests.helpers.people import open_account
 from tests.helpers.records import know_drugs
 from tests.helpers.reminders import DAY, Practice
 from tests.unit.handlers.bench import Bench, example_programme
 
 DUE_ON = date(2026, 6, 17)  # a Wednesday
-DUE_SOON = ["1 PMP review due soon"]
-OVERDUE = ["1 PMP review overdue"]
+DUE_SOON = ["1 PMP review due on June 17"]
+DUE_TODAY = ["1 PMP review due today"]
+OVERDUE = ["1 PMP review overdue since June 17"]
 
 
 @pytest.fixture
@@ -36,19 +38,40 @@ async def test_a_review_is_announced_on_mondays_and_on_its_due_date(practice):
     assert await practice.run_days(date(2026, 5, 25), date(2026, 6, 30), "review_due") == {
         date(2026, 6, 8): DUE_SOON,
         date(2026, 6, 15): DUE_SOON,
-        DUE_ON: DUE_SOON,
+        DUE_ON: DUE_TODAY,
         date(2026, 6, 22): OVERDUE,
         date(2026, 6, 29): OVERDUE,
     }
+
+
+async def test_a_reminder_of_several_reviews_names_today_or_else_the_earliest_due_date(practice):
+    for first_name, days_later in {"ROBIN": 0, "KIM": 2, "LEE": 2}.items():
+        await practice.treat(first_name, due_on=DUE_ON + days_later * DAY)
+    expected = {
+        15: ("3 PMP reviews due, the first on June 17", "patients. The earliest is due on Wednesday, June 17, 2026."),
+        17: ("1 PMP review due today, 2 due soon", "patients. One is due today. Please"),
+        19: (
+            "1 PMP review overdue since June 17, 2 due today",
+            "2 are due today. The earliest was due on Wednesday, June 17, 2026.",
+        ),
+    }
+    for day_of_month, (subject, sentence) in expected.items():
+        today = date(2026, 6, day_of_month)
+        await practice.run_jobs(today, "review_due")
+        stored_variables = await rows(practice.store, "SELECT facts FROM outbox ORDER BY no")
+        assert await practice.deliver(today) == [subject]
+        assert sentence in " ".join(practice.server.accepted[0].text.split())
+        # The job and the relay count separately, and must agree.
+        assert await rows(practice.store, "SELECT facts FROM outbox ORDER BY no") == stored_variables
 
 
 async def test_a_review_that_is_due_on_a_monday_gets_one_email_on_that_day(practice):
     monday = date(2026, 6, 15)
     await practice.treat("ROBIN", due_on=monday)
     assert await practice.run_days(monday - 15 * DAY, monday + DAY, "review_due") == {
-        monday - 14 * DAY: DUE_SOON,
-        monday - 7 * DAY: DUE_SOON,
-        monday: DUE_SOON,
+        monday - 14 * DAY: ["1 PMP review due on June 15"],
+        monday - 7 * DAY: ["1 PMP review due on June 15"],
+        monday: DUE_TODAY,
     }
 
 
@@ -73,7 +96,7 @@ async def test_reminders_that_were_missed_while_the_site_was_down_become_one_ema
 async def test_a_review_is_not_overdue_if_the_supply_ended_before_it_until_there_is_a_later_fill(practice):
     """The review is still announced, because a monthly refill is usually reported only after the due date."""
     await practice.treat("ROBIN", due_on=DUE_ON, supply_ends_on=DUE_ON - DAY)
-    assert await practice.run_days(DUE_ON, date(2026, 6, 24), "review_due") == {DUE_ON: DUE_SOON}
+    assert await practice.run_days(DUE_ON, date(2026, 6, 24), "review_due") == {DUE_ON: DUE_TODAY}
     assert await count_listed_reviews(practice, DUE_ON) == 1
     assert await count_listed_reviews(practice, DUE_ON + DAY) == 0
     await practice.fill("ROBIN", date(2026, 6, 24), 30)
@@ -101,5 +124,5 @@ async def test_a_prescriber_who_ignores_50_long_term_patients_gets_at_most_100_e
     sent = await practice.run_days(first_on, date(2026, 12, 31), "review_due")
     mondays = {date(2026, 1, 5) + week * 7 * DAY for week in range(52)}
     assert sent.keys() == mondays | set(due_dates)
-    assert sent[date(2026, 12, 28)] == ["50 PMP reviews overdue"]
+    assert sent[date(2026, 12, 28)] == ["50 PMP reviews overdue, the oldest since January 1"]
     assert sum(len(subjects) for subjects in sent.values()) == 95

@@ -1,9 +1,6 @@
 """Print the answers of `pmp history`: patient reports, lists of matching people, and a prescriber's or pharmacy's fills.
 
-A fill is the record of one dispensed prescription. MME is the dose in morphine milligram equivalents. The wording comes from
-``workers.patient_report``, so that the terminal shows the same text as the portal.
-
-``readable`` converts a name in capitals to title case, and ``amount`` formats a fill's quantity with its unit.
+The wording comes from ``workers.patient_report``, so that the terminal shows the same text as the portal.
 """
 
 from __future__ import annotations
@@ -15,7 +12,7 @@ from messages.history import Animal, Criteria
 from messages.history_report import Fill, HistoryAnswer, HistoryReport, ListedPerson
 from workers.cli.output import print_line, print_list, print_table, print_wrapped
 from workers.command_support.terminal import print_notice
-from workers.patient_report.fills import amount, drug_name, format_mme_cell, has_days, has_known_end
+from workers.patient_report.fills import amount, drug_name, format_mme_cell, has_days, has_known_end, list_unmatched
 from workers.patient_report.gaps import describe_cutoff, list_cautions, list_notices
 from workers.patient_report.page import describe_differences, report_summary
 from workers.patient_report.view import Row, build_view
@@ -146,6 +143,11 @@ def print_activity_report(report: HistoryReport) -> None:
     )
     rows = [_format_activity_row(report, fill) for fill in report.fills]
     print_table(f"{format_count(len(rows), 'fill')} for {report.subject}, {period}", columns, rows)
+    if unmatched := list_unmatched(report):
+        print_wrapped(
+            f"No matching search was found for these fills: {', '.join(str(fill.no) for fill in unmatched)}. "
+            "A search may have used a different name or date of birth than the pharmacy reported."
+        )
     for data_warning in list_cautions(report):
         print_wrapped(data_warning.text)
     print_wrapped(describe_cutoff(report))

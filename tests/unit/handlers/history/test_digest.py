@@ -135,3 +135,15 @@ async def test_rule_117_doubtful_patients_are_counted_and_not_named(bench: Bench
 
         reported = f"2, reported {'1 day' if days == 1 else '2 days'} ago"
         assert await bench.store.read(sections) == [*([expected] if expected else []), reported]
+
+
+async def test_rule_115_new_patients_are_not_unusual_below_the_daily_threshold(bench: Bench) -> None:
+    """Twenty different people are a day's schedule. A site sets how many are too many."""
+    office = Office(bench.store)
+    await open_account(bench.store, "DR0", PRESCRIBER)
+    for number in range(20):
+        await office.ask("DR0", "Kim", "New" + "abcdefghijklmnopqrst"[number] * 2, f"{1960 + number}-01-31")
+    assert await rows(office) == ()
+    policy = office.programme.policy.model_copy(update={"history_unmatched_daily_max": 19})
+    office.programme = replace(office.programme, policy=policy)
+    assert await rows(office) == ("DR0: many unmatched people (1 occurrence)",)

@@ -10,11 +10,12 @@ import pytest
 from handlers.patients.originals import read_original
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span, assess
-from handlers.reviews.clinical_alerts import find_alerts, list_enabled_rules
+from handlers.reviews.clinical_alerts import list_enabled_rules
 from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.supply import build_supply, daily_mme
 from store.dispensing.drugs import Composition, Drug, DrugLookup
 from store.reviews.treatments import PatientRecord
+from tests.helpers.alerts import find_emailed_alerts
 
 FIRST = date(2026, 1, 1)
 POLICY = Policy(alert_prescribers=2, alert_dispensers=2, alert_opioid_with_benzodiazepine=True, alert_daily_mme=90)
@@ -134,7 +135,7 @@ def test_rule_93_less_knowledge_never_turns_reached_into_not_reached():
             adjust_for_refills(fill(day, name, known=known, **facts) for day, name, facts in story)
             for known in (KNOWN, less)
         )
-        alerted = {one.rule for one in find_alerts(whole, POLICY)}
+        alerted = {one.rule for one in find_emailed_alerts(whole, POLICY)}
         for rule in list_enabled_rules(POLICY):
             results = assess(rule, whole, span, POLICY).result, assess(rule, part, span, POLICY).result
             assert results != ("reached", "not_reached"), story

@@ -10,11 +10,12 @@ import pytest
 from handlers.drugs.derived_fields import complete_drug
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span, assess
-from handlers.reviews.clinical_alerts import find_alerts, sum_daily_mme
+from handlers.reviews.clinical_alerts import sum_daily_mme
 from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.supply import build_alert_supply, daily_mme
 from store.dispensing.drugs import Composition, DrugLookup
 from store.reviews.treatments import PatientRecord
+from tests.helpers.alerts import find_emailed_alerts
 from tests.unit.handlers.reviews.test_assessment import DRUGS, FIRST, POLICY, fill, on, used
 
 MME, OVERLAP, MANY = "daily_mme", "opioid_with_benzodiazepine", "prescribers_and_dispensers"
@@ -31,7 +32,7 @@ OXY_10, OXY_5 = known_as("oxy10", "oxycodone", "10 mg", "tablet"), known_as("oxy
 
 def result(rule, supplies):
     assessed = assess(rule, adjust_for_refills(supplies), Span(FIRST, on(2000)), POLICY)
-    assert (assessed.result == "reached") == any(alert.rule == rule for alert in find_alerts(supplies, POLICY))
+    assert (assessed.result == "reached") == any(alert.rule == rule for alert in find_emailed_alerts(supplies, POLICY))
     return assessed.result, assessed.highest
 
 
@@ -89,7 +90,7 @@ def test_a_second_strength_does_not_take_the_place_of_a_refill():
     ],
 )
 def test_handovers_add_up_once_they_have_saved_a_quarter(prescribers, days, first_day):
-    assert find_alerts(chain(prescribers, days=days, early=3), ONLY_MME)[0].raised_on == on(first_day)
+    assert find_emailed_alerts(chain(prescribers, days=days, early=3), ONLY_MME)[0].raised_on == on(first_day)
 
 
 def test_changing_the_strength_back_and_forth_is_no_taper():
@@ -267,7 +268,7 @@ def test_of_exempt_records_only_a_clinics_methadone_counts_and_only_for_the_over
     record = PatientRecord(0, "", day, "D2", "1", 0, "140", 0, "", "B", day, 14, "drug", int(not marks))
     row = {"original": "{}", "marks": marks, "species": "01", "revision": 1, "received_on": day}
     supplies = [supply for supply in (build_alert_supply(record, row, known, UTC), fill(1, "alp")) if supply]
-    assert {alert.rule for alert in find_alerts(supplies, POLICY)} == rules
+    assert {alert.rule for alert in find_emailed_alerts(supplies, POLICY)} == rules
 
 
 def test_a_diabetes_supply_counts_for_no_prescriber():

@@ -186,11 +186,11 @@ async def test_rule_55_a_prescriber_is_known_by_the_dea_number_held_now_too(clin
 
 
 async def test_rule_27_the_digest_names_nobody(clinic: Bench) -> None:
-    """Neither patient nor drug nor date stands in it."""
+    """The email has counts and a due date, but no patient and no drug."""
     await treat(clinic, "ZEBEDEE")
     await project(clinic)
     (staged,) = await clinic.sweep(FIRST + 90 * DAY, "review_due")
-    assert set(staged.facts) == {"name", "due_count", "overdue_count"}
+    assert set(staged.facts) == {"name", "due_count", "overdue_count", "due_today", "earliest_due_on"}
     (mail,) = clinic.written
     assert not any(word in mail.content for word in (b"ZEBEDEE", b"Zebedee", b"EXAMPLE,", b"00093005801"))
 
@@ -287,7 +287,7 @@ async def test_rule_28_administrators_find_yesterdays_alerts_and_refused_queries
     assert [await listed(clinic, day) for day in (today, today + 2 * DAY)] == [{}, {}]
     assert await listed(clinic, today + DAY) == {
         "New": ["ALERT-1, posted by DR-1"],
-        "Denied": ["NOBODY: account not active (1 attempt)", "OFF-1: training missing (2 attempts)"],
+        "Denied": ["OFF-1: training missing (2 attempts)", "NOBODY: account not active (1 attempt)"],
     }
 
 
@@ -313,8 +313,8 @@ async def test_rule_51_missed_reviews_are_listed_by_prescriber(clinic: Bench) ->
     await project(clinic)
     assert await listed(clinic, FIRST + 30 * DAY) == {
         "Prescribers": [
-            "AB1234563, 1 prescription (most recent: March 1, 2026)",
             f"{DEA}, 2 prescriptions (most recent: March 1, 2026)",
+            "AB1234563, 1 prescription (most recent: March 1, 2026)",
         ]
     }
     assert await listed(clinic, FIRST + 71 * DAY) == {}

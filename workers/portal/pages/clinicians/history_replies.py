@@ -17,27 +17,50 @@ from messages.history import Criteria
 from messages.history_report import HistoryAnswer, HistoryReport
 from workers.patient_report import embedded, fills, gaps, wording
 from workers.portal import cached_pages
+from workers.portal.pages.clinicians.queues import NextStep
 from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import Audience
 from workers.server_common.guard import policy_with_style
 
 SEARCH_RIGHTS: Final[tuple[Audience, ...]] = ("search", "cases", "administer")
 """The permissions that give access to the search pages."""
+# The keys are rejection codes. "too_old" means that the request waited too long before a worker handled it.
+SEARCH_REFUSALS: Final = {
+    "not_linked": "You can no longer search on behalf of this supervisor.",
+    "too_old": "The search timed out. Please try again.",
+    "training_missing": "You must complete training before you can submit a request. "
+    "Please contact the program office to schedule it.",
+}
 
 
-def show_answer(context: RequestContext, answer: Answer, *, is_reopened: bool = False) -> Response:
-    """Return the report, or go to the page of the request."""
+def read_outcome(answer: Answer) -> str:
+    """Return the outcome of a search, such as "complete"."""
+    return str((answer.result or {}).get("outcome"))
+
+
+def show_answer(
+    context: RequestContext, answer: Answer, *, is_reopened: bool = False, next_step: NextStep | None = None
+) -> Response:
+    """Return the report, or go to the page of the request. A search from a queue has a ``next_step``."""
     result = answer.result or {}
     if result.get("outcome") == "deferred":  # An administrator must approve the request first.
         return context.redirect(f"/requests/{result['request_id']}", "Your request has been submitted.")
     opened = parse_result(answer, HistoryAnswer)
     if opened.report is None:
-        return context.redirect(f"/requests/{opened.request_id}")
-    return show_report(context, opened, opened.report, "history/report.html", is_reopened=is_reopened)
+        return context.redirect(f"/requests/{opened.request_id}" + (f"?{next_step.query}" if next_step else ""))
+    return show_report(
+        context, opened, opened.report, "history/report.html", is_reopened=is_reopened, next_step=next_step
+    )
 
 
 def show_report(
-    context: RequestContext, result: HistoryAnswer, report: HistoryReport, template: str, *, is_reopened: bool = False
+    context: RequestContext,
+    result: HistoryAnswer,
+    report: HistoryReport,
+    template: str,
+    *,
+    is_reopened: bool = False,
+    next_step: NextStep | None = None,
 ) -> Response:
     """Return the report of an answer. ``template`` is the page around a patient's report."""
     # The bookmark lets other pages link back to this report in the session cache.
@@ -56,6 +79,7 @@ def show_report(
         nonce=nonce,
         searched=_describe_unmatched_search(report),
         answer=result,
+        next_step=next_step,
         is_reopened=is_reopened,
     )
     response.headers.update(policy_with_style(nonce))

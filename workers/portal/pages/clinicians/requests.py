@@ -2,11 +2,7 @@
 
 If several patients match, the user chooses among the request's ``persons``, each of whom has a number (``no``). An
 investigator *collects* a report after an administrator has approved the request. A stored report can be *reopened* with
-a reason. ``user.history`` is the user's type of access, such as "treating" or "investigator".
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
+a reason.
 """
 
 from __future__ import annotations
@@ -26,7 +22,8 @@ from workers.portal import wording
 from workers.portal.fields import Choice, Text
 from workers.portal.form_data import FormData
 from workers.portal.forms import Form
-from workers.portal.pages.clinicians.history_replies import SEARCH_RIGHTS, build_back_link, show_answer
+from workers.portal.pages.clinicians.history_replies import SEARCH_RIGHTS, build_back_link, read_outcome, show_answer
+from workers.portal.pages.clinicians.queues import continue_queue
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
@@ -113,10 +110,12 @@ async def show_request(context: RequestContext) -> Response:
     )
     for form, message_class in actions:
         if answer := await form.send(message_class, request_id=request.request_id):
-            return show_answer(context, answer, is_reopened=form is reopen_form)
+            next_step = await continue_queue(context, read_outcome(answer))
+            return show_answer(context, answer, is_reopened=form is reopen_form, next_step=next_step)
     # In the state "choose", several patients match and the user has not selected one yet.
     is_choosing = request.state == "choose" and bool(request.persons)
     is_own = request.requester == context.user.id
+    next_step = await continue_queue(context, request.state)
     can_collect = is_own and context.user.history == "investigator" and not is_choosing
     if is_choosing:
         title = "Select the patient"
@@ -130,7 +129,8 @@ async def show_request(context: RequestContext) -> Response:
         choose=choice_form if is_choosing else None,
         reopen=reopen_form if request.report_ids else None,
         collect=collect_form if can_collect else None,
-        back=("Request history", "/requests"),
+        next_step=next_step,
+        back=(next_step.title, next_step.path) if next_step else ("Request history", "/requests"),
     )
 
 

@@ -1,16 +1,4 @@
-"""Show due reviews, clinical alerts, and the alerts that users post about patients.
-
-A *review* is a prescriber's periodic check of a patient's prescription history. A *clinical alert* is raised
-automatically when a patient reaches a risk threshold. A *posted alert* is a user's own report of suspected misuse or
-diversion. A delegate sees the patients of a supervisor. ``acting`` names the role in which the user sends a message.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``readable``
-converts a name in capitals to title case. MME stands for morphine milligram equivalents.
-
-``@page`` takes a path and the permissions that may open it; any one of them is enough. ``context.read_list`` and
-``context.read_one`` return a page or one row of a named query of the back end. ``errors`` maps error codes to the texts to
-show, and ``is_dangerous`` styles a button as destructive.
-"""
+"""Show due reviews, clinical alerts, and the alerts that users post about patients."""
 
 from __future__ import annotations
 
@@ -19,19 +7,22 @@ from typing import Any, Final
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
+from messages.history import HistoryRequested
 from messages.list import PostedAlert
 from messages.lists.accounts import ListedAccount
 from messages.patient import PatientAlertPosted, PatientAlertWithdrawn
 from workers.patient_report.wording import readable
-from workers.portal.fields import Choice, Text
+from workers.portal.fields import Choice, Hidden, Text
 from workers.portal.forms import Form
 from workers.portal.pages.clinicians.delegates import load_supervisor_names, render_no_supervisor
-from workers.portal.pages.clinicians.history_replies import build_back_link
+from workers.portal.pages.clinicians.history_replies import SEARCH_REFUSALS, build_back_link, read_outcome, show_answer
+from workers.portal.pages.clinicians.queues import LIST_NAMES, build_row_values, continue_list
 from workers.portal.pages.clinicians.requests import describe_search_subject, read_request
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _CONCERNS: Final = {"misuse": "Misuse", "diversion": "Diversion"}
+_ROW_FIELDS: Final = ("patient_id", "patient.first_name", "patient.last_name", "patient.date_of_birth")
 _RULES: Final = {
     "prescribers_and_dispensers": "Multiple prescribers and pharmacies",
     "opioid_with_benzodiazepine": "Opioid and benzodiazepine overlap",
@@ -42,7 +33,7 @@ _RULES: Final = {
 @page("/reviews", "reviews")
 async def reviews(context: RequestContext) -> Response:
     """List the reviews that are due. Each button posts the search for its patient."""
-    return await _render_patient_list(context, "reviews_due", "reviews/due.html", "Reviews due", state="open")
+    return await _render_patient_list(context, "reviews", "reviews/due.html", "Reviews due", state="open")
 
 
 @page("/alerts", "reviews")
@@ -52,17 +43,36 @@ async def alerts(context: RequestContext) -> Response:
 
 
 async def _render_patient_list(
-    context: RequestContext, list_name: str, template: str, title: str, **filters: Any
+    context: RequestContext, queue: str, template: str, title: str, **filters: Any
 ) -> Response:
-    """Show a list of the user's patients, or of those of the supervisor whom ``for`` in the address names."""
+    """Show a list of the user's patients, or of those of the supervisor whom ``for`` in the address names.
+
+    A row's button, and "Next patient" on a report, are posted here too.
+    """
     supervisors = await load_supervisor_names(context)
     if "delegate" in context.user.rights and not supervisors:
         return render_no_supervisor(context)
     requested_id = context.request.query_params.get("for")
     supervisor = requested_id if requested_id in supervisors else next(iter(supervisors), None)
-    rows = await context.read_list(list_name, on_behalf_of=supervisor, **filters)
+    form = Form(context, *map(Hidden, _ROW_FIELDS), name="open", errors=SEARCH_REFUSALS)
+    if form.is_posted and supervisors and requested_id != supervisor:  # The review must not count for someone else.
+        form.fail(SEARCH_REFUSALS["not_linked"])
+    request_id = context.new_id(repr(form.values))
+    if answer := await form.send(
+        HistoryRequested, request_id=request_id, on_behalf_of=supervisor, is_current_patient=True
+    ):
+        return show_answer(
+            context, answer, next_step=await continue_list(context, queue, supervisor, read_outcome(answer))
+        )
     return context.render(
-        template, title, page=rows, supervisors=supervisors, supervisor=supervisor, rules=_RULES, readable=readable
+        template,
+        title,
+        page=await context.read_list(LIST_NAMES[queue], on_behalf_of=supervisor, **filters),
+        supervisors=supervisors,
+        supervisor=supervisor,
+        rules=_RULES,
+        readable=readable,
+        row_values=build_row_values,
     )
 
 

@@ -1,15 +1,7 @@
 """Search for a patient's prescription history, or for the fills (dispensed prescriptions) under a prescriber's numbers.
 
 The form depends on ``user.history``, the role's type of access: "treating" (clinicians), "animals" (veterinarians),
-"investigator", "examiner" (medical examiners) or "administrator". A *delegate* searches on behalf of a supervisor.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field named
-``patient.last_name`` is nested in the message, and a folded group is collapsed at first. A DEA number is a Drug
-Enforcement Administration registration, and an NPI is a National Provider Identifier.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
+"investigator", "examiner" (medical examiners) or "administrator".
 """
 
 from __future__ import annotations
@@ -30,7 +22,7 @@ from messages.values.typed import normalize_identifier
 from workers.portal.fields import Checkbox, Choice, Date, Field, Group, Text
 from workers.portal.forms import Form
 from workers.portal.pages.clinicians.delegates import load_supervisor_names, render_no_supervisor
-from workers.portal.pages.clinicians.history_replies import SEARCH_RIGHTS, show_answer
+from workers.portal.pages.clinicians.history_replies import SEARCH_REFUSALS, SEARCH_RIGHTS, show_answer
 from workers.portal.pages.clinicians.requests import read_request
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
@@ -60,13 +52,6 @@ PERIOD_FIELDS: Final = (
     ),
     Date("until", "Report end date", is_optional=True, is_sent=False, hint="Leave blank to use today's date."),
 )
-# The keys are rejection codes. "too_old" means that the request waited too long before a worker handled it.
-_REFUSALS: Final = {
-    "not_linked": "You can no longer search on behalf of this supervisor.",
-    "too_old": "The search timed out. Please try again.",
-    "training_missing": "You must complete training before you can submit a request. "
-    "Please contact the program office to schedule it.",
-}
 
 
 @page("/search", *SEARCH_RIGHTS)
@@ -87,7 +72,7 @@ async def search(context: RequestContext) -> Response:
         *_build_search_fields(context.user.history, supervisors),
         button="Submit request" if needs_approval else "Search",
         initial=initial,
-        errors=_REFUSALS,
+        errors=SEARCH_REFUSALS,
     )
     period = read_period(context, form, last_day=form.values.get("date_of_death"))
     await _check_case_number(context, form)
@@ -173,7 +158,8 @@ async def activity(context: RequestContext) -> Response:
         *(() if is_own else subject_fields),
         Group("Change the date range", *PERIOD_FIELDS, is_folded=True),
         button="View prescriptions",
-        errors=_REFUSALS | {"no_numbers": no_numbers, "supervisor_missing": no_numbers},
+        initial={"prescriber": context.request.query_params.get("prescriber")},  # A task on the dashboard links here.
+        errors=SEARCH_REFUSALS | {"no_numbers": no_numbers, "supervisor_missing": no_numbers},
     )
     period = read_period(context, form)
     if answer := await form.send(HistoryActivityRequested, request_id=_derive_request_id(context, form), period=period):

@@ -1,0 +1,191 @@
+"""Measure automatic merging on people with typing errors, and on relatives who look alike. bench/README.md has the method."""
+
+from __future__ import annotations
+
+import string
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from datetime import date, timedelta
+from itertools import combinations
+from pathlib import Path
+from random import Random
+
+from handlers.patient_keys import use_secret
+
+from bench.matching_figures import Figure
+from bench.matching_people import Record, records_in
+from bench.matching_site import key_of, new_site
+from bench.matching_versions import count_absent
+from tests.helpers.databases import rows
+
+_TYPO_SHARE = 0.3
+"""Each added record has a typing error this often. That is far more than in real data, so that rare combinations occur."""
+_MIDDLE_NAMES = "ANN DIEGO ELENA GRACE ISABEL JAMES LEE MARIE PABLO ROSE THOMAS WILLIAM".split()
+_RESIDENTS = 12
+
+_Family = Callable[[Record, Record, Random], list[Record]]
+"""Turns a person into several relatives. It may borrow details from an unrelated second person."""
+
+
+def _mistype(text: str, chance: Random) -> str:
+    """Replace, drop or swap a character."""
+    place = chance.randrange(len(text))
+    alphabet = string.digits if text.isdigit() else string.ascii_uppercase
+    start, rest = text[:place], text[place:]
+    options = [start + chance.choice(alphabet) + rest[1:], start + rest[1:2] + rest[0] + rest[2:]]
+    if not text.isdigit() and len(text) > 3:
+        options.append(start + rest[1:])
+    return chance.choice(options).strip()
+
+
+def _shift_birth_date(born_on: str, chance: Random) -> str:
+    """Return a date that is a few days or years earlier. Most differ from the first in one digit."""
+    days = chance.choice((1, 2, 10))
+    if chance.random() < 0.5 or born_on.endswith("02-29"):
+        return (date.fromisoformat(born_on) - timedelta(days=days)).isoformat()
+    return f"{int(born_on[:4]) - days}{born_on[4:]}"
+
+
+def _twins(one: Record, other: Record, chance: Random) -> list[Record]:
+    """Return twins with consecutive ID numbers. Half have names that differ in one letter."""
+    first_name = chance.choice((other.first_name, one.first_name + chance.choice("AEY")))
+    if first_name == one.first_name:
+        first_name += "A"
+    twin = one._replace(first_name=first_name, gender=chance.choice("FM"), number=str(int(one.number) + 1))
+    return [one, twin._replace(middle_name=other.middle_name)]
+
+
+def _twins_with_one_number(one: Record, other: Record, chance: Random) -> list[Record]:
+    return [twin._replace(number=one.number) for twin in _twins(one, other, chance)]
+
+
+def _twins_with_one_first_name(one: Record, _other: Record, chance: Random) -> list[Record]:
+    """Return twins such as Juan Pablo and Juan Diego, with one ID number, consecutive numbers or none."""
+    first_middle, second_middle = chance.sample(_MIDDLE_NAMES, 2)
+    number = chance.choice((one.number, str(int(one.number) + 1), ""))
+    return [one._replace(middle_name=first_middle), one._replace(middle_name=second_middle, number=number)]
+
+
+def _parent_and_child(one: Record, _other: Record, chance: Random) -> list[Record]:
+    """Return a parent and a child with one name, who may have one birthday, and use the parent's ID number."""
+    year = int(one.born_on[:4]) + chance.choice((20, 30)) * (1 if one.born_on < "1985" else -1)
+    birthday = chance.choice((one.born_on[4:].replace("02-29", "02-28"), "-07-15"))
+    return [one, one._replace(born_on=f"{year}{birthday}")]
+
+
+def _cousins(one: Record, other: Record, chance: Random) -> list[Record]:
+    """Return cousins who are named after one grandparent, and share a phone number and perhaps an ID number."""
+    cousin = one._replace(born_on=_shift_birth_date(one.born_on, chance), street=other.street)
+    return [one, cousin._replace(number=chance.choice((one.number, other.number)))]
+
+
+def _spouses(one: Record, other: Record, _chance: Random) -> list[Record]:
+    return [one, one._replace(first_name=other.first_name, born_on=other.born_on, gender=other.gender)]
+
+
+def _residents(one: Record, other: Record, chance: Random) -> list[Record]:
+    """Return a shelter's residents, who have no ID and were given January 1 as their birthday. Two have similar names."""
+    resident = one._replace(born_on=f"{one.born_on[:4]}-01-01", number="", middle_name="")
+    others = [resident._replace(first_name=name, last_name=other.last_name) for name in _MIDDLE_NAMES[: _RESIDENTS - 2]]
+    return [resident, resident._replace(last_name=one.last_name + chance.choice("AIS")), *others]
+
+
+_FAMILIES: dict[str, tuple[_Family, int]] = {
+    "one person with typing errors": (lambda one, _other, _chance: [one], 8),
+    "twins": (_twins, 4),
+    "twins who share an ID number": (_twins_with_one_number, 4),
+    "twins with one first name": (_twins_with_one_first_name, 4),
+    "parent and child with one name": (_parent_and_child, 2),
+    "cousins with one name": (_cousins, 4),
+    "spouses who share an ID number": (_spouses, 2),
+    "residents of a shelter": (_residents, 1),
+}
+"""Each kind of household, with its weight in the mix."""
+
+
+def _write_record(person: Record, record_id: str, chance: Random) -> Record:
+    """Return a pharmacy's record, which may lack details and have a typing error."""
+    record = person._replace(id=record_id)
+    # A pharmacy must record a full middle name to tell twins with one first name apart. It may omit an initial.
+    optional_fields = ("phone", "number") if person.middle_name in _MIDDLE_NAMES else ("phone", "number", "middle_name")
+    record = record._replace(**{name: "" for name in optional_fields if chance.random() < 0.3})
+    if chance.random() >= _TYPO_SHARE:
+        return record
+    mistakes = (
+        record._replace(last_name=_mistype(record.last_name, chance)),
+        record._replace(last_name=_mistype(record.last_name, chance)),
+        record._replace(first_name=_mistype(record.first_name, chance)),
+        record._replace(born_on=_shift_birth_date(record.born_on, chance)),
+        record._replace(number=record.number and _mistype(record.number, chance)),
+        record._replace(gender="U"),
+    )
+    return chance.choice(mistakes)
+
+
+def _add_households(seeds: Sequence[Record], chance: Random) -> Iterator[Record]:
+    """Yield two records of each member of a made-up household for each of these people."""
+    kinds = chance.choices(list(_FAMILIES), [weight for _, weight in _FAMILIES.values()], k=len(seeds))
+    people = [
+        seed._replace(
+            household=kind,
+            middle_name=seed.middle_name[:1],
+            street=f"{number + 1} BIRCHWOOD LN",
+            phone=f"959{2_000_000 + number}",
+            number=str(chance.randrange(10**8, 9 * 10**8)),
+        )
+        for number, (seed, kind) in enumerate(zip(seeds, kinds, strict=True))
+    ]
+    for number, person in enumerate(people):
+        build_family, _weight = _FAMILIES[person.household]
+        for place, relative in enumerate(build_family(person, people[number - 1], chance)):
+            name = f"H{number}R{place}"
+            for pharmacy in "AB":
+                yield _write_record(relative._replace(person=name), f"{name}{pharmacy}", chance)
+
+
+def _choose_records(folder: Path, half: str, persons: int, seed: int) -> list[Record]:
+    """Return a sample of a half's people, a household for each of as many others, and the strangers who look alike."""
+    chance = Random(seed)
+    records_by_person = defaultdict(list)
+    for record in records_in(folder / f"{half}.csv"):
+        records_by_person[record.person].append(record)
+    everybody = list(records_by_person.values())
+    size = min(persons, len(everybody) // 2)
+    sample = [record._replace(household="census people") for own in everybody[:size] for record in own]
+    seeds = [own[0] for own in chance.sample(everybody[size:], size) if own[0].born_on > "1920"]
+    strangers = [
+        record._replace(household="similar strangers") for record in records_in(folder / "close-strangers.csv")
+    ]
+    return [*sample, *_add_households(seeds, chance), *strangers]
+
+
+async def merges(folder: Path, half: str, persons: int, seed: int) -> Iterator[Figure]:
+    """Store the records on a site that merges automatically, and compare its merges with the truth."""
+    use_secret("")  # as the stores of the benchmark have it
+    records = _choose_records(folder, half, persons, seed)
+    async with new_site() as site:
+        programme = site.office.programme
+        site.office.programme = replace(
+            programme, policy=programme.policy.model_copy(update={"merge_same_patients": True})
+        )
+        await count_absent(site.office.store, folder, records)
+        await site.add(records)
+        merged_into = dict(await rows(site.office.store, "SELECT patient_key, patient_id FROM patient_aliases"))
+    return _count(records, {record: merged_into.get(key_of(record), key_of(record)) for record in records})
+
+
+def _count(records: Sequence[Record], patient_of: dict[Record, str]) -> Iterator[Figure]:
+    by_patient, by_person = defaultdict(list), defaultdict(list)
+    for record in records:
+        by_patient[patient_of[record]].append(record)
+        by_person[record.person].append(record)
+    pairs = [pair for own in by_patient.values() for pair in combinations(own, 2)]
+    wrong = [(one, other) for one, other in pairs if one.person != other.person and key_of(one) != key_of(other)]
+    split = [own for own in by_person.values() if len(set(map(key_of, own))) > 1]
+    wrong_pairs = len({frozenset((one.person, other.person)) for one, other in wrong})
+    yield Figure("pairs of different people who are merged", f"{wrong_pairs} among {len(by_person):,} people", wrong)
+    for kind, people in sorted(Counter(own[0].household for own in by_person.values()).items()):
+        own_split = [own for own in split if own[0].household == kind]
+        merged = sum(len({patient_of[record] for record in own}) == 1 for own in own_split)
+        yield Figure(f"{kind} ({people:,}): split persons who are merged", f"{merged} of {len(own_split)}")

@@ -1,0 +1,103 @@
+"""Decide whether a patient report completes the prescriber's review, and when the next one is due (rule 105)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import date, timedelta
+from typing import Any, Final
+
+from handlers.context import HandlerContext
+from handlers.history.permission import Asker
+from handlers.history.required import find_own_namesakes, load_running_treatments
+from handlers.patients.search import Search
+from handlers.reviews.treatments import apply_reviews
+from messages.history import Period
+from messages.history_report import ReviewStatus
+from store.reviews import reviews, work_lists
+from store.reviews.reviews import Numbers
+
+_PAST_PERIOD: Final = ReviewStatus(
+    is_complete=False,
+    reason="past_period",
+    text="This search does not count as a PMP review because its date range ends before yesterday. "
+    "To complete the review, search again without an end date.",
+)
+_OTHER_PATIENT: Final = ReviewStatus(
+    is_complete=False,
+    reason="other_patient",
+    text="This report does not count as a PMP review of the prescriber's current patient, "
+    "who is a different person with the same name and date of birth.",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class ReportReview:
+    """What a report means for the prescriber's duty to review."""
+
+    status: ReviewStatus | None = None
+    """What the user is told. It is None if the report is no prescriber's report on a person."""
+    is_withheld: bool = False
+    """Whether no review may be stored."""
+    viewed_alerts: Sequence[tuple[str, str]] = ()
+    """The pairs of patient ID and prescriber number whose clinical alerts the report shows."""
+
+
+def is_current_period(period: Period, today: date) -> bool:
+    """Return whether a period is recent enough for a review. Some EHRs end it yesterday."""
+    return period.to_on >= today - timedelta(days=1)
+
+
+async def assess_search_without_report(context: HandlerContext[Any], asker: Asker) -> ReviewStatus | None:
+    """Return why a prescriber's search that found nobody is no review, or None if there is no such reason."""
+    if is_current_period(asker.period, context.today) or not list(await _load_numbers(context, asker)):
+        return None
+    return _PAST_PERIOD
+
+
+async def assess_report(
+    context: HandlerContext[Any], asker: Asker, search: Search, patient_ids: Sequence[str]
+) -> ReportReview:
+    """Return what the report of these people means for the prescriber. ``search`` has loaded their records."""
+    numbers = await _load_numbers(context, asker)
+    if not list(numbers):
+        return ReportReview()
+    if not is_current_period(asker.period, context.today):
+        return ReportReview(_PAST_PERIOD, is_withheld=True)
+    # Treatments and alerts are stored under the ID that namesakes share.
+    shared_ids = {search.known[one].decided_id if one in search.known else one for one in patient_ids}
+    own_ids = []
+    for shared_id in sorted(shared_ids):
+        own_namesakes = await find_own_namesakes(context, search, shared_id, numbers)
+        if not own_namesakes or not own_namesakes.isdisjoint(patient_ids):
+            own_ids.append(shared_id)
+        elif await load_running_treatments(context, [shared_id], numbers):
+            return ReportReview(_OTHER_PATIENT, is_withheld=True)  # It would postpone the namesake's review.
+    next_due_on = await _find_next_due_date(context, own_ids, numbers)
+    status = ReviewStatus(is_complete=True, next_due_on=next_due_on)
+    return ReportReview(status, viewed_alerts=[(patient_id, number) for patient_id in own_ids for number in numbers])
+
+
+async def mark_alerts_viewed(context: HandlerContext[Any], review: ReportReview) -> None:
+    """Store that the prescriber has seen the report behind the patient's clinical alerts (rule 29)."""
+    for patient_id, number in review.viewed_alerts:
+        await work_lists.mark_alerts_viewed(context.tx, patient_id, number, today=context.today)
+
+
+async def _load_numbers(context: HandlerContext[Any], asker: Asker) -> Numbers:
+    """Return the numbers of the prescriber for whom the user reviews patients. Other users have none."""
+    if asker.sees != "treating":
+        return Numbers()
+    return await reviews.load_prescriber_numbers(context.tx, asker.actor.acts_for)
+
+
+async def _find_next_due_date(
+    context: HandlerContext[Any], patient_ids: Iterable[str], numbers: Numbers
+) -> date | None:
+    """Return when the review after today's is due if the treatment continues, or None if it needs no periodic review."""
+    due_dates = []
+    for treatment in await load_running_treatments(context, patient_ids, numbers):
+        continued = treatment._replace(ends_on=date.max.isoformat())
+        if due_on := apply_reviews(continued, [context.today.isoformat()], context.policy).due_on:
+            due_dates.append(date.fromisoformat(due_on))
+    return min(due_dates, default=None)

@@ -1,0 +1,41 @@
+"""Look up one patient on a prescriber's lists of due reviews and clinical alerts (rules 29, 55, 105)."""
+
+from __future__ import annotations
+
+from datetime import date, datetime
+
+from store.contract import Transaction, format_db_timestamp
+
+
+async def has_open_review(tx: Transaction, patient_id: str, prescriber: str, *, today: date, due_to: date) -> bool:
+    """Return whether a review of this patient is overdue or due by ``due_to``, and was not made today."""
+    row = await tx.row(
+        "lists.reviews_due",
+        owner=prescriber,
+        today=today.isoformat(),
+        due_to=due_to.isoformat(),
+        after="",
+        only=patient_id,
+        state="open",
+        most=1,
+    )
+    return row is not None
+
+
+async def has_alert(tx: Transaction, patient_id: str, prescriber: str, *, since: date) -> bool:
+    """Return whether a clinical alert about this patient was raised or continued since a day."""
+    row = await tx.row("work_lists.has_alert", patient_id=patient_id, prescriber=prescriber, since=since.isoformat())
+    return row is not None
+
+
+async def mark_alerts_viewed(tx: Transaction, patient_id: str, prescriber: str, *, today: date) -> None:
+    """Store that the prescriber has seen the report behind each of the patient's clinical alerts."""
+    await tx.run("work_lists.view_alerts", patient_id=patient_id, prescriber=prescriber, today=today.isoformat())
+
+
+async def had_required_report(tx: Transaction, patient_id: str, account_id: str, *, since: datetime) -> bool:
+    """Return whether this prescriber, or a delegate, has opened the patient's report as required work since a time."""
+    row = await tx.row(
+        "work_lists.was_required", patient_id=patient_id, account_id=account_id, since=format_db_timestamp(since)
+    )
+    return row is not None

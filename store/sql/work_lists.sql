@@ -1,0 +1,14 @@
+-- name: has_alert
+-- Whether a patient is on a prescriber's list of clinical alerts. lists.alerts has the same condition.
+SELECT rule FROM clinical_alerts
+WHERE patient_id = :patient_id AND prescriber = :prescriber AND (raised_on >= :since OR continued_on >= :since) LIMIT 1
+
+-- name: view_alerts
+UPDATE clinical_alerts SET viewed_on = :today WHERE patient_id = :patient_id AND prescriber = :prescriber AND viewed_on < noticed_on
+
+-- name: was_required
+-- Whether a prescriber or a delegate got a required report of a patient since a moment.
+SELECT r.seq FROM history_releases AS r CROSS JOIN history_requests AS q
+WHERE r.patient_id = :patient_id AND r.released_at || '' >= :since AND :account_id IN (r.account_id, r.on_behalf_of)
+    AND q.request_id = r.request_id AND q.is_required = 1 AND q.asked_at || '' >= :since
+LIMIT 1

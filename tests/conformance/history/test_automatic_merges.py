@@ -1,0 +1,212 @@
+"""A site can merge patients whose records clearly belong to one person (rules 97, 117). All people are made up."""
+
+from dataclasses import replace
+from datetime import date, timedelta
+
+import pytest
+
+from handlers.outcomes import Done
+from handlers.program.policy import Policy
+from messages.history import HistoryReportCollected, HistoryRequestDecided
+from messages.patient import PatientMerged, PatientMergeDeclined, PatientMergeUndone
+from messages.review import ReviewCaseOpened
+from store.history import requests
+from store.patients import proposals
+from store.registration import agencies
+from tests.helpers.databases import change, rows
+from tests.helpers.histories import OFFICE
+from tests.helpers.people import OFFICER, open_account
+from tests.helpers.records import NOW, bring, record
+from tests.helpers.reminders import DAY, Practice
+from tests.unit.handlers.bench import Bench, example_programme
+from workers.patient_report.page import answer_page
+from workers.scheduler.projection import TreatmentsProjection
+
+BORN_ON = "1961-04-09"
+DECISION = {"administrator": "a@example.org", "reason": "The pharmacies were asked."}
+LICENSE = {"id_qualifier": "06", "id_jurisdiction": "CT", "id": "048371926"}
+ELSEWHERE = {"address": "77 HARBOR RD", "zip": "06360"}
+
+
+async def settle(office, *, is_on=True):
+    """Run the projection until it is idle, and return the number of keys that are merged into another."""
+    office.programme = replace(OFFICE, policy=Policy(merge_same_patients=True) if is_on else Policy())
+    projection = TreatmentsProjection(office.store, office.programme, lambda: office.now, "one")
+    while await projection.run_once() or not await projection.is_done():
+        pass
+    return len(await rows(office.store, "SELECT patient_key FROM patient_aliases"))
+
+
+async def fill(office, last_name, **details):
+    await office.fills("Nora", last_name, BORN_ON, patient=details)
+
+
+async def load_match(office, state):
+    (match,) = await office.store.read(lambda tx: proposals.load_page(tx, state, before=2**31, limit=9))
+    return match
+
+
+def list_spellings(answer):
+    return sorted(identity.last_name for identity in answer.report.patient.identities)
+
+
+async def test_two_spellings_get_one_treatment_its_reminders_and_one_report(office):
+    day_0 = date(2026, 3, 2)
+    practice = Practice(Bench(office.store, example_programme()))
+    office.now = NOW.replace(month=3, day=3)
+    await office.ask("ADA", "Nora", "Fennelly", BORN_ON)
+    last_names = {1: "FENNELLY", 32: "FENELLY", 63: "FENELLY", 94: "FENNELLY"}
+    subjects = {}
+    for day in (1, 32, 63, *range(70, 97)):
+        today = day_0 + day * DAY
+        office.now = NOW.replace(month=today.month, day=today.day)
+        if sent := await practice.run_days(today, today, "review_due"):
+            subjects[day] = sent[today]
+        if day in last_names:
+            patient = {"first_name": "NORA", "last_name": last_names[day], "date_of_birth": BORN_ON}
+            await bring(office.store, record(str(day), filled_on=today, patient=patient), now=office.now)
+            await settle(office)
+    due_soon = ["1 PMP review due on June 1"]
+    assert subjects == {77: due_soon, 84: due_soon, 91: ["1 PMP review due today"]}
+    missed = await rows(office.store, "SELECT written_on FROM missed_reviews ORDER BY written_on")
+    assert missed == [("2026-04-03",), ("2026-05-04",), ("2026-06-04",)]  # Only the first fill had a search.
+    answer = await office.ask("ADA", "Nora", "Fenelly", BORN_ON)
+    assert len(answer.report.fills) == 4
+    page = answer_page(answer, answer.report.criteria, "Kim Birch").upper()
+    assert "FENELLY" in page
+    assert "FENNELLY" in page
+
+
+async def test_a_pending_match_is_merged_once_the_setting_is_on_and_never_again_after_an_undo(office):
+    await fill(office, "Fennelly")
+    await fill(office, "Fenelly")
+    assert await settle(office, is_on=False) == 0
+    assert await settle(office) == 1
+    match = await load_match(office, "merged")
+    ((actor, patient_ids),) = await rows(office.store, "SELECT actor, record FROM audit WHERE act = 'patient.merged'")
+    assert (actor, patient_ids.split()) == ("pmp", [match.patient_id, match.other_id])
+
+    assert isinstance(await office.send(PatientMergeUndone(proposal=match.no, **DECISION)), Done)
+    await fill(office, "Fennelly", **LICENSE)
+    await fill(office, "Fenelly", **LICENSE)
+    assert await settle(office) == 0
+    assert (await load_match(office, "open")).no == match.no  # The ID number is new evidence for the administrator.
+
+
+async def test_undoing_one_merge_leaves_the_others(office):
+    for last_name in ("Fennelly", "Fenelly"):
+        await fill(office, last_name)
+        await office.fills("Omar", last_name, "1990-10-20")
+    assert await settle(office) == 2
+    await office.send(PatientMergeUndone(proposal=1, **DECISION))
+    assert await settle(office) == 1
+
+
+async def test_a_declined_pair_is_not_merged_after_new_evidence_or_through_a_third_spelling(office):
+    await fill(office, "Fennelly")
+    await fill(office, "Fenelly")
+    await settle(office, is_on=False)
+    await office.send(PatientMergeDeclined(proposal=(await load_match(office, "open")).no, **DECISION))
+    await fill(office, "Fennely")
+    assert await settle(office) == 0
+    await fill(office, "Fennelly", **LICENSE)
+    await fill(office, "Fenelly", **LICENSE)
+    assert await settle(office) == 0
+
+
+async def test_an_open_mix_up_holds_the_merge_until_it_is_closed(office):
+    await fill(office, "Fennelly")
+    await fill(office, "Fenelly")
+    await settle(office, is_on=False)
+    patient_id = (await load_match(office, "open")).patient_id
+    await office.store.write(lambda tx: proposals.propose_match(tx, patient_id, "", (), now=NOW, text="Two people?"))
+    assert await settle(office) == 0
+    ((mix_up_no,),) = await rows(office.store, "SELECT no FROM patient_proposals WHERE other_id = ''")
+    await office.send(PatientMergeDeclined(proposal=mix_up_no, **DECISION))
+    assert await settle(office) == 1
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "merged_keys"),
+    [
+        pytest.param(LICENSE, LICENSE | ELSEWHERE, 1, id="one ID number at two addresses"),
+        pytest.param({}, {"address": "3 EXAMPLE ST"}, 0, id="next door"),
+        pytest.param({}, {"first_name": "NORAH"}, 0, id="only probable"),
+        pytest.param(LICENSE, LICENSE | {"id": "048371927"}, 0, id="twins with consecutive ID numbers"),
+        pytest.param(
+            LICENSE | {"middle_name": "ANN"}, LICENSE | {"middle_name": "ROSE"}, 0, id="twins with one number"
+        ),
+        pytest.param(LICENSE, LICENSE | {"date_of_birth": "1962-04-09"}, 0, id="cousins with one number"),
+    ],
+)
+async def test_only_clear_matches_are_merged(office, first, second, merged_keys):
+    await fill(office, "Fennelly", **first)
+    await fill(office, "Fenelly", **second)
+    assert await settle(office) == merged_keys
+    assert await load_match(office, "merged" if merged_keys else "open")
+
+
+@pytest.mark.parametrize(("third_middle_name", "merged_keys"), [("ANN", 2), ("ROSE", 0)])
+async def test_a_group_is_merged_only_if_every_pair_in_it_is_the_same(office, third_middle_name, merged_keys):
+    await fill(office, "Fennelly", middle_name="ANN")
+    await fill(office, "Fenelly")
+    await fill(office, "Fennely", middle_name=third_middle_name)
+    assert await settle(office) == merged_keys
+
+
+async def test_a_later_spelling_must_fit_every_spelling_that_is_merged_already(office):
+    await fill(office, "Fennelly", middle_name="ANN")
+    await fill(office, "Fenelly")
+    assert await settle(office) == 1
+    await fill(office, "Fennely", middle_name="ROSE")
+    assert await settle(office) == 1
+
+
+async def test_a_namesake_at_another_address_still_gets_a_separate_report_after_an_automatic_merge(office):
+    await fill(office, "Fennelly")
+    await fill(office, "Fenelly")
+    assert await settle(office) == 1
+    # This makes every name and address so far a common one, in a state of two million.
+    counts = "CASE WHEN value = '' THEN 2000000 ELSE 30000 END"
+    await change(office.store, f"UPDATE patient_value_counts SET patient_keys = {counts}")
+    await fill(office, "Fennelly", **ELSEWHERE)
+    await settle(office)
+    answer = await office.ask("ADA", "Nora", "Fennelly", BORN_ON)
+    assert answer.outcome == "choose"
+    reports = [await office.choose("ADA", await office.ask("ADA", "Nora", "Fennelly", BORN_ON), no) for no in (1, 2)]
+    assert sorted(map(list_spellings, reports)) == [["FENELLY", "FENNELLY"], ["FENNELLY"]]
+
+
+async def approve_request(office, last_name):
+    """Return the ID of an investigator's approved request."""
+    await office.defer("OFFICER", "Nora", last_name, BORN_ON, case_number="C-1", reason="A forged prescription.")
+    (request, *_) = await office.store.read(lambda tx: requests.load_page(tx, "OFFICER", before=2**31, limit=1))
+    decision = HistoryRequestDecided(request_id=request.request_id, decision="approve", administrator="a@example.org")
+    assert isinstance(await office.send(decision), Done)
+    return request.request_id
+
+
+@pytest.mark.parametrize("is_automatic", [True, False])
+async def test_a_merge_does_not_widen_an_approved_request(office, is_automatic):
+    await open_account(office.store, "OFFICER", OFFICER)
+    await office.store.write(
+        lambda tx: agencies.record_training(tx, registration_id="OFFICER", trained_on=NOW.date(), by="a@x.org", now=NOW)
+    )
+    await office.send(ReviewCaseOpened(account_id="OFFICER", case_number="C-1"))
+    await fill(office, "Fennelly")
+    await fill(office, "Fenelly")
+    await settle(office, is_on=False)
+    approved_before = {name: await approve_request(office, name) for name in ("FENNELLY", "FENELLY")}
+    office.now += timedelta(minutes=1)
+    if not is_automatic:
+        match = await load_match(office, "open")
+        await office.send(PatientMerged(patient_id=match.patient_id, same_as=(match.other_id,), **DECISION))
+    assert await settle(office, is_on=is_automatic) == 1
+    office.now += timedelta(minutes=1)
+    approved_after = await approve_request(office, "FENNELLY")
+
+    for last_name, request_id in approved_before.items():
+        answer = await office.open(HistoryReportCollected, requester="OFFICER", request_id=request_id)
+        assert list_spellings(answer) == [last_name]
+    answer = await office.open(HistoryReportCollected, requester="OFFICER", request_id=approved_after)
+    assert list_spellings(answer) == ["FENELLY", "FENNELLY"]

@@ -1,0 +1,113 @@
+"""Due reviews, clinical alerts and a pasted schedule are queues with a next patient."""
+
+from datetime import timedelta
+
+from messages.delegate import DelegateLinked, DelegateUnlinked
+from tests.helpers.records import OPIOID, know_drugs
+from tests.portal.in_process import portal_in
+from tests.portal.patients import asking, fills
+from tests.portal.people import DELEGATE
+
+DUE = {"days_ago": (95,), "days_supply": 120, "product_id": OPIOID}
+CONFIRMED = {"Each of these people": True}
+
+
+async def doctor_with(portal, *names, **fields):
+    await know_drugs(portal.store)
+    doctor = await portal.person()
+    for name in names:
+        await fills(portal, doctor, *name.split(), **DUE | fields)
+    await portal.catch_up()
+    return doctor
+
+
+def rows_in(portal, table):
+    return portal.counted.number(f"SELECT count(*) FROM {table}")
+
+
+async def test_each_click_completes_one_review_and_a_double_click_skips_nobody(portal):
+    doctor = await doctor_with(portal, "Ana Rivera", "Kim Vogel", "Lou Tanner")
+    browser = await portal.browser(await portal.person(DELEGATE, supervisor=doctor))
+    assert "3 patients to review" in (await browser.open("/reviews")).text
+    await browser.press("View report")
+    next_due_on = portal.today + timedelta(days=90)
+    assert (
+        f"review complete. If treatment continues, the next review is due by {next_due_on:%B} {next_due_on.day}"
+        in browser.text
+    )
+    click = browser.filled("Next patient (2 left)")
+    await browser.send(click)
+    await browser.send(click)
+    assert (rows_in(portal, "reviews"), rows_in(portal, "history_requests")) == (2, 2)
+    assert "No patients are left" in (await browser.press("Next patient (1 left)")).text
+    assert "No reviews are due" in (await browser.follow("Reviews due")).text
+
+
+async def test_a_row_never_counts_for_another_supervisor(portal):
+    doctor, other = await doctor_with(portal, "Ana Rivera"), await portal.person()
+    delegate = await portal.person(DELEGATE, supervisor=doctor)
+    await portal.does(DelegateLinked, delegate=delegate.email, supervisor=other.email, by="supervisor")
+    browser = await (await portal.browser(delegate)).open(f"/reviews?for={doctor.id}")
+    await portal.does(DelegateUnlinked, delegate=delegate.email, supervisor=doctor.email, by="supervisor")
+    assert "no longer search" in (await browser.press("View report")).errors[0]
+    assert rows_in(portal, "reviews") == 0
+
+
+async def test_the_queue_continues_after_a_choice_between_namesakes(portal):
+    doctor = await doctor_with(portal, "Kim Vogel")
+    for middle_name in ("ALAN", "ROY"):
+        await fills(portal, doctor, "James", "Smith", **DUE, patient={"middle_name": middle_name})
+    await portal.catch_up()
+    browser = await (await portal.browser(doctor)).open("/reviews")
+    assert (await browser.press("View report for James")).title == "Select the patient"
+    await browser.press("View report", {"Patient": "James Alan"})
+    assert (await browser.press("Next patient (1 left)")).title.startswith("Kim Vogel")
+
+
+async def test_a_report_of_the_past_says_that_the_review_is_still_due(portal):
+    browser = await (await portal.browser(await doctor_with(portal, "Ana Rivera"))).open("/search")
+    period = {
+        "Report start date": portal.today - timedelta(days=400),
+        "Report end date": portal.today - timedelta(days=300),
+    }
+    for name in (("Ana", "Rivera"), ("Sam", "Nobody")):
+        await (await browser.open("/search")).press("Search", asking(*name) | period)
+        assert "does not count as a PMP review" in browser.text
+        assert "review complete" not in browser.text and "will be credited" not in browser.text
+    assert "1 patient to review" in (await browser.open("/reviews")).text
+
+
+async def test_alerts_are_a_queue_that_ends(tmp_path):
+    async with portal_in(tmp_path, programme={"alert_daily_mme": 50}) as portal:
+        doctor = await doctor_with(portal, "Ana Rivera", "Kim Vogel", days_ago=(5,), days_supply=30, quantity="180")
+        browser = await (await portal.browser(doctor)).open("/alerts")
+        assert "2 patients have met" in browser.text
+        await browser.press("View report")
+        assert "No patients are left" in (await browser.press("Next patient (1 left)")).text
+        assert (await browser.follow("Clinical alerts")).text.count("Viewed") == 2
+        assert "clinical alerts" not in (await browser.open("/to-do")).text
+
+
+async def test_a_schedule_pauses_at_the_limit_and_stays_in_its_session(tmp_path):
+    async with portal_in(tmp_path, programme={"history_searches_max": 2}) as portal:
+        doctor = await doctor_with(portal, "Ana Rivera", days_ago=(5,), days_supply=30)
+        browser = await (await portal.browser(await portal.person(DELEGATE, supervisor=doctor))).open("/schedule")
+        pasted = "Rivera, Anna, 3/9/1971\nVogel, Kim, 1/2/1950\n<b>Lunch\nTanner, Lou, 5/6/1960"
+        await browser.press("Read list", {"Patients": pasted})
+        assert "3 patients" in browser.text and "<b>Lunch No date of birth" in browser.text
+        assert (await browser.press("Search for the first patient")).error_at("Each of these people")
+        assert rows_in(portal, "history_requests") == 0
+        assert (await browser.press("Search for the first patient", CONFIRMED)).title == "Select the patient"
+        assert f"on behalf of {doctor.name}" in (await browser.press("View report", {"Patient": "Ana"})).text
+        assert (await browser.press("Next patient (2 left)")).title == "No matching patient"
+        assert "vogel" not in str(browser.response.url).lower()
+        assert "You can continue at" in (await browser.press("Next patient (1 left)")).text
+        assert (rows_in(portal, "history_requests"), rows_in(portal, "refused_queries")) == (2, 0)
+        assert "Vogel" not in (await (await portal.browser(doctor)).open("/schedule")).text
+        portal.clock.later(minutes=11)
+        assert "paused" not in (await browser.open("/schedule")).text
+        stale = browser.filled("Next patient (1 left)")
+        assert "No patients are left" in (await browser.press("Next patient (1 left)")).text
+        await (await browser.follow("Schedule")).press("Read list", {"Patients": pasted.replace("Lou", "Max")})
+        assert "was replaced" in (await browser.send(stale)).text
+        assert rows_in(portal, "history_requests") == 3
