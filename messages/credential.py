@@ -1,17 +1,11 @@
-"""Messages from the state's licensing system about credentials (rules 5 and 21 in docs/rules.md).
+"""Messages from the state's licensing system about credentials (rules 5 and 21).
 
-A credential is a CSP registration (the state's controlled substance registration for practitioners), a DEA number or a
-professional license. An account is suspended while a credential that it needs is not valid.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have, and an
-empty ``allow()`` means that the sender acts on its own behalf; ``builds_on`` is the field whose record must already exist;
-``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
-the reply's result.
+An account is suspended while a credential that it needs is not valid.
 """
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import Annotated, Final, Literal
 
 from pydantic import BeforeValidator, Field, ValidationError, model_validator
 
@@ -35,7 +29,17 @@ from messages.results import AppliedCredential, AppliedRoster
 from messages.rights import allow
 from messages.values.formats import Format
 
-__all__ = ["CredentialChanged", "CredentialRosterReceived", "CspHolder", "Number", "PartlyReadHolder", "Status"]
+__all__ = [
+    "IN_RENEWAL",
+    "SANCTIONS",
+    "CredentialChanged",
+    "CredentialRosterReceived",
+    "CspHolder",
+    "ListedStatus",
+    "Number",
+    "PartlyReadHolder",
+    "Status",
+]
 
 Number = Annotated[
     str,
@@ -51,6 +55,11 @@ Those of CSP registrations also ignore ``CSP`` and leading zeros.
 """
 
 Status = Literal["active", "lapsed", "suspended", "surrendered", "revoked"]
+SANCTIONS: Final = ("suspended", "surrendered", "revoked")
+"""The statuses that a renewal does not end."""
+IN_RENEWAL: Final = "active_in_renewal"
+ListedStatus = Literal[Status, "active_in_renewal"]
+"""A status in a license list. A registration in renewal is valid even after its expiration date."""
 
 
 class CredentialChanged(Message):
@@ -91,13 +100,13 @@ class CredentialChanged(Message):
 
 
 class CspHolder(Part):
-    """One holder of a CSP (state controlled substance) registration."""
+    """One holder of a CSP (state controlled substance) registration. ``expires_on`` is its last valid day."""
 
     csp_number: Number
     name: Line
     email: OrBlank[Email] = None
     npi: OrBlank[ShortLine] = None
-    status: Annotated[Status, ANY_CASE] = "active"
+    status: Annotated[ListedStatus, from_text(lambda text: "_".join(text.lower().split()))] = "active"
     expires_on: OrBlank[Day] = None
 
 
@@ -125,7 +134,7 @@ def _drop_invalid_fields(raw_holder: object) -> object:
     except ValidationError:
         return raw_holder
     # Whether an active registration is valid depends on its expiration date, so that date cannot be dropped.
-    if "expires_on" in left_out and holder.status == "active":
+    if "expires_on" in left_out and holder.status in ("active", IN_RENEWAL):
         return raw_holder
     name = "" if "name" in left_out else raw_holder["name"].strip()
     return PartlyReadHolder.model_construct(**vars(holder) | {"name": name, "left_out": left_out})
@@ -133,6 +142,8 @@ def _drop_invalid_fields(raw_holder: object) -> object:
 
 class CredentialRosterReceived(Message):
     """Loads the licensing system's list of state controlled substance registrations (rule 5).
+
+    ``as_of`` is when the list was made. An expiration suspends an account only if ``as_of`` is on a later day (rule 21).
 
     Split a long list into several messages. A registrant's status is saved even if ``name``, ``email`` or ``npi`` is invalid.
     An invalid ``expires_on`` is ignored only if the status is lapsed, suspended, surrendered or revoked.

@@ -1,24 +1,8 @@
-"""Messages that import the data of a state's previous system. `pmp import` sends them (rule 130 in docs/rules.md).
+"""Messages that import the data of a state's previous system. `pmp import` sends them (rule 130).
 
 They create approved accounts, so a sender needs the explicit permission ``import.*``, which ``*`` does not include. A
 rejected row does not affect the others, and a row that is already stored changes nothing. An invalid optional cell of a
 dispenser, license or account is dropped with a warning.
-
-A fill is one dispensation record. An extract is one export of fills from the previous system, identified by
-``extracted_at``. ``seq`` is the sequence number that the database gives each message.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``returns`` is
-the type of the reply's result.
-
-A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
-An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
-
-An empty ``about`` means that there is no such record. ``allow()`` without arguments means that the sender acts on its own behalf,
-for no user. ``sample`` is an example body for the documentation.
-
-ASAP is the standard file format in which pharmacies report dispensations. Its segments include PHA (pharmacy), PAT (patient),
-PRE (prescriber), CDI (compound ingredient) and AIR (additional information).
 """
 
 from __future__ import annotations
@@ -37,8 +21,8 @@ from pydantic import (
 )
 from pydantic_core import ErrorDetails
 
-from messages.credential import Number, Status
-from messages.dispenser import Excused, Exempt
+from messages.credential import IN_RENEWAL, ListedStatus, Number
+from messages.dispenser import ClosedWeekdays, Excused, Exempt
 from messages.message import (
     Day,
     Dea,
@@ -59,6 +43,7 @@ from messages.message import (
     Result,
     ShortLine,
     codes,
+    publishes,
 )
 from messages.patient import IdentifyingFacts
 from messages.registration import Applicant, MediaType, Sha256
@@ -310,6 +295,7 @@ class ImportedDispenser(LenientRow):
     exemption: Excused | None = None
     exempt_from_on: Day | None = None
     exempt_to_on: Day | None = None
+    closed_weekdays: ClosedWeekdays | None = None
 
     @classmethod
     def can_lack(cls, name: str, cells: Mapping[str, Any]) -> bool:
@@ -350,12 +336,13 @@ class ImportDispensers(TableBatch):
 class ImportedLicense(LenientRow):
     """The holder of a CSP (state controlled substance) registration, as of the time ``as_of``.
 
-    Without ``as_of``, any status that was reported to this system takes precedence over the row.
+    ``expires_on`` is its last valid day. Without ``as_of``, that date suspends nobody, and any dated status that was reported
+    to this system takes precedence over the row.
     """
 
     csp_number: Number
     name: OrBlank[Line] = None
-    status: Status
+    status: ListedStatus
     expires_on: Day | None = None
     email: Email | None = None
     npi: Npi | None = None
@@ -364,13 +351,14 @@ class ImportedLicense(LenientRow):
     @classmethod
     def can_lack(cls, name: str, cells: Mapping[str, Any]) -> bool:
         """Never let an invalid cell hide the end of a registration: a revocation, or the expiration of an active one."""
-        affects_validity = name == "as_of" or (name == "expires_on" and cells.get("status") == "active")
+        affects_validity = name == "as_of" or (name == "expires_on" and cells.get("status") in ("active", IN_RENEWAL))
         return not affects_validity and super().can_lack(name, cells)
 
 
 class ImportLicenses(TableBatch):
-    """Imports a list of state controlled substance registrations (rule 5)."""
+    """Imports a list of state controlled substance registrations (rules 5, 21)."""
 
+    events = publishes("account.reinstated", "account.suspended")
     sample = (
         '{"rows": [{"csp_number": "CSP.0012345", "name": "Kim Birch", "status": "active", "expires_on": "2031-02-28"}]}'
     )

@@ -1,17 +1,12 @@
 """Store credential statuses from the licensing system, and suspend or reinstate the affected accounts (rules 5, 21).
 
-A credential is a state controlled substance practitioner (CSP) registration, a DEA registration or a state license. A
-status is stored by credential number, whether or not an account has that number. An account has one main number for
+A status is stored by credential number, whether or not an account has that number. An account has one main number for
 each kind of credential, on which its access depends. A prescriber may also have additional DEA numbers.
-
-``context.seq`` is the inbox sequence number of the message being handled.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
 
-from datetime import date, datetime
+from dataclasses import replace
 
 from pydantic import JsonValue
 
@@ -23,6 +18,7 @@ from handlers.accounts.suspensions import (
     record_account_change,
     update_credential_suspensions,
 )
+from handlers.accounts.validity import build_listed_status
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
@@ -148,11 +144,10 @@ async def store_roster(context: HandlerContext[CredentialRosterReceived]) -> Don
     is lost.
     """
     as_of = min(context.message.as_of, context.now)
-    reported_on = context.policy.local_date(as_of)
     statuses = list[CredentialStatus]()
     unreadable_paths = list[JsonValue]()
     for row_index, holder in enumerate(context.message.holders):
-        status, unreadable_cells = _parse_roster_row(holder, as_of, reported_on)
+        status, unreadable_cells = _parse_roster_row(context, holder)
         statuses.append(status)
         unreadable_paths += [f"holders.{row_index}.{name}" for name in unreadable_cells]
     new_count = await credentials.store_all(context.tx, statuses, context.seq)
@@ -161,7 +156,9 @@ async def store_roster(context: HandlerContext[CredentialRosterReceived]) -> Don
     return Done({"news": new_count, "accounts_changed": changed_count, "wrong": unreadable_paths})
 
 
-def _parse_roster_row(holder: CspHolder, as_of: datetime, reported_on: date) -> tuple[CredentialStatus, list[str]]:
+def _parse_roster_row(
+    context: HandlerContext[CredentialRosterReceived], holder: CspHolder
+) -> tuple[CredentialStatus, list[str]]:
     """Return the status to store for one row of the roster, and the names of its unreadable cells."""
     # A ``PartlyReadHolder`` is a row with invalid cells, and ``left_out`` has their names.
     unreadable_cells = list(holder.left_out) if isinstance(holder, PartlyReadHolder) else []
@@ -170,18 +167,10 @@ def _parse_roster_row(holder: CspHolder, as_of: datetime, reported_on: date) -> 
         npi = read_npi(holder.npi) if holder.npi else ""
     except ValueError:
         unreadable_cells.append("npi")
-    lapse_date = compute_lapse_date(holder.status, holder.expires_on, reported_on)
-    status = CredentialStatus(
-        kind="csp",
-        number=holder.csp_number,
-        status=holder.status,
-        lapses_on=lapse_date,
-        as_of=as_of,
-        holder_name=holder.name,
-        holder_email=holder.email or "",
-        npi=npi,
+    status = build_listed_status(
+        context, holder.csp_number, holder.status, expires_on=holder.expires_on, as_of=context.message.as_of
     )
-    return status, unreadable_cells
+    return replace(status, holder_name=holder.name, holder_email=holder.email or "", npi=npi), unreadable_cells
 
 
 async def _apply_changed_statuses(context: AnyContext) -> int:

@@ -1,9 +1,7 @@
-"""Suspend an account as long as there is a cause, and reinstate it when the last cause has ended (rules 20–23 in docs/rules.md).
+"""Suspend an account as long as there is a cause, and reinstate it when the last cause has ended (rules 20–23).
 
 A cause is an administrator's decision or an expired credential: the state controlled substance (CSP) registration, the
-DEA registration or the state license. An account is "open" if it is active or suspended. A delegate looks up patients
-on behalf of a supervisor, and can do so only while the supervisor is active. An email's ``occasion`` is its
-deduplication key.
+DEA registration or the state license.
 """
 
 from __future__ import annotations
@@ -12,6 +10,7 @@ from collections.abc import Iterable
 
 from handlers.accounts.change_requests import end_request
 from handlers.accounts.states import CREDENTIAL_NAMES, State
+from handlers.accounts.validity import assess_validity, describe_license_list
 from handlers.context import Context
 from store.accounts import accounts, change_requests, delegates, prescriber_numbers, sessions, suspensions
 from store.accounts.accounts import Account
@@ -67,7 +66,6 @@ async def set_account_state(context: Context, account: Account, state: State) ->
         await prescriber_numbers.rematch_account(context.tx, account.account_id)
 
     has_access_changed = "active" in (previous_state, state)
-    # A role's ``delegates`` says whether its users may supervise delegates.
     if has_access_changed and context.programme.roles.named(account.role).delegates:
         await _notify_delegates(context, account, has_access=state == "active")
 
@@ -116,8 +114,7 @@ async def update_credential_suspensions(context: Context, held_credentials: Iter
 
     Return how many suspensions began or ended. A second run changes nothing.
 
-    A credential's ``lapses_on`` is the first day on which it is not valid. A role's ``credentials`` are the kinds that it
-    needs.
+    A role's ``credentials`` are the kinds that it needs.
     """
     changed_count = 0
     for credential in held_credentials:
@@ -127,11 +124,12 @@ async def update_credential_suspensions(context: Context, held_credentials: Iter
         if credential.kind not in context.programme.roles.named(account.role).credentials:
             continue
         cause = CREDENTIAL_CAUSES[credential.kind]
-        if credential.lapses_on > context.today:
+        validity = assess_validity(context, credential)
+        if validity == "valid":
             reason = f"We received the renewal of your {CREDENTIAL_NAMES[credential.kind]}."
             if await end_suspension(context, account, cause, reason, actor=LICENSING_ACTOR):
                 changed_count += 1
-        elif cause not in await suspensions.list_causes(context.tx, credential.account_id):
+        elif validity == "lapsed" and cause not in await suspensions.list_causes(context.tx, credential.account_id):
             await _suspend(context, account, credential, cause)
             changed_count += 1
     return changed_count
@@ -152,6 +150,7 @@ async def _suspend(context: Context, account: Account, credential: HeldCredentia
             "credential": CREDENTIAL_NAMES[credential.kind],
             "renewal_page": f"renew_{credential.kind}",
             "lapsed_on": credential.lapses_on.isoformat(),
+            "listed_on": describe_license_list(credential).get("listed_on"),
         },
         occasion=f"{account.account_id}:{credential.kind}:{context.occasion}",
     )

@@ -1,12 +1,7 @@
-"""Import approved accounts and delegate links from a state's previous system (rules 2, 3, 7 and 130 in docs/rules.md).
-
-An open account is one that is active or suspended. A link lets a delegate request patient reports for a supervisor. A CSP
-registration is the state's license for a controlled substance practitioner; the account is suspended when it ends.
+"""Import approved accounts and delegate links from a state's previous system (rules 2, 3, 7 and 130).
 
 A row is either rejected (``RowRefused``) or stored, possibly with warnings. A cell that could not be read, or has an
 impossible value, is left out of the row with a warning, unless the account cannot work without it.
-
-``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations
@@ -18,6 +13,7 @@ from typing import Final
 from handlers.accounts.numbers import add_dea_number
 from handlers.accounts.states import CREDENTIAL_NAMES
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, record_account_change, update_credential_suspensions
+from handlers.accounts.validity import assess_validity
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import Outcome, Refuse
 from handlers.program.roles import Role, Roles
@@ -200,7 +196,6 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
     for number in additional_numbers:
         await add_dea_number(tx, account_id, number, field="further_dea_numbers")
     if row.trained_on is not None:
-        # ``IMPORT`` is the name that the records show in place of an administrator's.
         await agencies.record_training(tx, account_id, trained_on=row.trained_on, by=IMPORT, now=context.now)
     if row.state != "active":
         await _store_inactive_state(context, row, approved_at)
@@ -280,7 +275,7 @@ async def apply_silently(context: Context, held: Iterable[HeldCredential]) -> No
     A suspension is dated to the day of the expiry, so that neither a scheduled job nor a digest takes it for news.
     """
     for credential in held:
-        has_lapsed = credential.lapses_on <= context.today
+        has_lapsed = assess_validity(context, credential) == "lapsed"
         effective_at = context.policy.day_begins(credential.lapses_on) if has_lapsed else context.now
         silent_context = _SilentContext(tx=context.tx, programme=context.programme, now=effective_at, seq=context.seq)
         await update_credential_suspensions(silent_context, [credential])

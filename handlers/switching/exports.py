@@ -11,15 +11,16 @@ from __future__ import annotations
 import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import date
+from datetime import date, timedelta
 from types import MappingProxyType
 from typing import Any, Final
 
+from handlers.accounts.validity import ACTIVE_STATUSES
 from handlers.dispensing.fill_cells import build_cells
 from handlers.program.policy import Policy
-from handlers.switching.licenses import UNDATED
 from handlers.switching.patient_names import load_patient_details
 from messages import fill_columns
+from messages.dispenser import WEEKDAYS
 from messages.files.formulas import escape_formula
 from messages.import_ import ImportedDocument
 from messages.patient import IdentifyingFacts
@@ -27,6 +28,7 @@ from messages.sheets import tables
 from messages.sheets.cells import format_cell
 from messages.sheets.sheet import Sheet
 from messages.values.typed import normalize_identifier
+from store.accounts.credentials import UNDATED
 from store.contract import Row, Transaction, parse_timestamp
 from store.dispensing import dispensers, registrants
 from store.reviews import additional_dea_numbers
@@ -97,6 +99,7 @@ async def _export_dispensers(tx: Transaction, rows: Sequence[Row], _: Policy) ->
                 **{name: row[name] for name in _DISPENSER_COLUMNS},
                 dispenser_kind=row["kind"],
                 submitters=json.loads(row["submitters"]),
+                closed_weekdays=[WEEKDAYS[weekday] for weekday in registered[number].closed_weekdays],
                 exemption=reason,
                 exempt_from_on=from_on,
                 exempt_to_on=_format_end_date(to_on),
@@ -110,6 +113,14 @@ def _format_end_date(day: str) -> str:
     return "" if day == date.max.isoformat() else day
 
 
+def _format_license_expiration(row: Row) -> str:
+    """Return the last valid day of an active registration, or the day on which another one ended."""
+    day = _format_end_date(row["lapses_on"])
+    if day and row["status"] in ACTIVE_STATUSES:
+        return (date.fromisoformat(day) - timedelta(days=1)).isoformat()
+    return day
+
+
 async def _export_licenses(_: Transaction, rows: Sequence[Row], __: Policy) -> Lines:
     return [
         _format_line(
@@ -119,8 +130,7 @@ async def _export_licenses(_: Transaction, rows: Sequence[Row], __: Policy) -> L
             email=row["holder_email"],
             npi=row["npi"],
             status=row["status"],
-            expires_on=_format_end_date(row["lapses_on"]),
-            # ``UNDATED`` is the placeholder time of an imported row that had none.
+            expires_on=_format_license_expiration(row),
             as_of="" if parse_timestamp(row["as_of"]) == UNDATED else row["as_of"],
         )
         for row in rows

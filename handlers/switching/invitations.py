@@ -1,4 +1,4 @@
-"""Email imported users how to set a password, a limited number each day (rule 130 in docs/rules.md).
+"""Email imported users how to set a password, a limited number each day (rule 130).
 
 Accounts from the state's previous system have no password. An operator puts them into a queue and sets the daily limit. A
 scheduled job then sends each day's share.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from handlers.accounts.validity import assess_validity
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import Done, Outcome
 from handlers.registry import handles
@@ -76,7 +77,7 @@ async def send_invitation(context: Context, invitee: Invitee) -> bool:
     # ``apply_silently`` suspends it without sending an email.
     held_credentials = await credentials.list_for_account(context.tx, invitee.account_id)
     await apply_silently(
-        context, [credential for credential in held_credentials if credential.lapses_on <= context.today]
+        context, [credential for credential in held_credentials if assess_validity(context, credential) == "lapsed"]
     )
     if not await invitations.mark_invited(context.tx, invitee.account_id, context.today):
         return False

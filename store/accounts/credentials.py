@@ -1,32 +1,31 @@
-"""Store credentials as the state licensing system reports them, and which account holds which (rules 5 and 21 in docs/rules.md).
-
-A credential is a state license, a DEA registration or a state controlled substance practitioner (CSP) registration. It
-lapses on the first day on which it is no longer valid. ``seq`` is the inbox number of the message that reported a
-status.
-
-A name such as "credentials.put" refers to an SQL statement in ``store/sql/credentials.sql``. ``insert_all`` runs a statement for
-each row. Despite the name, the statement can be an upsert.
-"""
+"""Store credentials as the state licensing system reports them, and which account holds which (rules 5 and 21)."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import date, datetime
+from datetime import UTC, date, datetime
 from types import MappingProxyType
-from typing import Literal
+from typing import Final, Literal
 
 from messages.message import normalize_address
 from messages.registration import Applicant
 from messages.values.typed import normalize_identifier
 from store.accounts.suspensions import Suspension
 from store.contract import Row, Transaction, Value, format_db_timestamp
-from store.fields import build_from_row, full_name
+from store.fields import build_from_row, collect_parameters, full_name
 from store.paging import PageKey, SortColumn, paged
 
 # These are the state's controlled substance registration, the federal DEA registration, and the professional license.
 Kind = Literal["csp", "dea", "license"]
+Source = Literal["message", "list", "administrator"]
+"""Who reported a status: the message ``credential.changed``, a license list, or an administrator who recorded a renewal."""
+UNDATED: Final = datetime(1970, 1, 1, tzinfo=UTC)
+"""The time of a status that has none, so that every update from the licensing system is newer.
+
+Exports of releases up to 0.4.0 contain it as a date.
+"""
 _BY_CREDENTIAL: PageKey = MappingProxyType(
     {"after_no": SortColumn("no", starts_after=0), "after_account": SortColumn("account_id", starts_after="")}
 )
@@ -48,6 +47,9 @@ class CredentialStatus:
     holder_email: str = ""
     npi: str = ""
     """The holder's National Provider Identifier."""
+    source: Source = "message"
+    listed_on: date | None = None
+    """The date of the list or of the administrator's entry. It is None for a message and for an undated list."""
 
     def as_row(self, seq: int) -> tuple[Value, ...]:
         """Return the values in the order of the parameters of ``credentials.put``."""
@@ -67,11 +69,14 @@ class CredentialStatus:
 
 @dataclass(frozen=True, slots=True)
 class HeldCredential:
-    """A credential of an account, with the day from which it is not valid."""
+    """A credential of an account, with the fields of its ``CredentialStatus`` that decide whether it is valid."""
 
     account_id: str
     kind: Kind
     lapses_on: date
+    status: str = "active"
+    source: Source = "message"
+    listed_on: date | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +88,8 @@ class CredentialHolder:
     email: str
     role: str
     name: str
+    source: Source = "message"
+    listed_on: date | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +102,7 @@ class UnregisteredHolder:
     npi: str
     invited_on: date | None
     """When the holder was last reminded to register, or None."""
+    invitation_count: int = 0
 
 
 def match_key(kind: Kind, number: str) -> str:
@@ -120,8 +128,34 @@ async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: 
         if kind_and_key in latest:
             stored_spelling = row["number_key"]
             latest[kind_and_key] = replace(latest[kind_and_key], number=stored_spelling)
-    # This upsert replaces the stored status, unless that is newer.
-    return await tx.insert_all("credentials.put", [status.as_row(seq) for status in latest.values()])
+    message_rows = [status.as_row(seq) for status in latest.values() if status.source == "message"]
+    list_rows = [
+        (*status.as_row(seq), status.listed_on.isoformat() if status.listed_on else "")
+        for status in latest.values()
+        if status.source == "list"
+    ]
+    stored_count = 0
+    for statement, rows in (("credentials.put", message_rows), ("credentials.put_listed", list_rows)):
+        if rows:
+            stored_count += await tx.insert_all(statement, rows)
+    return stored_count
+
+
+async def record_renewal(tx: Transaction, number: str, *, lapses_on: date, today: date, seq: int) -> bool:
+    """Store an administrator's entry that a CSP registration was renewed. Return False if it is under a sanction.
+
+    If the registration is already stored, ``number`` must be its stored spelling.
+    """
+    values = collect_parameters(
+        "credentials.renew", number_key=number, lapses_on=lapses_on, as_of=UNDATED, seq=seq, listed_on=today
+    )
+    return await tx.run("credentials.renew", **values) == 1
+
+
+async def csp_status(tx: Transaction, number: str) -> CredentialStatus | None:
+    """Return what is known about a CSP registration, with its number as it is stored, or None."""
+    row = await tx.row("credentials.csp", match_key=match_key("csp", number))
+    return None if row is None else build_from_row(CredentialStatus, row, kind="csp", number=row["number_key"])
 
 
 async def set_number(tx: Transaction, account_id: str, kind: Kind, number: str) -> None:
@@ -213,4 +247,4 @@ async def iter_recent_suspensions(
 
 
 def _read_held_credential(account_id: str, row: Row) -> HeldCredential:
-    return HeldCredential(account_id, row["credential"], date.fromisoformat(row["lapses_on"]))
+    return build_from_row(HeldCredential, row, account_id=account_id, kind=row["credential"])

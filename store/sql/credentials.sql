@@ -1,15 +1,44 @@
 -- name: put
--- Replaces the status of a credential, unless the stored one is newer.
+-- Replaces the status of a credential with one from a message, unless the stored one is newer.
 INSERT INTO credentials (credential, number_key, status, lapses_on, as_of, holder_name, holder_email, holder_email_key, npi, seq)
 VALUES (:credential, :number_key, :status, :lapses_on, :as_of, :holder_name, :holder_email, :holder_email_key, :npi, :seq)
 ON CONFLICT (credential, number_key) DO UPDATE SET status = excluded.status, lapses_on = excluded.lapses_on,
-    as_of = excluded.as_of, seq = excluded.seq,
+    as_of = excluded.as_of, seq = excluded.seq, source = 'message', listed_on = '',
     holder_name = CASE WHEN excluded.holder_name = '' THEN credentials.holder_name ELSE excluded.holder_name END,
     holder_email = CASE WHEN excluded.holder_email = '' THEN credentials.holder_email ELSE excluded.holder_email END,
     holder_email_key = CASE WHEN excluded.holder_email = '' THEN credentials.holder_email_key
         ELSE excluded.holder_email_key END,
     npi = CASE WHEN excluded.npi = '' THEN credentials.npi ELSE excluded.npi END
 WHERE credentials.as_of <= excluded.as_of
+
+-- name: put_listed
+-- The same for a row of a license list. A renewal that an administrator recorded gives way only to a later list or a sanction.
+INSERT INTO credentials (credential, number_key, status, lapses_on, as_of, holder_name, holder_email, holder_email_key, npi, seq,
+    source, listed_on)
+VALUES (:credential, :number_key, :status, :lapses_on, :as_of, :holder_name, :holder_email, :holder_email_key, :npi, :seq,
+    'list', :listed_on)
+ON CONFLICT (credential, number_key) DO UPDATE SET status = excluded.status, lapses_on = excluded.lapses_on,
+    as_of = excluded.as_of, seq = excluded.seq, source = 'list', listed_on = excluded.listed_on,
+    holder_name = CASE WHEN excluded.holder_name = '' THEN credentials.holder_name ELSE excluded.holder_name END,
+    holder_email = CASE WHEN excluded.holder_email = '' THEN credentials.holder_email ELSE excluded.holder_email END,
+    holder_email_key = CASE WHEN excluded.holder_email = '' THEN credentials.holder_email_key
+        ELSE excluded.holder_email_key END,
+    npi = CASE WHEN excluded.npi = '' THEN credentials.npi ELSE excluded.npi END
+WHERE credentials.as_of <= excluded.as_of AND (credentials.source <> 'administrator'
+    OR credentials.listed_on < excluded.listed_on OR excluded.status IN ('suspended', 'surrendered', 'revoked'))
+
+-- name: renew
+-- as_of stays, so that whatever the licensing system reports next is not too old. The condition stops a race with a sanction.
+INSERT INTO credentials (credential, number_key, status, lapses_on, as_of, holder_name, holder_email, holder_email_key, npi, seq,
+    source, listed_on)
+VALUES ('csp', :number_key, 'active', :lapses_on, :as_of, '', '', '', '', :seq, 'administrator', :listed_on)
+ON CONFLICT (credential, number_key) DO UPDATE SET status = 'active', lapses_on = excluded.lapses_on, seq = excluded.seq,
+    source = 'administrator', listed_on = excluded.listed_on
+WHERE credentials.status NOT IN ('suspended', 'surrendered', 'revoked')
+
+-- name: csp
+SELECT number_key, status, lapses_on, as_of, holder_name, holder_email, npi, source, listed_on FROM credentials
+WHERE credential = 'csp' AND match_key = :match_key
 
 -- name: stored_forms sqlite
 -- How the numbers with these keys were first written.
@@ -30,14 +59,17 @@ SELECT number_key FROM held_credentials WHERE account_id = :account_id AND crede
 
 -- name: held_by
 -- The credentials of an account that the licensing system knows.
-SELECT held.credential, credentials.lapses_on FROM held_credentials AS held
+SELECT held.credential, credentials.lapses_on, credentials.status, credentials.source, credentials.listed_on
+FROM held_credentials AS held
 JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
 WHERE held.account_id = :account_id ORDER BY held.credential
 
 -- name: lapsed_unnoticed
 -- Rule 21: Credentials that are no longer valid and have not suspended their account, page by page.
 -- IS TRUE keeps SQLite from starting at the index by state, which would read all accounts for each page.
-SELECT credentials.no, credentials.lapses_on, held.account_id, held.credential FROM credentials
+SELECT credentials.no, credentials.lapses_on, credentials.status, credentials.source, credentials.listed_on, held.account_id,
+    held.credential
+FROM credentials
 JOIN held_credentials AS held
     ON held.credential = credentials.credential AND held.match_key = credentials.match_key
 JOIN accounts ON accounts.account_id = held.account_id AND (accounts.state IN ('active', 'suspended')) IS TRUE
@@ -50,7 +82,9 @@ ORDER BY credentials.lapses_on, credentials.no, held.account_id LIMIT :most
 
 -- name: told_by
 -- The accounts whose credentials one message changed, page by page.
-SELECT credentials.no, credentials.lapses_on, held.account_id, held.credential FROM credentials
+SELECT credentials.no, credentials.lapses_on, credentials.status, credentials.source, credentials.listed_on, held.account_id,
+    held.credential
+FROM credentials
 JOIN held_credentials AS held
     ON held.credential = credentials.credential AND held.match_key = credentials.match_key
 JOIN accounts ON accounts.account_id = held.account_id AND accounts.state IN ('active', 'suspended')
@@ -61,7 +95,7 @@ ORDER BY credentials.no, held.account_id LIMIT :most
 -- name: lapsing_on
 -- Rule 21: Who gets a warning: the holders of credentials that end on a day, page by page.
 SELECT credentials.no, held.account_id, held.credential, accounts.email, accounts.role, accounts.first_name,
-    accounts.last_name
+    accounts.last_name, credentials.source, credentials.listed_on
 FROM credentials
 JOIN held_credentials AS held
     ON held.credential = credentials.credential AND held.match_key = credentials.match_key
@@ -72,8 +106,8 @@ ORDER BY credentials.no, held.account_id LIMIT :most
 
 -- name: unregistered
 -- Rule 5: Holders of a valid CSP registration without an account or an open registration, page by page.
-SELECT number_key, holder_name, holder_email, npi, invited_on FROM credentials
-WHERE credential = 'csp' AND lapses_on > :today AND number_key > :after_number
+SELECT number_key, holder_name, holder_email, npi, invited_on, invitation_count FROM credentials
+WHERE credential = 'csp' AND (lapses_on > :today OR status = 'active_in_renewal') AND number_key > :after_number
     AND NOT EXISTS (SELECT 1 FROM held_credentials AS held
         JOIN accounts ON accounts.account_id = held.account_id AND accounts.state IN ('active', 'suspended')
         WHERE held.credential = 'csp' AND held.match_key = credentials.match_key)
@@ -85,7 +119,8 @@ WHERE credential = 'csp' AND lapses_on > :today AND number_key > :after_number
 ORDER BY number_key LIMIT :most
 
 -- name: invited
-UPDATE credentials SET invited_on = :invited_on WHERE credential = 'csp' AND number_key = :number_key
+UPDATE credentials SET invited_on = :invited_on, invitation_count = invitation_count + 1
+WHERE credential = 'csp' AND number_key = :number_key AND invited_on <> :invited_on
 
 -- name: suspended_since
 -- Accounts that were suspended since a moment because of a credential, and still are, page by page.

@@ -32,10 +32,6 @@ ON CONFLICT (supervisor_id) DO NOTHING
 -- What dispensers.among does not tell.
 SELECT contact_phone, closed_on FROM dispensers WHERE dispenser = :dispenser
 
--- name: license
-SELECT status, lapses_on, as_of, holder_name, holder_email, npi FROM credentials
-WHERE credential = 'csp' AND match_key = :match_key
-
 -- name: any_license
 SELECT number_key FROM credentials WHERE credential = 'csp' ORDER BY number_key LIMIT 1
 

@@ -1,14 +1,4 @@
-"""Store accounts and delegate links from a state's previous system, and find what is already imported (rule 130).
-
-A link lets a delegate request patient reports for a supervisor. A CSP registration is the state's license for a controlled
-substance practitioner. ``seq`` is the sequence number of the message that contains the imported rows.
-
-An NDC is a National Drug Code. ASAP is the file format in which pharmacies report.
-
-A name such as "dispensations.said" refers to an SQL statement in ``store/sql/dispensations.sql``.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Store accounts and delegate links from a state's previous system, and find what is already imported (rule 130)."""
 
 from __future__ import annotations
 
@@ -21,7 +11,6 @@ from messages.lists.accounts import NO_PASSWORD_ON
 from messages.message import normalize_address
 from messages.registration import Applicant
 from store.accounts import credentials
-from store.accounts.credentials import CredentialStatus
 from store.contract import Transaction, format_db_timestamp
 from store.dispensing.dispensations import Content, build_key_parameters
 from store.fields import build_from_row, run_with_attribute_parameters
@@ -109,12 +98,6 @@ async def dispenser_details(tx: Transaction, dispenser: str) -> DispenserDetails
     """Return the phone number and the closing day of a registered dispenser."""
     (row,) = await tx.rows("imports.dispenser", dispenser=dispenser)
     return build_from_row(DispenserDetails, row)
-
-
-async def csp_status(tx: Transaction, number: str) -> CredentialStatus | None:
-    """Return what is known about a CSP registration, or None."""
-    row = await tx.row("imports.license", match_key=credentials.match_key("csp", number))
-    return None if row is None else build_from_row(CredentialStatus, row, kind="csp", number=number)
 
 
 async def has_licenses(tx: Transaction) -> bool:

@@ -9,7 +9,7 @@ import pytest
 
 from handlers.program.roles import load_roles
 from handlers.switching.exports import TABLES
-from messages.credential import CredentialRosterReceived, CspHolder
+from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
 from messages.import_ import ImportInvitations, ImportLicenses
 from messages.sheets.column_map import ColumnMap
 from messages.sheets.tables import ACCOUNTS, DELEGATES, DISPENSERS, LICENSES
@@ -101,8 +101,8 @@ async def test_licenses_that_come_second_name_the_rows_that_change_an_account(sw
     warnings = await switch.imports(ACCOUNTS, account("GONE"), account("LATE"), account("FINE"), held)
     assert set(warnings) == {(place, "csp_number") for place in range(4)}
     assert "no licenses have been imported" in warnings[0, "csp_number"]
-    renewing = holder("CSP.LATE", "ACTIVE IN RENEWAL", expires_on="2020-11-30")
-    table = (holder("FINE"), holder("GONE", "Revoked"), renewing, holder("HELD"), holder("NOBODY", "revoked"))
+    expired = holder("CSP.LATE", expires_on="2020-11-30", as_of="2020-12-02")
+    table = (holder("FINE"), holder("GONE", "Revoked"), expired, holder("HELD"), holder("NOBODY", "revoked"))
     assert await switch.imports(LICENSES, *table) == {
         (1, "status"): "is revoked, so the import suspended the account with this number",
         (2, "expires_on"): "has passed, so the import suspended the account with this number",
@@ -125,7 +125,10 @@ async def test_only_an_open_account_that_needs_a_license_is_unmatched(switch, tm
 
 
 async def test_an_end_that_no_sweep_has_seen_stops_the_invitation(switch):
-    await switch.imports(LICENSES, holder("CSP.DOC", expires_on=str(switch.office.now.date() + timedelta(days=2))))
+    expires_on = switch.office.now.date() + timedelta(days=2)
+    await switch.office.send(
+        CredentialChanged(credential="csp", number="CSP.DOC", status="active", expires_on=expires_on)
+    )
     await switch.imports(ACCOUNTS, account("DOC"))
     switch.office.now += timedelta(days=3)
     assert (await switch.office.send(ImportInvitations(per_day=10))).result["sent"] == 0
@@ -237,3 +240,26 @@ async def test_exported_licenses_come_back_unchanged(switch, as_of):
     switch.office.now += timedelta(days=30)
     assert await switch.imports(LICENSES, *(row | {"as_of": as_of} for row in exported)) == {}
     assert await switch.rows(stored) == before
+
+
+@pytest.mark.parametrize(
+    ("cell", "is_understood"),
+    [
+        ("Sat/Sun", True),
+        ("Sat. & Sun.", True),
+        ("Saturdays and Sundays", True),
+        ("Sat - Mon", False),
+        ("Sat to Mon", False),
+    ],
+)
+def test_closed_weekdays_are_read_as_people_type_them_but_a_range_is_not_guessed(tmp_path, cell, is_understood):
+    table = spreadsheet(tmp_path / "table.csv", [PHARMACY | {"closed_weekdays": cell}])
+    (batch,) = SheetReader(DISPENSERS, ColumnMap(), UTC).batches(table)
+    assert batch.message.rows[0].closed_weekdays == (("saturday", "sunday") if is_understood else None)
+    assert bool(batch.warnings) is not is_understood
+
+
+async def test_closed_weekdays_are_imported_and_an_empty_cell_keeps_them(switch):
+    for cell in ("Sun; MONDAY", ""):
+        await switch.imports(DISPENSERS, PHARMACY | {"closed_weekdays": cell, "name": f"PHARMACY {len(cell)}"})
+        assert await switch.rows("SELECT closed_weekdays FROM dispensers") == [("[0, 6]",)]

@@ -1,19 +1,16 @@
-"""The commands of `pmp import`, one for each table that a state brings from its previous system.
-
-A fill is the record of one dispensed prescription. An extract is the set of files that the previous system exported at one
-time. A column map (``--columns``) translates the vendor's column names, dates and values into ours.
-
-``settings.programme`` holds the rules of the state's monitoring program, such as its time zone.
-"""
+"""The commands of `pmp import`, one for each table that a state brings from its previous system."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
 from typing import Annotated, Any
 
 from cyclopts import App, Parameter, validators
 
+from handlers.program.dates import format_count
 from handlers.program.roles import load_roles
 from handlers.switching.accounts import find_account_errors, list_account_warnings
 from messages.errors import FieldFault
@@ -26,7 +23,8 @@ from workers.cli.importing.run import Options, build_start_message, run_import
 from workers.cli.output import print_json, print_line
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
-from workers.data_import.batches import SheetReader, load_column_map
+from workers.command_support.terminal import print_notice
+from workers.data_import.batches import ReadBatch, SheetReader, load_column_map
 from workers.data_import.fills import FILLS, FillReader, parse_extract_time
 from workers.data_import.missing_fills import MISSING_PERCENT_MAX
 from workers.data_import.sending import send_import_message
@@ -64,9 +62,48 @@ async def dispensers(*files: Files, options: Options) -> int:
 
 
 @app.command(sort_key=2)
-async def licenses(*files: Files, options: Options) -> int:
-    """Import the holders of controlled-substance registrations."""
-    return await _import_table(tables.LICENSES, files, options, load_site_settings())
+async def licenses(
+    *files: Files,
+    as_of: Annotated[
+        str | None,
+        Parameter(
+            help="When the state made the list, such as 2027-03-02. It applies to rows without their own as_of. "
+            "An undated list suspends nobody for an expiration date."
+        ),
+    ] = None,
+    options: Options,
+) -> int:
+    """Import the state's license list: the holders of controlled substance registrations."""
+    settings = load_site_settings()
+    column_map = load_column_map(options.columns, tables.LICENSES)
+    if as_of is not None:
+        list_time = _parse_time_option(as_of, "--as-of", settings)
+        column_map = replace(column_map, defaults={**column_map.defaults, "as_of": list_time.isoformat()})
+    reader = SheetReader(tables.LICENSES, column_map, settings.programme.zone)
+    undated_count = 0
+
+    def read_batches(file: Path) -> Iterator[ReadBatch]:
+        nonlocal undated_count
+        for batch in reader.batches(file):
+            undated_count += batch.empty["as_of"]
+            yield batch
+
+    exit_code = await run_import(
+        tables.LICENSES.name, files, options, settings, survey=reader.survey, batches=read_batches
+    )
+    if undated_count and not settings.programme.renewals_by_message:
+        print_notice(
+            f"warning: The list is undated in {format_count(undated_count, 'row')}. An undated row suspends nobody for an "
+            "expiration date, and replaces no dated status. Use --as-of to give the date of the list."
+        )
+    return exit_code
+
+
+def _parse_time_option(text: str, option: str, settings: Settings) -> datetime:
+    try:
+        return parse_extract_time(text, DateParser(zone=settings.programme.zone))
+    except ValueError as error:
+        raise WrongUse(f"{option} {error}.") from None
 
 
 @app.command(sort_key=3)
@@ -111,12 +148,7 @@ async def fills(
     takes precedence over an earlier one.
     """
     settings = load_site_settings()
-    extract_time = None
-    if extracted_at is not None:
-        try:
-            extract_time = parse_extract_time(extracted_at, DateParser(zone=settings.programme.zone))
-        except ValueError as error:
-            raise WrongUse(f"--extracted-at {error}.") from None
+    extract_time = None if extracted_at is None else _parse_time_option(extracted_at, "--extracted-at", settings)
     # After the last row, the snapshot finds the fills of older extracts that this one lacks.
     snapshot = Snapshot(files, extract_time, period=parse_period(complete_for), confirmed=confirm_withdrawal)
     column_map = load_column_map(options.columns, FILLS)

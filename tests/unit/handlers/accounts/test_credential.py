@@ -259,10 +259,10 @@ async def test_rule_5_invitations_are_off_by_default(bench: Bench) -> None:
     assert await bench.sweep(date(2026, 6, 16), "unregistered_prescribers") == []
 
 
-async def test_rule_5_a_holder_gets_an_invitation_once_a_month(bench_of: OpenBench) -> None:
+async def test_rule_5_a_holder_gets_three_invitations_a_month_apart(bench_of: OpenBench) -> None:
     bench = await bench_of(invite_unregistered=True)
     await bench.send(_roster(_holder(1), _holder(2, email=None), _holder(3)))
-    days = [date(2026, 6, 16) + number * DAY for number in range(70)]
+    days = [date(2026, 6, 16) + number * DAY for number in (*range(70), 90, 400)]
     warnings = [day for day in days if await bench.sweep(day, "unregistered_prescribers")]
     assert warnings == [date(2026, 6, 16), date(2026, 7, 16), date(2026, 8, 15)]
     assert await bench.count("outbox WHERE name = 'registration.invited' AND destination = 'no1@example.org'") == 3

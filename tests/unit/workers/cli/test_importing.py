@@ -26,6 +26,7 @@ from tests.helpers.people import OFFICER, own_numbers
 from tests.helpers.vendor import DELEGATE, PHARMACY, account, review, rows_in, spreadsheet
 from tests.portal.in_process import DirectPublisher, Portal, portal_in
 from tests.portal.test_signing_in import key_of, publish
+from workers.cli.app import WrongUse
 from workers.cli.importing import commands, run
 from workers.cli.importing.run import Options
 from workers.data_import.batches import SheetReader, load_column_map
@@ -93,6 +94,7 @@ def columns_of(reasons):
 
 async def test_rule_130_accounts_keep_their_state_and_nobody_gets_an_email(state):
     lapsed = {"csp_number": "CSP.OLD", "name": "Old", "status": "active", "expires_on": "2/28/2023"}
+    lapsed["as_of"] = "3/1/2023"
     assert await state.imports("licenses", [lapsed]) == (1, 0, {})
     form = {"location": "scan/1.pdf", "media_type": "application/pdf", "size_bytes": "812", "sha256": "a" * 64}
     rows = [
@@ -104,9 +106,9 @@ async def test_rule_130_accounts_keep_their_state_and_nobody_gets_an_email(state
         account("DEL", DELEGATE),
         account("COP", OFFICER, agency_name="Troop A", badge_number="7", trained_on="2020-05-06"),
     ]
-    assert await state.imports("accounts", rows) == (7, 0, {})
     revoked = [{"csp_number": "CSP.LATE", "name": "Late", "status": "revoked", "npi": "123", "email": "none"}]
     assert await state.imports("licenses", revoked) == (1, 0, {})
+    assert await state.imports("accounts", rows) == (7, 0, {})
     links = [{"delegate_id": "DEL", "supervisor_id": one, "linked_on": "2019-04-01"} for one in ("DOC", "LATE")]
     assert await state.imports("delegates", links) == (2, 0, {})
     await state.days_pass(3)
@@ -125,6 +127,33 @@ async def test_rule_130_accounts_keep_their_state_and_nobody_gets_an_email(state
     for kind, fields in ((AccountLoginAttempted, {"password": "x"}), (AccountLoginSucceeded, {})):
         with pytest.raises(Refused):
             await state.portal.does(kind, address="doc@example.org", **fields)
+
+
+async def test_the_manuals_mapping_loads_connecticuts_list_and_only_a_dated_one_suspends_for_a_date(state):
+    manual = (Path(__file__).parents[4] / "docs/operations/licenses.md").read_text()
+    (columns := state.folder / "connecticut.toml").write_text(re.search(r"```toml\n(.*?)```", manual, re.DOTALL)[1])
+    statuses = {"OLD": "ACTIVE", "SOON": "ACTIVE IN RENEWAL", "GONE": "INACTIVE", "NEW": "PENDING"}
+    await state.imports("accounts", [account(name) for name in statuses])
+    rows = [
+        {
+            "fullcredentialcode": f"CSP.{name}",
+            "name": name,
+            "status": status,
+            "expirationdate": "2023-02-28T00:00:00.000",
+        }
+        for name, status in statuses.items()
+    ]
+    file, options = spreadsheet(state.folder / "csp.csv", rows), Options(why="Weekly", columns=columns)
+    for as_of, suspended in ((None, ["GONE"]), ("2023-02-28", ["GONE"]), ("2023-03-01", ["GONE", "OLD"])):
+        await commands.licenses(file, as_of=as_of, options=options)
+        printed = state.capsys.readouterr()
+        assert "3 accepted + 0 unchanged + 1 rejected" in printed.out
+        assert ("undated in 3 rows" in printed.err) == (as_of is None)
+        assert state.rows("SELECT account_id FROM accounts WHERE state = 'suspended' ORDER BY 1") == [
+            (one,) for one in suspended
+        ]
+    with pytest.raises(WrongUse, match="--as-of"):
+        await commands.licenses(file, as_of="2999-01-01", options=options)
 
 
 async def test_each_bad_account_is_refused_alone_with_its_column(state):

@@ -1,0 +1,68 @@
+"""Let an administrator record the renewal of one user's CSP registration, before a license list shows it (rule 21)."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Final
+
+from handlers.accounts.suspensions import CREDENTIAL_CAUSES, end_suspension, record_account_change
+from handlers.accounts.validity import compute_day_after
+from handlers.context import HandlerContext
+from handlers.outcomes import Done, Refuse
+from handlers.registry import handles
+from handlers.rights.users import lock_account
+from messages.account import AccountRenewalRecorded
+from messages.credential import SANCTIONS
+from messages.values.date_display import format_date
+from store.accounts import credentials
+from store.contract import Conflict
+
+_TERM_MAX_YEARS: Final = 5
+"""This is well above Connecticut's term of two years, and still catches a mistyped decade."""
+
+
+@handles(AccountRenewalRecorded)
+async def record_renewal(context: HandlerContext[AccountRenewalRecorded]) -> Done:
+    """Store the new expiration date, and end the account's suspension for the old one."""
+    message = context.message
+    account = await lock_account(context, message.account_id)
+    if account.state not in ("active", "suspended"):
+        raise Refuse("not_possible", f"This account is {account.state} (rule 20).", field="account_id")
+    if not context.today <= message.expires_on <= context.today + timedelta(days=366 * _TERM_MAX_YEARS):
+        text = f"The new expiration date must be between today and {_TERM_MAX_YEARS} years from now."
+        raise Refuse("not_valid", text, field="expires_on")
+    number = await _find_renewable_number(context)
+    lapses_on = compute_day_after(message.expires_on)
+    if not await credentials.record_renewal(
+        context.tx, number, lapses_on=lapses_on, today=context.today, seq=context.seq
+    ):
+        raise Conflict("The licensing system has just reported a sanction.")
+
+    cause = CREDENTIAL_CAUSES["csp"]
+    await record_account_change(
+        context,
+        account.account_id,
+        change_type="renewal_recorded",
+        ground=cause,
+        actor=message.administrator,
+        reason=f"Expires {format_date(message.expires_on)}. {message.reason}",
+    )
+    reason = "We recorded the renewal of your state controlled substance registration."
+    await end_suspension(context, account, cause, reason, actor=message.administrator)
+    context.publish("credential.changed", {"credential": "csp", "account_id": account.account_id})
+    return Done({"state": (await lock_account(context, account.account_id)).state})
+
+
+async def _find_renewable_number(context: HandlerContext[AccountRenewalRecorded]) -> str:
+    """Return the account's CSP number as it is stored. Refuse the message if there is none, or if it is under a sanction."""
+    number = await credentials.get_number(context.tx, context.message.account_id, "csp")
+    if number is None:
+        text = "The account has no state controlled substance registration number on file."
+        raise Refuse("number_unknown", text, field="account_id")
+    stored = await credentials.csp_status(context.tx, number)
+    if stored is None:
+        return number
+    if stored.status in SANCTIONS:
+        text = f"This registration is {stored.status}, so only the licensing office can restore it (rule 21)."
+        raise Refuse("credential_revoked", text, field="account_id")
+    return stored.number

@@ -1,0 +1,66 @@
+"""Decide whether a credential is valid, given who reported its status and when (rule 21).
+
+A license list describes one day. A list from February 10 that says "expires February 28" cannot tell whether the holder
+renewed on February 20. From March 1 on, that registration is *unconfirmed*, which neither suspends nor reinstates an account.
+"""
+
+from __future__ import annotations
+
+from datetime import date, datetime, timedelta
+from typing import Final, Literal
+
+from pydantic import JsonValue
+
+from handlers.accounts.states import compute_lapse_date
+from handlers.context import Context
+from messages.credential import IN_RENEWAL
+from store.accounts.credentials import UNDATED, CredentialHolder, CredentialStatus, HeldCredential, Source
+
+Validity = Literal["valid", "lapsed", "unconfirmed"]
+ACTIVE_STATUSES: Final = ("active", IN_RENEWAL)
+_DAY: Final = timedelta(days=1)
+
+
+def assess_validity(context: Context, credential: HeldCredential | CredentialStatus) -> Validity:
+    """Return whether a credential is valid today."""
+    if credential.lapses_on > context.today or credential.status == IN_RENEWAL:
+        return "valid"
+    if credential.status != "active" or credential.source == "message" or context.policy.renewals_by_message:
+        return "lapsed"
+    is_listed_after_expiration = credential.listed_on is not None and credential.listed_on >= credential.lapses_on
+    return "lapsed" if is_listed_after_expiration else "unconfirmed"
+
+
+def compute_day_after(expires_on: date) -> date:
+    """Return the first invalid day of a registration that is valid through its expiration date."""
+    return min(expires_on, date.max - _DAY) + _DAY
+
+
+def compute_expiration_date(lapses_on: date, source: Source) -> date:
+    """Return the expiration date as it was reported: a message gives the first invalid day, and all others the last valid one."""
+    return lapses_on if source == "message" else lapses_on - _DAY
+
+
+def build_listed_status(
+    context: Context, number: str, status: str, *, expires_on: date | None, as_of: datetime | None
+) -> CredentialStatus:
+    """Return the status of a CSP registration in a license list. A list with a future date counts as undated."""
+    listed_on = None
+    if as_of is not None and as_of > UNDATED and as_of < context.policy.day_begins(context.today + _DAY):
+        listed_on = context.policy.local_date(as_of)
+    if expires_on is not None and status in ACTIVE_STATUSES:
+        lapses_on = compute_day_after(expires_on)
+    elif status in ACTIVE_STATUSES:
+        lapses_on = date.max
+    else:
+        lapses_on = compute_lapse_date(status, expires_on, reported_on=listed_on or context.today)
+    return CredentialStatus(
+        "csp", number, status, lapses_on, min(as_of or UNDATED, context.now), source="list", listed_on=listed_on
+    )
+
+
+def describe_license_list(credential: HeldCredential | CredentialHolder) -> dict[str, JsonValue]:
+    """Return the template variables that tell on which list an email is based. There are none for another source."""
+    if credential.source != "list":
+        return {}
+    return {"source": "list", "listed_on": credential.listed_on.isoformat() if credential.listed_on else None}

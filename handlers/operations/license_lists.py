@@ -1,0 +1,87 @@
+"""Tell operators and administrators when a new license list is needed (rule 21).
+
+Only a list from after a registration's expiration date can show whether it was renewed. Until then, the account stays active.
+"""
+
+from __future__ import annotations
+
+from datetime import date, timedelta
+from typing import Final
+
+from handlers.operations.alert_help import HELP
+from handlers.operations.operator_alerts import OperatorAlert, format_capped_count
+from handlers.program.policy import Policy
+from handlers.program.roles import Roles
+from messages.values.date_display import format_date
+from store.accounts import license_lists
+from store.accounts.license_lists import AwaitingFilter
+from store.contract import Transaction
+from store.operations.overview import COUNTED_MAX
+
+_OVERDUE_AFTER: Final = timedelta(days=30)
+"""How long an account may stay active without a confirmed renewal before a person must check it."""
+_AGE_MAX_AFTER_EXPIRATION: Final = timedelta(days=8)
+"""A weekly load of the previous day's list confirms each expiration by itself, and must raise no alert."""
+_AGE_MAX_BEFORE_EXPIRATION: Final = timedelta(days=35)
+"""Before an expiration, the list only decides who is warned, so a monthly load is enough."""
+_LEAD_DAYS: Final = 15
+"""The time to load a list before the users get their first warning."""
+
+
+def select_overdue_accounts(policy: Policy, roles: Roles, today: date) -> AwaitingFilter | None:
+    """Return the filter for expirations that have been unconfirmed for 30 days since go-live, or None if there can be none."""
+    cutoff = today - _OVERDUE_AFTER
+    if policy.renewals_by_message or cutoff < policy.first_day:
+        return None
+    return _select(roles, lapses_by=cutoff, listed_before=cutoff)
+
+
+async def find_alert(tx: Transaction, policy: Policy, roles: Roles, today: date) -> OperatorAlert | None:
+    """Return the most urgent reason to load a new list, or None."""
+    if policy.renewals_by_message:
+        return None
+    overdue = select_overdue_accounts(policy, roles, today)
+    if overdue and (accounts := await _describe_count(tx, overdue)):
+        text = f"Expired registrations are still unconfirmed after {_OVERDUE_AFTER.days} days ({accounts})"
+        return _build_alert(
+            "licenses_unconfirmed", text, "Load a current license list that includes them.", stage="overdue"
+        )
+
+    expired = _select(roles, lapses_by=today, listed_before=today - _AGE_MAX_AFTER_EXPIRATION)
+    if accounts := await _describe_count(tx, expired):
+        text = f"A new license list is needed because registrations have expired ({accounts})"
+        return _build_alert(
+            "licenses_stale", text, "The accounts stay active until a list shows who has renewed.", stage="expired"
+        )
+
+    newest = await license_lists.get_newest(tx)
+    listed_before = today - _AGE_MAX_BEFORE_EXPIRATION
+    if newest is None or (newest.listed_on or date.min) >= listed_before:
+        return None
+    horizon = today + timedelta(days=max(policy.credential_warning_days, default=0) + _LEAD_DAYS)
+    if accounts := await _describe_count(tx, _select(roles, lapses_by=horizon, listed_before=listed_before)):
+        text = f"A new license list is needed because registrations will expire soon ({accounts})"
+        age = f"dated {format_date(newest.listed_on)}" if newest.listed_on else "undated"
+        return _build_alert(
+            "licenses_stale",
+            text,
+            f"The newest list is {age}, so users who have renewed get warnings too.",
+            stage="expiring",
+        )
+    return None
+
+
+def _select(roles: Roles, *, lapses_by: date, listed_before: date) -> AwaitingFilter:
+    return AwaitingFilter(tuple(role.name for role in roles if "csp" in role.credentials), lapses_by, listed_before)
+
+
+async def _describe_count(tx: Transaction, selection: AwaitingFilter) -> str | None:
+    """Return a text such as ``12 accounts``, or None if there are none. The count is capped, because the status is read often."""
+    count = await license_lists.count_awaiting(tx, selection, limit=COUNTED_MAX)
+    if count == 0:
+        return None
+    return "1 account" if count == 1 else f"{format_capped_count(count)} accounts"
+
+
+def _build_alert(name: str, text: str, detail: str, *, stage: str) -> OperatorAlert:
+    return OperatorAlert(name, HELP[name].urgency, text, detail, HELP[name].command, about=stage)

@@ -1,0 +1,36 @@
+"""What administrators and users see of the license list (rules 6 and 21)."""
+
+from datetime import timedelta
+
+from messages.credential import CredentialRosterReceived
+from tests.portal.people import ADMIN
+
+
+async def load_list(portal, person, *, days_old=0, **cells):
+    holder = {"csp_number": person.form["csp_number"], "name": person.name} | cells
+    await portal.does(CredentialRosterReceived, as_of=portal.clock() - timedelta(days=days_old), holders=[holder])
+
+
+async def test_an_administrator_settles_an_unconfirmed_expiration(portal):
+    doctor, staff = await portal.person(), await portal.browser(await portal.person(ADMIN))
+    await load_list(portal, doctor, days_old=60, expires_on=portal.today - timedelta(days=40))
+    await staff.open("/admin/today")
+    assert "Renewal not confirmed" in (await staff.follow(doctor.name)).text
+    await staff.follow("Record renewal")
+    answers = {"New expiration date": portal.today - timedelta(days=1), "How did you verify": "By phone."}
+    assert (await staff.press("Record renewal", answers)).error_at("New expiration date")
+    await staff.press("Record renewal", answers | {"New expiration date": portal.today + timedelta(days=700)})
+    assert "Recorded by an administrator" in staff.text
+    assert "icense list" not in (await staff.open("/admin/today")).text
+
+    await load_list(portal, doctor, status="revoked")
+    assert "license list of" in (await portal.mail(doctor.email, "Account suspended")).text
+    assert "Record renewal" not in (await staff.open(f"/admin/accounts/{doctor.id}")).text
+
+
+async def test_an_administrator_is_warned_of_another_persons_number(portal):
+    applicant, staff = await portal.applicant(), await portal.browser(await portal.person(ADMIN))
+    await load_list(portal, applicant)
+    assert "license list" not in (await staff.open(f"/admin/registrations/{applicant.id}")).text
+    await load_list(portal, applicant, name="Somebody <Else>")
+    assert "belongs to Somebody <Else>" in (await staff.open(f"/admin/registrations/{applicant.id}")).text
