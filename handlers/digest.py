@@ -1,17 +1,19 @@
 """Define the sections of the digest, the administrators' daily email. Each feature has its own sections in its ``digest.py``.
 
-The portal's task list (the list named ``today``) shows the same sections live. A *follow-up* is a task that is done outside the
-system, such as a phone call, so an administrator marks it as done. ``handlers/operations/sweeps.py`` sends the email.
+A section holds *tasks*, which an administrator can finish, or a *standing list*, which a whole state never empties, or news
+since the last email. It returns all of its rows, the most important first, and each reader takes as many as it shows. A
+*follow-up* is a row that is dealt with outside the system, such as by a phone call, so an administrator marks it as done.
 
-Rule numbers refer to docs/rules.md.
+``handlers/operations/sweeps.py`` sends the email, and ``handlers/lists/today.py`` shows the same sections on the Dashboard.
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from datetime import date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from functools import cache, wraps
 from typing import TypeVar
 
@@ -58,6 +60,10 @@ class DigestEntry:
         return f"{self.separator} ".join(part for part in parts if part)
 
 
+LoadEntries = Callable[[int, int], Awaitable[Sequence[DigestEntry]]]
+"""Return a part of a section's rows, given how many rows to skip and how many to return at most."""
+
+
 @dataclass(frozen=True, slots=True)
 class SectionRows:
     """The content of a section."""
@@ -69,10 +75,24 @@ class SectionRows:
     left_out: int = 0
     """How many rows did not fit."""
     entries: tuple[DigestEntry, ...] = field(default=(), compare=False)
+    load_entries: LoadEntries | None = field(default=None, compare=False, repr=False)
+    """Loads the rows that did not fit. It can be called only within the transaction that found the section."""
 
     def __post_init__(self) -> None:
         if not self.entries:
             object.__setattr__(self, "entries", tuple(map(_to_entry, self.rows)))
+
+    @property
+    def row_count(self) -> int:
+        """Return the length of the complete list."""
+        return len(self.entries) + self.left_out
+
+    async def read(self, offset: int, limit: int) -> Sequence[DigestEntry]:
+        """Return a part of the complete list."""
+        is_loaded = offset + limit <= len(self.entries) or not self.left_out
+        if is_loaded or self.load_entries is None:
+            return self.entries[offset : offset + limit]
+        return await self.load_entries(offset, limit)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -107,6 +127,8 @@ class DigestContext(Context):
 
 Find = Callable[[DigestContext], Awaitable[SectionRows]]
 IsSlow = Callable[[DigestContext], Awaitable[bool]]
+AddDetails = Callable[[DigestContext, DigestEntry], Awaitable[DigestEntry]]
+Recheck = Callable[[DigestContext, Sequence[DigestEntry]], Awaitable[SectionRows]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,6 +156,17 @@ class Section:
     """The name under which administrators mark the rows as done, if the section has follow-ups."""
     code_descriptions: Mapping[str, str] | None = None
     """What the email shows in place of the code with which a row's text begins. The stored row keeps the code."""
+    is_standing: bool = False
+    """Whether this is a standing list. On a large site, the Dashboard shows its first rows as of the last email."""
+    add_details: AddDetails | None = None
+    """Adds what takes a query of its own to a row. It is called only for the rows that the Dashboard or a page shows."""
+    recheck: Recheck | None = None
+    """Returns which rows of the last email are still open. A large site's Dashboard calls it if ``find`` reads all accounts."""
+
+    @property
+    def key(self) -> str:
+        """Return the name by which the section's complete list is requested."""
+        return self.follow_up or "-".join(re.findall(r"\w+", self.title.lower().replace("'", "")))
 
     def format_email_row(self, entry: DigestEntry) -> str:
         """Return a row as the email shows it."""
@@ -157,6 +190,9 @@ def digest_section(
     is_slow: IsSlow | None = None,
     follow_up: str = "",
     code_descriptions: Mapping[str, str] | None = None,
+    is_standing: bool = False,
+    add_details: AddDetails | None = None,
+    recheck: Recheck | None = None,
 ) -> Callable[[Find], Find]:
     """Register a function that loads the rows of a digest section. ``Section`` describes the arguments."""
 
@@ -167,12 +203,15 @@ def digest_section(
             to_do=to_do,
             find=find,
             page=page,
-            needs_you=needs_you,
+            needs_you=needs_you and not is_standing,
             is_listed=is_listed,
             about=about,
             is_slow=is_slow,
             follow_up=follow_up,
             code_descriptions=code_descriptions,
+            is_standing=is_standing,
+            add_details=add_details,
+            recheck=recheck,
         )
         _registered.append(section)
         return find
@@ -189,15 +228,21 @@ def follow_up_section(
     about: str = "",
     is_slow: IsSlow | None = None,
     code_descriptions: Mapping[str, str] | None = None,
+    stays_done: bool = False,
+    is_standing: bool = False,
+    add_details: AddDetails | None = None,
 ) -> Callable[[Callable[[DigestContext], Awaitable[Iterable[DigestEntry]]]], Find]:
-    """Register a section of follow-ups. The function returns all tasks, and those that are marked as done are left out."""
+    """Register a section of follow-ups. The function returns all tasks, and those that are marked as done are left out.
+
+    A task that still exists 30 days later comes back. With ``stays_done``, only a newer event brings it back.
+    """
 
     def register(load_tasks: Callable[[DigestContext], Awaitable[Iterable[DigestEntry]]]) -> Find:
         name = load_tasks.__name__.replace("_", "-")
 
         @wraps(load_tasks)
         async def find(context: DigestContext) -> SectionRows:
-            return await filter_open_tasks(context, name, await load_tasks(context))
+            return await filter_open_tasks(context, name, await load_tasks(context), stays_done=stays_done)
 
         return digest_section(
             place,
@@ -208,15 +253,20 @@ def follow_up_section(
             is_slow=is_slow,
             follow_up=name,
             code_descriptions=code_descriptions,
+            is_standing=is_standing,
+            add_details=add_details,
         )(find)
 
     return register
 
 
-async def filter_open_tasks(context: Context, follow_up: str, tasks: Iterable[DigestEntry]) -> SectionRows:
+async def filter_open_tasks(
+    context: Context, follow_up: str, tasks: Iterable[DigestEntry], *, stays_done: bool = False
+) -> SectionRows:
     """Return the tasks that nobody has marked as done, or that have had a newer event since then."""
+    since = datetime.fromtimestamp(0, UTC) if stays_done else context.now - _DONE_FLAG_LIFETIME
     # This maps each finished task to the ``newest`` value that it had when it was marked as done.
-    done_through = await follow_ups.list_done(context.tx, follow_up, since=context.now - _DONE_FLAG_LIFETIME)
+    done_through = await follow_ups.list_done(context.tx, follow_up, since=since)
     pending = [entry for entry in tasks if entry.task not in done_through or done_through[entry.task] < entry.newest]
     return first_rows(pending, number=sum(entry.number for entry in pending))
 
@@ -230,11 +280,12 @@ def sections() -> tuple[Section, ...]:
 
 async def store_section_rows(context: Context, section: Section, section_rows: SectionRows) -> None:
     """Store today's rows of a section, so that the task list can show them without running a slow query."""
+    # Only a standing list is summarized by its first rows. The other sections must count their open tasks exactly.
+    entries = section_rows.entries if section.is_standing else await section_rows.read(0, section_rows.row_count)
     # The sentences are the keys, so that 0.4.0 reads them as its list after a rollback.
-    rows = {entry.sentence(): asdict(entry) for entry in section_rows.entries}
-    await digest_sections.save(
-        context.tx, section.place, context.today, json.dumps([rows, section_rows.number, section_rows.left_out])
-    )
+    rows = {entry.sentence(): asdict(entry) for entry in entries}
+    content = [rows, section_rows.number, section_rows.row_count - len(entries)]
+    await digest_sections.save(context.tx, section.place, context.today, json.dumps(content))
 
 
 async def load_section_rows(context: Context, section: Section) -> tuple[date, SectionRows] | None:
@@ -250,26 +301,38 @@ async def load_section_rows(context: Context, section: Section) -> tuple[date, S
 
 
 def first_rows(rows: Sequence[DigestEntry | str], number: int | None = None) -> SectionRows:
-    """Return the rows that fit into a section. ``number`` is the count of pending items, if a row can stand for several."""
-    item_count = len(rows) if number is None else number
-    left_out = max(len(rows) - ROWS_MAX, 0)
-    return _build_rows(rows[:ROWS_MAX], item_count, left_out)
+    """Return a section that has these rows. ``number`` is the count of pending items, if a row can stand for several."""
+    return format_on_demand(rows, _to_entry, number)
 
 
 async def collect_rows(pages: AsyncIterator[Sequence[T]], format_row: Callable[[T], DigestEntry | str]) -> SectionRows:
-    """Return the first rows of a paginated query, and count the rest. ``format_row`` formats one item as a row."""
-    rows: list[DigestEntry | str] = []
-    item_count = 0
-    async for page in pages:
-        item_count += len(page)
-        room = ROWS_MAX - len(rows)
-        rows += [format_row(item) for item in page[:room]]
-    return _build_rows(rows, item_count, left_out=item_count - len(rows))
+    """Return a section with the items of a paginated query."""
+    return format_on_demand([item async for page in pages for item in page], format_row)
 
 
-def _build_rows(rows: Sequence[DigestEntry | str], number: int, left_out: int) -> SectionRows:
+async def query_rows(row_count: int, load_entries: LoadEntries) -> SectionRows:
+    """Return a section that the database counts and pages, because it can have too many tasks to load them all."""
+    entries = await load_entries(0, ROWS_MAX) if row_count else ()
+    return _build_rows(entries, row_count, max(row_count - len(entries), 0), load_entries)
+
+
+def format_on_demand(
+    items: Sequence[T], format_row: Callable[[T], DigestEntry | str], number: int | None = None
+) -> SectionRows:
+    """Return a section with these items. ``format_row`` is called only for the rows that are read."""
+
+    async def load_entries(offset: int, limit: int) -> Sequence[DigestEntry]:
+        return [_to_entry(format_row(item)) for item in items[offset : offset + limit]]
+
+    rows = [format_row(item) for item in items[:ROWS_MAX]]
+    return _build_rows(rows, len(items) if number is None else number, len(items) - len(rows), load_entries)
+
+
+def _build_rows(
+    rows: Sequence[DigestEntry | str], number: int, left_out: int, load_entries: LoadEntries | None = None
+) -> SectionRows:
     entries = tuple(map(_to_entry, rows))
-    return SectionRows(tuple(entry.sentence() for entry in entries), number, left_out, entries)
+    return SectionRows(tuple(entry.sentence() for entry in entries), number, left_out, entries, load_entries)
 
 
 def _to_entry(row: DigestEntry | str) -> DigestEntry:

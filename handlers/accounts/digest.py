@@ -1,20 +1,12 @@
-"""Build the sections of the administrators' daily digest email that cover accounts and credentials (rules 5, 21, 22).
-
-A section's decorator gives its position in the email, its title, the action to take and the portal page that its rows
-link to. ``needs_you=False`` marks a section as informational. Each ``DigestEntry`` is one row: a text and the ID that it is
-about. CSP is the state's controlled substance practitioner registration.
-
-A section has room for a limited number of rows, which ``first_rows`` and ``collect_rows`` return. The rows of a
-``follow_up_section`` are tasks that an administrator can mark as done, and ``task`` is the key of each. ``about`` says what the
-rows' references are if there is no page to link to.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Build the sections of the administrators' daily digest email that cover accounts and credentials (rules 5, 21–23)."""
 
 from __future__ import annotations
 
+from dataclasses import replace
+from datetime import timedelta
 from functools import partial
 
+from handlers.accounts.rosters import ABSENT_DAYS, SEARCH_DAYS
 from handlers.accounts.states import CREDENTIAL_NAMES
 from handlers.digest import (
     DigestContext,
@@ -24,9 +16,13 @@ from handlers.digest import (
     digest_section,
     first_rows,
     follow_up_section,
+    query_rows,
 )
+from handlers.program.dates import format_count
+from messages.values.date_display import format_date
 from messages.values.sentences import join_with_and
-from store.accounts import credentials, suspensions
+from store.accounts import credentials, delegates, last_uses, roster_reminders, suspensions
+from store.accounts.roster_reminders import DoneMarks, Reminded
 
 _make_entry = partial(DigestEntry, separator=":")  # A row then reads "reference: text".
 _ELIGIBILITY_TEXTS = {
@@ -81,6 +77,7 @@ async def expired_credentials(context: DigestContext) -> SectionRows:
     "These prescribers have a state controlled substance practitioner (CSP) registration but no PMP account. "
     "Please remind them to register. If any of them have retired, notify the licensing office.",
     about="CSP number",
+    is_standing=True,
 )
 async def unregistered_holders(context: DigestContext) -> list[DigestEntry]:
     """Return the holders of valid CSP registrations who have no account, each with the name in the roster (rule 5)."""
@@ -128,3 +125,64 @@ def _describe_changed_fields(fields: list[str]) -> str:
             field_names.append(_FIELD_LABELS.get(name, name))
     phrases = [f"updated their {join_with_and(field_names)}"] if field_names else []
     return "; ".join(phrases + statuses).replace("_", " ")
+
+
+_ABSENT_SUPERVISORS = "absent-supervisors"
+_NAMED_DELEGATES_MAX = 5
+
+
+def _select_done_marks(context: DigestContext) -> DoneMarks:
+    """Return the marks that still count. An administrator's check lasts as long as a supervisor's confirmation."""
+    return DoneMarks(_ABSENT_SUPERVISORS, since=context.now - timedelta(days=context.policy.roster_days))
+
+
+def _describe_supervisor(reminded: Reminded) -> DigestEntry:
+    searches = format_count(reminded.searches, "search", "searches") if reminded.searches else "no searches"
+    return _make_entry(f"{searches} by delegates in {SEARCH_DAYS} days", reference=reminded.supervisor_id)
+
+
+async def _add_delegates(context: DigestContext, entry: DigestEntry) -> DigestEntry:
+    """Add the names of a supervisor's active delegates, and the supervisor's own last use."""
+    names = [
+        delegate.name async for page in delegates.active_delegates(context.tx, entry.reference) for delegate in page
+    ]
+    if len(names) > _NAMED_DELEGATES_MAX:
+        names[_NAMED_DELEGATES_MAX - 1 :] = [f"{len(names) - _NAMED_DELEGATES_MAX + 1} more"]
+    used_on = await last_uses.get(context.tx, entry.reference)
+    last_use = f"last use on {format_date(used_on)}" if used_on else "no use recorded"
+    return replace(entry, text=f"{last_use}; {entry.text} ({join_with_and(names) if names else 'none is active'})")
+
+
+@digest_section(
+    32,
+    "Delegates searching for an absent supervisor",
+    f"These supervisors ignored the reminders to confirm their delegates, and have not used the system for {ABSENT_DAYS} "
+    "days. Contact each one. If a supervisor has left, deactivate the account, which stops the delegates' searches on "
+    "their behalf. Otherwise, mark the task as done.",
+    page="admin_account",
+    follow_up=_ABSENT_SUPERVISORS,
+    add_details=_add_delegates,
+)
+async def absent_supervisors(context: DigestContext) -> SectionRows:
+    """Return the absent supervisors whose delegates still search, those with the most searches first (rule 23)."""
+    done = _select_done_marks(context)
+
+    async def load_entries(offset: int, limit: int) -> list[DigestEntry]:
+        page = await roster_reminders.list_tasks(context.tx, done, offset=offset, limit=limit)
+        return [replace(_describe_supervisor(reminded), task=reminded.supervisor_id) for reminded in page]
+
+    return await query_rows(await roster_reminders.count_tasks(context.tx, done), load_entries)
+
+
+@digest_section(
+    47,
+    "Supervisors who have not confirmed their delegates",
+    "These supervisors no longer get reminders. Their delegates keep their access.",
+    page="admin_account",
+    is_standing=True,
+    add_details=_add_delegates,
+)
+async def unconfirmed_rosters(context: DigestContext) -> SectionRows:
+    """Return the other supervisors who have ignored all reminders (rule 23)."""
+    supervisors = await roster_reminders.list_others(context.tx, _select_done_marks(context))
+    return first_rows([_describe_supervisor(reminded) for reminded in supervisors])

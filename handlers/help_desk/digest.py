@@ -1,31 +1,28 @@
-"""Build the sections of the administrators' daily digest email that cover tickets and misconduct cases (rules 25, 74).
-
-A section's decorator gives its position in the email, its title, the action to take and the portal page that its rows
-link to. ``needs_you=False`` marks a section as informational. A "target" is a ticket's deadline for the first response
-or for the resolution. The portal shows the same sections, and then ``context.reader`` is the administrator who is
-viewing them.
-
-A ``DigestEntry`` is one row: a text, the ID that it is about (``reference``), and optionally a display ``name`` for that ID. A
-section has room for a limited number of rows, which ``first_rows`` and ``collect_rows`` return.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Build the sections of the administrators' daily digest email that cover tickets and misconduct cases (rules 25, 74)."""
 
 from __future__ import annotations
 
-from handlers.digest import DigestContext, DigestEntry, SectionRows, collect_rows, digest_section, first_rows
+from typing import get_args
+
+from handlers.digest import DigestContext, DigestEntry, SectionRows, digest_section, first_rows, format_on_demand
 from handlers.program.dates import format_long_date
 from handlers.rights.subjects import is_same_person
+from messages.ticket import Category
 from store.help_desk import conduct, ticket_targets, tickets
+from store.help_desk.ticket_targets import MissedTarget
 
 
 @digest_section(70, "Overdue tickets", "Respond to, resolve, or escalate each ticket.", page="admin_ticket")
 async def tickets_past_target(context: DigestContext) -> SectionRows:
-    """Return the targets that were overdue when the day began and are still not met, most overdue first (rule 74)."""
+    """Return the tickets that were overdue when the day began and still are, by priority and then by age (rule 74)."""
     # A target's ``what`` is "response" or "resolution", and its ``number`` is the ticket's.
-    pages = ticket_targets.iter_missed(context.tx, context.policy.day_begins(context.today))
-    return await collect_rows(
-        pages,
+    earliest_by_ticket: dict[str, MissedTarget] = {}
+    async for page in ticket_targets.iter_missed(context.tx, context.policy.day_begins(context.today)):
+        for target in page:
+            earliest_by_ticket.setdefault(target.number, target)
+    priorities = get_args(Category)
+    return format_on_demand(
+        sorted(earliest_by_ticket.values(), key=lambda target: priorities.index(target.category)),
         lambda target: DigestEntry(
             f"{target.what} was due on {format_long_date(context.policy.local_date(target.due_at))} ({target.category} priority)",
             reference=target.number,
@@ -48,7 +45,7 @@ async def tickets_opened(context: DigestContext) -> SectionRows:
 
 
 @digest_section(
-    20,
+    9,
     "Open complaints",
     "Review each open complaint. A referred complaint remains on this list until its outcome is recorded.",
     page="admin_conduct",
@@ -56,6 +53,7 @@ async def tickets_opened(context: DigestContext) -> SectionRows:
 async def conduct_open(context: DigestContext) -> SectionRows:
     """Return the misconduct cases without an outcome, oldest first (rule 25)."""
     cases = [case async for page in conduct.open_cases(context.tx) for case in page]
+    cases.sort(key=lambda case: case.state == "referred")  # These wait for another agency, often for months.
     return await _build_case_rows(
         context, [(case.reference, f"filed {context.ago(case.reported_at)} (status: {case.state})") for case in cases]
     )

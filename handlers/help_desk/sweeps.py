@@ -1,9 +1,4 @@
-"""Scheduled jobs ("sweeps") that report unauthorized senders and warn about late tickets (rules 25, 61, 71, 74 in docs/rules.md).
-
-A "target" is a ticket's deadline for the first response or for the resolution. A job reads outside the write
-transaction: ``change`` queues a function to run in the next write transaction, and ``yield`` lets the scheduler commit.
-With ``is_for_staff``, a job sends its emails even before the program goes live.
-"""
+"""Scheduled jobs ("sweeps") that report unauthorized senders and warn about late tickets (rules 25, 61, 71, 74)."""
 
 from __future__ import annotations
 
@@ -43,12 +38,14 @@ async def authorisation_failures(context: Context) -> AsyncIterator[None]:
 
 @every(minutes=INTERVAL_MINUTES["ticket_targets"], is_for_staff=True)
 async def ticket_targets(context: Context) -> AsyncIterator[None]:
-    """Notify administrators, and on-call staff for critical tickets, when a ticket deadline is approaching or missed."""
+    """Notify administrators when a critical or high ticket's deadline is near or missed, and on-call staff if it is critical."""
     async for page in iter_due_notifications(context.tx, context.now):
         administrators = await list_administrator_addresses(context)
         on_call = await list_on_call_addresses(context)
+        # Medium and low tickets can be overdue by the hundreds, so only the daily email lists them.
+        recipients_by_category = {"critical": [*administrators, *on_call], "high": administrators}
         for target, scheduled_at in page:
-            recipients = [*administrators, *on_call] if target.category == "critical" else administrators
+            recipients = recipients_by_category.get(target.category, [])
             await change(
                 context, partial(_notify_once, target=target, scheduled_at=scheduled_at, recipients=recipients)
             )

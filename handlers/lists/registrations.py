@@ -1,13 +1,4 @@
-"""Define the lists of registrations: an applicant's own, and all of them for administrators (rules 6, 11, 62 in docs/rules.md).
-
-A list is a paged, read-only query that a portal requests by name. In a request, ``only`` selects one item, and
-``state`` and ``search`` filter. A registration is an application for an account. It is pending until it is approved,
-rejected, withdrawn or expired, and its role determines the requirements: documents, a supervisor, a law enforcement
-agency's list, or training.
-
-A list's decorator takes a function of ``owners`` that says who may read it, the page size, and the SQL statement that loads the
-rows. A list that ``is_slow`` is read outside the write transaction.
-"""
+"""Define the lists of registrations: an applicant's own, and all of them for administrators (rules 6, 11, 62)."""
 
 from __future__ import annotations
 
@@ -87,7 +78,6 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
             other_agencies = progress.listed_by or None
         if is_for_administrator:
             warnings = [warning async for warning in find_form_warnings(context, application)]
-    # ``STEP_VERDICTS`` says which steps are possible in which state, and ``time_is_up`` is the step of expiring.
     can_expire = STEP_VERDICTS["time_is_up"][application.state] == "possible"
 
     # Fields that are not passed here come from the columns of ``row``. ``missing`` has only the texts of ``needs``.
@@ -99,6 +89,7 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
         missing=[requirement.text for requirement in unmet],
         needs=[Need(field=requirement.field, code=requirement.code, text=requirement.text) for requirement in unmet],
         warnings=warnings,
+        cursor=row["mark"] if is_for_administrator else None,
         listed_by=other_agencies,
         trained=await agencies.is_trained(tx, registration_id) if role.training else None,
         decided_by=row["decided_by"] if is_for_administrator else None,

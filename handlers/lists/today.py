@@ -1,19 +1,18 @@
-"""Define the administrators' task list, which shows the current state of their daily digest email (rule 11 in docs/rules.md).
+"""Define the list behind the administrators' Dashboard: the current state of their daily email (rule 11).
 
-Reading the list neither sends nor changes the email. The digest consists of sections, and each section has entries. An
-entry's ``reference`` is the ID that it is about, and its ``by`` is the ID of a user who is mentioned in its text. A
-section with a ``follow_up`` name has entries that are tasks, which an administrator can mark as done. A slow section is
-computed only once a day, for the email, so this list shows its stored rows.
+The list has the first rows of every section, or else one page of one section. Reading it neither sends nor changes the email.
+``handlers/digest.py`` explains the sections.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import timedelta
 from functools import partial
 from typing import Final
 
-from handlers.context import Context, HandlerContext
+from handlers.context import AnyContext, Context, HandlerContext
 from handlers.digest import (
     DigestContext,
     DigestEntry,
@@ -27,7 +26,7 @@ from handlers.digest import (
 from handlers.lists import owners
 from handlers.lists.reading import computed_list
 from handlers.program.dates import format_long_date
-from messages.lists.today import TodayRow, TodaySection, TodayTask
+from messages.lists.today import PAGE_ROWS, TOP_ROWS, TodayRow, TodaySection, TodayTask
 from store.accounts import accounts, numbers
 from store.contract import Row, Transaction
 from store.help_desk import tickets
@@ -35,72 +34,118 @@ from store.operations import sweep_runs
 from store.registration import registrations
 
 _PAGES_ABOUT_PEOPLE: Final = frozenset({"admin_account", "admin_change", "admin_registration"})
+_QUICK_ACCOUNTS_MAX: Final = 1000
+"""Up to this many accounts, all sections together take a few milliseconds."""
 
 
-# This registers a list for administrators. With ``is_slow``, it is read outside the write transaction. A computed list has no
-# query of its own, so the function gets no rows.
-@computed_list(owners.administrator, is_slow=True)
+def _find_next_offset(context: AnyContext, items: Sequence[TodaySection]) -> str | None:
+    """Return the offset of the next page, if one section was requested and has more rows."""
+    message = context.message
+    if not message.only or not items or not items[0].left_out:
+        return None
+    return str(int(message.after or 0) + len(items[0].rows))
+
+
+@computed_list(owners.administrator, is_slow=True, find_next=_find_next_offset)
 async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
-    """Sections of the dashboard and daily email, most urgent first; `only` accepts a `follow_up`."""
-    tx = context.tx
-    last_digest_on = await sweep_runs.find_previous_run_date(tx, "administrators_digest", context.today)
-    # If a message requested the list, ``reader`` is its administrator, and ``only`` may select one section by ``follow_up``.
+    """Sections of the dashboard and daily email, most urgent first; `only` accepts a section's `key`."""
     reader = only = None
+    offset = 0
+    limit = PAGE_ROWS
     if isinstance(context, HandlerContext):
-        reader = context.message.administrator
-        only = context.message.only
-    # The email covers the days before today, but this list also shows today's events.
+        message = context.message
+        reader = message.administrator
+        only = message.only
+        offset = int(message.after or 0) if only else 0
+        limit = min(message.limit or PAGE_ROWS, PAGE_ROWS)
+    last_digest_on = await sweep_runs.find_previous_run_date(context.tx, "administrators_digest", context.today)
     digest = DigestContext(
-        tx=tx, programme=context.programme, now=context.now, last_on=last_digest_on, includes_today=True, reader=reader
+        tx=context.tx,
+        programme=context.programme,
+        now=context.now,
+        last_on=last_digest_on,
+        includes_today=True,
+        reader=reader,
     )
+    is_summary = only is None and await accounts.count(context.tx, limit=_QUICK_ACCOUNTS_MAX + 1) > _QUICK_ACCOUNTS_MAX
     items = []
     for section in sections():
-        # Some sections appear only in the email, and have ``is_listed`` off.
-        if not section.is_listed or only not in (None, section.follow_up):
+        if not section.is_listed or only not in (None, section.key):
             continue
-        content, instructions = await _load_section(digest, section)
-        if not content.rows:
+        content, instructions = await _load_section(digest, section, is_summary=is_summary)
+        entries = await content.read(offset, limit)
+        if not entries:
             continue
-        rows = [await _describe_entry(tx, entry, section) for entry in content.entries]
+        if section.add_details:
+            entries = [await section.add_details(digest, entry) for entry in entries]
+        rows = [await _describe_entry(context.tx, entry, section) for entry in entries]
         items.append(
             TodaySection(
                 title=section.title,
                 to_do=instructions,
-                # ``needs_you`` marks a section that requires action. ``number`` counts its pending items, and ``left_out``
-                # the rows that did not fit.
                 needs_you=section.needs_you and content.number > 0,
                 number=content.number,
                 page=section.page or None,
                 rows=tuple(rows),
-                left_out=content.left_out,
+                left_out=max(content.row_count - offset - len(rows), 0),
                 follow_up=section.follow_up or None,
+                key=section.key,
+                is_standing=section.is_standing,
             )
         )
     return items
 
 
-async def _load_section(digest: DigestContext, section: Section) -> tuple[SectionRows, str]:
-    """Return a section's rows and its instructions. A slow section says when it was checked, even if nothing was found."""
-    if section.is_slow is None or not await section.is_slow(digest):
-        return await section.find(digest), section.to_do
+async def _load_section(digest: DigestContext, section: Section, *, is_summary: bool) -> tuple[SectionRows, str]:
+    """Return a section's rows and its instructions. ``is_summary`` allows a summary of the last email's rows."""
+    if section.is_slow and await section.is_slow(digest):
+        return await _load_slow_section(digest, section)
+    if is_summary and (section.is_standing or section.recheck) and (summary := await _load_summary(digest, section)):
+        return summary
+    return await section.find(digest), section.to_do
+
+
+async def _load_summary(digest: DigestContext, section: Section) -> tuple[SectionRows, str] | None:
+    """Return the last email's rows that are still open, or None if they are too old or too few are left."""
     snapshot = await load_section_rows(digest, section)
     if snapshot is None:
-        return _placeholder(
-            "This check has not run yet."
-        ), "This check runs once a day, when the daily email is prepared."
-
+        return None
     checked_on, stored = snapshot
-    current = stored
-    if section.follow_up:
-        # Drop the tasks that were done since then. Rows that did not fit into the email are assumed to be still open.
-        still_open = await filter_open_tasks(digest, section.follow_up, stored.entries)
-        current = replace(still_open, number=still_open.number + stored.left_out, left_out=stored.left_out)
+    if checked_on < digest.today - timedelta(days=1):
+        return None
+    if section.recheck:
+        current = await section.recheck(digest, stored.entries)
+    else:
+        current = await _drop_done_rows(digest, section, stored)
+    if current.left_out and len(current.entries) < TOP_ROWS:
+        return None
+    return current, f"{section.to_do} This summary is updated daily, most recently on {format_long_date(checked_on)}."
+
+
+async def _load_slow_section(digest: DigestContext, section: Section) -> tuple[SectionRows, str]:
+    """Return the rows of the last email. The instructions say when that was, even if nothing was found."""
+    snapshot = await load_section_rows(digest, section)
+    if snapshot is None:
+        instructions = "This check runs once a day, when the daily email is prepared."
+        return _placeholder("This check has not run yet."), instructions
+    checked_on, stored = snapshot
+    current = await _drop_done_rows(digest, section, stored)
     checked_text = f"This check runs once a day. It last ran on {format_long_date(checked_on)}."
     if current.rows:
         return current, f"{section.to_do} {checked_text}"
     if stored.rows:
         return _placeholder("All items from the last check have been completed."), checked_text
     return _placeholder("The last check found no items."), checked_text
+
+
+async def _drop_done_rows(digest: DigestContext, section: Section, stored: SectionRows) -> SectionRows:
+    """Drop the stored rows that were marked as done since. Rows that were not stored are assumed to be still open."""
+    if not section.follow_up:
+        return stored
+    still_open = await filter_open_tasks(digest, section.follow_up, stored.entries)
+    return replace(
+        still_open, number=still_open.number + stored.left_out, left_out=still_open.left_out + stored.left_out
+    )
 
 
 def _placeholder(text: str) -> SectionRows:
@@ -118,7 +163,6 @@ async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section)
     # Both insert the user's name into the entry's text. The sentence also includes the reference.
     text = entry.text_with(user_name)
     sentence = entry.sentence(user_name)
-    # ``page`` is the portal page that a row links to. In a section without one, ``about`` says what the reference is.
     if reference and section.page:
         return build_row(
             text=text, reference=reference, name=entry.name or await _find_display_name(tx, reference, section.page)
@@ -126,6 +170,7 @@ async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section)
     if reference and section.about == "Alert":
         return build_row(text=text, reference=reference, name="Alert", about="alert")
     if reference and section.about == "Prescriber":
+        build_row = partial(build_row, prescriber=reference)
         holders = [holder for holder in await numbers.find_holders(tx, reference) if holder.is_open]
         if len(holders) == 1:
             name = await _find_person_name(tx, holders[0].registration_id)

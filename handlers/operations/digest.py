@@ -1,14 +1,9 @@
-"""The sections of the administrators' daily digest that cover failures and the audit trail.
-
-Each section returns one ``DigestEntry`` per row. In a follow-up section, administrators can mark a row as done: ``task``
-identifies the row, and ``newest`` is the time of its latest event, so that a later event brings the row back. The
-number in each decorator is the section's position in the digest. A dead letter is a message that has failed
-permanently.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The sections of the administrators' daily digest that cover the license list, failures and the audit trail."""
 
 from __future__ import annotations
+
+import sys
+from datetime import timedelta
 
 from handlers.digest import (
     DigestContext,
@@ -18,11 +13,14 @@ from handlers.digest import (
     first_rows,
     follow_up_section,
     format_times,
+    query_rows,
 )
+from handlers.operations import license_lists
 from handlers.operations.alert_keys import describe_component
 from handlers.operations.component_failures import select_current
 from handlers.program.dates import format_count
 from messages.values.date_display import format_date
+from store.accounts.license_lists import count_awaiting, load_awaiting
 from store.contract import format_db_timestamp
 from store.messaging import bounces
 from store.operations import audit, failures, flow, overview
@@ -31,6 +29,37 @@ from store.operations.overview import FailureGroup, OutboxCount
 
 _FORWARD = "Please forward this list to your system administrator."
 _UNSENT_STATE_TEXTS = {"held": "on hold", "refused": "rejected"}
+
+
+@follow_up_section(38, "License list", "Please ask your system administrator to load the state’s current license list.")
+async def license_list_needed(context: DigestContext) -> list[DigestEntry]:
+    """Return why a new license list is needed (rule 21). If the task was marked as done, a new reason brings it back."""
+    alert = await license_lists.find_alert(context.tx, context.policy, context.programme.roles, context.today)
+    return [DigestEntry(alert.text, task=alert.about)] if alert else []
+
+
+@digest_section(
+    39,
+    "Expired registrations that no license list has confirmed",
+    "These accounts are still active. If a new list does not settle them, check each registration with the licensing "
+    "office. Then record the renewal, or suspend the account.",
+    page="admin_account",
+)
+async def unconfirmed_expirations(context: DigestContext) -> SectionRows:
+    """Return the accounts whose CSP registration expired more than 30 days ago, earliest first (rule 21)."""
+    overdue = license_lists.select_overdue_accounts(context.policy, context.programme.roles, context.today)
+    if overdue is None:
+        return SectionRows()
+
+    async def load_entries(offset: int, limit: int) -> list[DigestEntry]:
+        return [
+            DigestEntry(
+                f"expired {format_date(account.lapses_on - timedelta(days=1))}", account.account_id, separator=":"
+            )
+            for account in await load_awaiting(context.tx, overdue, offset=offset, limit=limit)
+        ]
+
+    return await query_rows(await count_awaiting(context.tx, overdue, limit=sys.maxsize), load_entries)
 
 
 @follow_up_section(80, "Messages that could not be processed", _FORWARD)
@@ -44,27 +73,31 @@ async def dead_letters(context: DigestContext) -> list[DigestEntry]:
 @follow_up_section(81, "Emails that were not sent", _FORWARD)
 async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
     """Return how many emails are held, and how many were refused since the last digest."""
-    period_start, _ = context.since_last
-    counts = await overview.count_unsent_emails(context.tx, refused_since=period_start)
+    period_start, period_end = context.since_last
+    counts = await overview.count_unsent_emails(context.tx, refused_since=period_start, refused_until=period_end)
     return [_describe_unsent_emails(emails, context) for emails in counts]
 
 
 @follow_up_section(
     82,
     "Undeliverable email addresses",
-    "Call these users to get a working email address. Your system administrator has the full list and can resume delivery "
-    "to an address.",
+    "Call these users to get a working email address, or deactivate the account if the user has left. Your system "
+    "administrator has the full list and can resume delivery to an address.",
     # Each row links to this portal page, for the account in its ``reference``.
     page="admin_account",
+    stays_done=True,
 )
 async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
     """List the accounts whose address is suppressed, and count the other suppressed addresses.
 
-    The addresses themselves are not listed (rule 27).
+    The addresses themselves are not listed (rule 27). The email mentions each address once, and the task list keeps it.
     """
+    period_start, period_end = map(format_db_timestamp, context.since_last)
     entries = []
     other_bounce_times = []
     for account_id, bounced_at in await bounces.list_suppressed_with_accounts(context.tx):
+        if not context.includes_today and not period_start <= bounced_at < period_end:
+            continue
         if account_id:
             entries.append(
                 DigestEntry(
@@ -75,7 +108,7 @@ async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
             other_bounce_times.append(bounced_at)
     if other_bounce_times:
         count = len(other_bounce_times)
-        text = f"{format_count(count, 'address', 'addresses')} belonging to a pharmacy, applicant, or former user"
+        text = f"{format_count(count, 'address', 'addresses')} belonging to a pharmacy, applicant, or other contact"
         # These addresses share one row, and ``number`` says how many items it stands for.
         entries.append(DigestEntry(text, task="(others)", newest=max(other_bounce_times), number=count))
     return entries

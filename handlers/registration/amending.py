@@ -1,8 +1,7 @@
-"""Change the approved registration form of an account (rule 125 in docs/rules.md).
+"""Change the approved registration form of an account (rule 125).
 
 An account has the same ID as the registration that it began as. That registration's form (``applicant``) remains the
-record of the user's name and numbers, and all lookups by number read it. A credential is a state controlled substance
-(CSP) registration, a DEA registration or a state license.
+record of the user's name and numbers, and all lookups by number read it.
 """
 
 from __future__ import annotations
@@ -13,6 +12,7 @@ from typing import Final
 
 from handlers.accounts.states import CREDENTIAL_NAMES
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, end_suspension, update_credential_suspensions
+from handlers.accounts.validity import assess_validity
 from handlers.context import Context
 from handlers.outcomes import Refuse
 from handlers.registration.form import validate_form
@@ -101,9 +101,11 @@ async def recheck_credentials(context: Context, account_id: str, changed: Collec
     reported_credentials = await credentials.list_for_account(context.tx, account_id)
     await update_credential_suspensions(context, reported_credentials)
     required_kinds = context.programme.roles.named(account.role).credentials
-    reported_kinds = {credential.kind for credential in reported_credentials}
+    reported_kinds = {
+        credential.kind for credential in reported_credentials if assess_validity(context, credential) != "unconfirmed"
+    }
     for kind, cause in CREDENTIAL_CAUSES.items():
-        # A new number for which the licensing system has reported no status counts as valid.
+        # A new number for which the licensing system has reported no current status counts as valid.
         has_unreported_number = kind in changed and kind not in reported_kinds
         if kind not in required_kinds or has_unreported_number:
             reason = f"Your access no longer depends on the {CREDENTIAL_NAMES[kind]} that is no longer active."

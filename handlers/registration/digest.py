@@ -1,18 +1,11 @@
-"""Build the sections of the administrators' daily digest email that cover registrations and agency lists (rules 8, 11).
-
-A section's decorator gives its position in the email, its title, the action to take and the portal page that its rows
-link to. Each ``DigestEntry`` is one row: a text and the ID that it is about. The portal shows the same sections, and then
-``context.reader`` is the administrator who is viewing them. An agency list names the staff of a law enforcement agency
-who may have accounts.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Build the sections of the administrators' daily digest email that cover registrations and agency lists (rules 8, 11)."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 from functools import partial
 
+from handlers.accounts.numbers import load_account_numbers
 from handlers.digest import DigestContext, DigestEntry, SectionRows, collect_rows, digest_section, first_rows
 from handlers.registration.change_requests import list_requirements_for_user, may_approve
 from handlers.registration.states import Lateness, classify_lateness
@@ -102,17 +95,28 @@ async def delisted_accounts(context: DigestContext) -> SectionRows:
     )
 
 
+async def _recheck_shared_numbers(context: DigestContext, entries: Sequence[DigestEntry]) -> SectionRows:
+    account_ids = {entry.reference for entry in entries}
+    suspects = {number for account_id in account_ids for number in await load_account_numbers(context.tx, account_id)}
+    return await _list_competing_accounts(context, sorted(suspects))
+
+
 @digest_section(
     31,
     "Accounts that share an NPI or DEA number",
     "Verify who the number belongs to. Then correct or confirm the number, or deactivate the other account. "
     "Until this is resolved, EHR systems cannot request patient reports using this number.",
     page="admin_account",
+    recheck=_recheck_shared_numbers,
 )
 async def shared_numbers(context: DigestContext) -> SectionRows:
     """Return the accounts that share a number, which was possible before new forms were checked for that (rules 3, 102)."""
+    return await _list_competing_accounts(context, await numbers.list_shared_numbers(context.tx))
+
+
+async def _list_competing_accounts(context: DigestContext, suspects: Sequence[str]) -> SectionRows:
     entries = []
-    for number in await numbers.list_shared_numbers(context.tx):
+    for number in suspects:
         claimants = await numbers.find_competing_accounts(context.tx, number)
         for index, account in enumerate(claimants):
             # Each row names the next account in the group, and the last row names the first.

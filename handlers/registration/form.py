@@ -1,12 +1,10 @@
-"""Validate a registration form, and compare its numbers with those of other people (rules 1, 3, 26 in docs/rules.md).
+"""Validate a registration form, and compare its numbers with those of other people (rules 1, 3, 26).
 
-An ``Applicant`` is a completed form. Its personal numbers are the NPI, the DEA number, and an institution's DEA number
-with the person's suffix. A "holder" is an account or pending registration that has such a number. An account is open if
-it is active or suspended, and closed otherwise.
+A form's personal numbers are the NPI, the DEA number, and an institution's DEA number with the person's suffix. A
+"holder" is an account or pending registration that has such a number.
 
 The checks are here instead of in the model, because stored forms and queued messages of earlier releases must stay
-readable. A CSP number is that of the state's controlled substance practitioner registration, and NCPDP is a pharmacy's number
-from the National Council for Prescription Drug Programs.
+readable.
 """
 
 from __future__ import annotations
@@ -21,6 +19,7 @@ from handlers.accounts.numbers import NUMBER_LABELS, check_numbers_unused
 from handlers.context import Context
 from handlers.outcomes import Refuse
 from handlers.program.roles import Role
+from handlers.registration.license_check import find_license_warnings
 from messages.errors import FieldFault
 from messages.lists.registrations import FormWarning, WarningCode
 from messages.registration import Applicant, Consent
@@ -170,10 +169,12 @@ async def check_consent(context: Context, consent: Consent) -> None:
 
 
 async def find_form_warnings(context: Context, registration: Registration) -> AsyncIterator[FormWarning]:
-    """Yield what an administrator must know before the decision: impossible values, and numbers that others have or had."""
+    """Yield what an administrator must know: impossible values, differences from the license list, and others' numbers."""
     form = registration.applicant
     for name, text in find_impossible_values(form, context.today):
         yield FormWarning(field=name, code="not_valid", text=f"This value {text}.")
+    async for warning in find_license_warnings(context, form):
+        yield warning
     # ``identity.is_same`` tells whether another holder appears to be this same person.
     identity = PersonDetails(name=registration.name, email=registration.email, born_on=form.date_of_birth)
     for name, number in numbers.list_personal_numbers(form).items():

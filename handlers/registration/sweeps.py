@@ -1,13 +1,4 @@
-"""Daily scheduled jobs ("sweeps") for registrations: reminders, expiration, and invitations to register (rules 5, 12).
-
-A job reads one page of rows at a time, outside the write transaction. ``change`` queues a function to run in the next
-write transaction, and ``yield`` lets the scheduler commit. An email's ``occasion`` is its deduplication key. CSP is the
-state's controlled substance practitioner registration.
-
-With ``is_per_address=False``, the recipient is not part of the deduplication key, so a changed address gets no second copy.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Daily scheduled jobs ("sweeps") for registrations: reminders, expiration, and invitations to register (rules 5, 12)."""
 
 from __future__ import annotations
 
@@ -33,6 +24,9 @@ from store.accounts import credentials, delegates
 from store.accounts.credentials import UnregisteredHolder
 from store.registration import registrations
 from store.registration.registrations import Registration
+
+_INVITATIONS_MAX = 3
+"""After these, a prescriber without an account is only on the administrators' list."""
 
 
 @daily(DAILY_TIMES["registration_ageing"])
@@ -70,7 +64,6 @@ async def _load_or_refresh(context: Context, registration_id: str) -> Registrati
 
 async def _remind_or_expire(context: Context, registration_id: str) -> None:
     registration = await _load_or_refresh(context, registration_id)
-    # ``STEP_VERDICTS`` says which steps are possible in which state, and ``time_is_up`` is the step of expiring.
     if registration is None or STEP_VERDICTS["time_is_up"][registration.state] != "possible":
         return
     policy = context.policy
@@ -120,14 +113,15 @@ def _remind(context: Context, registration: Registration, missing_texts: list[st
 
 @daily(DAILY_TIMES["unregistered_prescribers"])
 async def unregistered_prescribers(context: Context) -> AsyncIterator[None]:
-    """Remind prescribers who have a CSP registration but no account to register, if enabled (rule 5)."""
+    """Remind prescribers who have a CSP registration but no account to register, up to three times, if enabled (rule 5)."""
     today = context.today
     if not context.policy.invite_unregistered or today < context.policy.first_day:
         return
     reinvite_cutoff = today - timedelta(days=context.policy.invitation_days)
     async for page in credentials.unregistered_holders(context.tx, today):
         for holder in page:
-            if holder.email and (holder.invited_on is None or holder.invited_on <= reinvite_cutoff):
+            is_due = holder.invited_on is None or holder.invited_on <= reinvite_cutoff
+            if holder.email and is_due and holder.invitation_count < _INVITATIONS_MAX:
                 await change(context, partial(_invite, holder=holder))
         yield
 

@@ -124,7 +124,7 @@ async def test_a_stopped_address_leads_to_its_account(portal):
     doctor, admin = await portal.person(), await portal.browser(await portal.person(ADMIN))
     for address in (doctor.email, "pharmacy@example.org"):
         await portal.does(MailBounced, address=address, permanence="permanent", status="5.1.1")
-    assert "1 address belonging to a pharmacy, applicant, or former user" in await needs_you(admin)
+    assert "1 address belonging to a pharmacy, applicant, or other contact" in await needs_you(admin)
     assert (await admin.follow(doctor.name)).path == f"/admin/accounts/{doctor.id}"
 
 

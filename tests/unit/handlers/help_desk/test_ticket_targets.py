@@ -47,6 +47,14 @@ async def test_rule_74_near_and_missed_targets_cause_one_mail_each(bench: Bench)
     ]
 
 
+@pytest.mark.parametrize("category", ["medium", "low"])
+async def test_rule_74_an_overdue_medium_or_low_ticket_is_only_in_the_daily_email(bench: Bench, category: str) -> None:
+    await bench.send(opened(category=category))
+    assert await _emails_until(bench, until=MONDAY_11 + timedelta(days=30), every=timedelta(hours=2)) == []
+    digest, *_ = await bench.sweep(date(2026, 7, 15), "administrators_digest")
+    assert "T2026-000001" in str(digest.facts)
+
+
 async def test_rule_74_every_administrator_gets_the_mail(bench: Bench) -> None:
     """And the person on call, if the ticket is critical."""
     bench.programme = type(bench.programme)(

@@ -119,7 +119,7 @@ async def test_a_heading_counts_things_not_rows(bench: Bench) -> None:
             "2 emails on hold (oldest: 1 day ago)",
             "1 email rejected (oldest: 1 day ago)",
         ],
-        "Undeliverable email addresses (3)": ["3 addresses belonging to a pharmacy, applicant, or former user"],
+        "Undeliverable email addresses (3)": ["3 addresses belonging to a pharmacy, applicant, or other contact"],
     }
 
 

@@ -1,28 +1,19 @@
-"""Let administrators find a registration (an application for an account), review its documents and decide it.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
-registration's questions and documents, which the applicants' pages share. A field with ``is_sent=False`` stays out of
-the message.
-
-``@page`` takes a path and the permissions that may open it; any one of them is enough. Its ``file_bytes_max`` returns the
-upload limit, given the portal's settings. ``context.read_list`` and ``context.read_one`` return a page or one row of a named
-query of the back end. ``errors`` maps error codes to the texts to show, and ``is_dangerous`` styles a button as destructive.
-"""
+"""Let administrators find a registration (an application for an account), review its documents and decide it."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from typing import Any, Final
 
-from starlette.datastructures import ImmutableMultiDict
 from starlette.responses import Response
 
 from messages.approval import ApprovalAdminAuthorised, ApprovalAdministratorDecided, ApprovalDocumentJudged
 from messages.list import ListedDocument, ListedRegistration
 from messages.message import Message
-from workers.portal import documents
-from workers.portal.fields import Checkbox, Choice, Field, Hidden, Text
+from workers.portal import documents, viewed_documents
+from workers.portal.fields import Choice, Text
 from workers.portal.forms import Form
+from workers.portal.pages.administrators import registration_approval
 from workers.portal.pages.applicants import registration_parts as parts
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
@@ -39,7 +30,6 @@ _FILTERS: Final = {
     "all": ("All", "No one has registered yet."),
 }
 """The label of each filter, and the text to show if it finds nothing."""
-_CHANGED: Final = "The applicant has just updated this registration. Please review it again before approving."
 _LIST_PATH: Final = "/admin/registrations"
 
 FormAction = tuple[Form, type[Message], dict[str, Any], str]
@@ -82,11 +72,14 @@ async def decide_registration(context: RequestContext) -> Response:
         return context.redirect(
             context.request.url.path, "The document has been added. Please accept it or request a replacement."
         )
+    approval = registration_approval.build_approval_form(context, registration)
+    if redirect := await registration_approval.process_approval(context, approval, registration):
+        return redirect
     anchors = {
         uploaded.document_id: f"document-{position}" for position, uploaded in enumerate(registration.documents, 1)
     }
     actions = [
-        *_build_decision_actions(context, registration),
+        *_build_decision_actions(context),
         *build_document_actions(context, registration.documents, owner_noun="applicant"),
     ]
     for form, message_class, fields, notice in actions:
@@ -94,12 +87,16 @@ async def decide_registration(context: RequestContext) -> Response:
             fragment = f"#{anchors[fields['document_id']]}" if "document_id" in fields else ""
             return context.redirect(context.request.url.path + fragment, notice)
     forms = {form.name: form for form, *_ in actions}
+    unreviewed = registration_approval.list_unreviewed_documents(registration)
     response = context.render(
         "registration/admin_one.html",
         f"Registration for {registration.form.first_name} {registration.form.last_name}",
         registration=registration,
         role=parts.find_role(await parts.load_programme(context), registration.role),
         forms=forms,
+        approval=approval,
+        unreviewed=unreviewed,
+        unopened_ids=await registration_approval.list_unopened_ids(context, unreviewed),
         upload=upload,
         anchors=anchors,
         parts=parts,
@@ -109,49 +106,14 @@ async def decide_registration(context: RequestContext) -> Response:
     return response
 
 
-def _build_decision_actions(context: RequestContext, registration: ListedRegistration) -> list[FormAction]:
-    """Return the actions that approve, question, reject or authorize a registration."""
-    checks: list[Field] = [Checkbox("checked", "I have verified this person’s identity and eligibility", is_sent=False)]
-    # This warning means that a closed account of what seems to be another person had one of the numbers.
-    if any(warning.code == "closed_account" for warning in registration.warnings or ()):
-        checks.append(
-            Checkbox(
-                "numbers_confirmed",
-                "I have verified that the credential numbers on the closed account belong to this person",
-            )
-        )
-    # These agencies have the applicant's email address on their staff lists. The form names none of them, so the administrator
-    # must pick one.
-    if listed_by := registration.listed_by:
-        hint = "If the correct agency is not listed, ask the applicant a question or reject the registration."
-        options = {agency: agency for agency in listed_by}
-        checks.insert(0, Choice("agency_confirmed", "Applicant’s agency", options=options, hint=hint))
-    approve = Form(
-        context,
-        Hidden("form_version"),
-        *checks,
-        name="approve",
-        button="Approve",
-        initial={"form_version": registration.form_version},
-        errors={"form_changed": _CHANGED},
-    )
-    # ``form_version`` changes whenever the applicant edits the registration.
-    if approve.is_posted and approve.values["form_version"] != registration.form_version:
-        # The page shows the new details now, so it asks for the confirmations again. ``typed`` is what the inputs display.
-        approve.errors = {"": _CHANGED}  # The empty name stands for the whole form.
-        approve.typed = ImmutableMultiDict(form_version=registration.form_version)
+def _build_decision_actions(context: RequestContext) -> list[FormAction]:
+    """Return the actions that question, reject or authorize a registration."""
     email_hint = "This will be emailed to the applicant."
     ask = Form(context, Text("question", "Your question", hint=email_hint, rows=3), name="ask", button="Send question")
     reason = Text("reason", "Reason", hint=f"{email_hint} A rejection cannot be undone.", rows=3)
     reject = Form(context, reason, name="reject", button="Reject registration", is_dangerous=True)
     decision_message = ApprovalAdministratorDecided
     return [
-        (
-            approve,
-            decision_message,
-            {"decision": "approve"},
-            "The registration has been approved and the account is active. The user will be notified by email.",
-        ),
         (ask, decision_message, {"decision": "want_information"}, "Your question will be emailed to the applicant."),
         (
             reject,
@@ -201,7 +163,11 @@ def build_document_actions(
 async def download_document(context: RequestContext) -> Response:
     """Return a document of a registration in any state."""
     registration = await context.read_one("registrations", ListedRegistration, context.path["reference"])
-    return await parts.download(context, registration)
+    response = await parts.download(context, registration)
+    for uploaded in registration.documents:
+        if uploaded.document_id == context.path["document"] and response.status_code == 200:
+            await viewed_documents.record_view(context, uploaded)
+    return response
 
 
 @page(_LIST_PATH + "/{reference}/documents/{document}/preview", "administer")

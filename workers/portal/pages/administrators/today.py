@@ -1,33 +1,33 @@
-"""Show the administrators' pending tasks, and let them mark some as done.
+"""Show the administrators' Dashboard, and the complete list behind each of its sections.
 
-The page has the same sections as their daily email. Most rows link to a page on which the task is resolved. A section
-with a ``follow_up`` name has tasks that are marked as done by hand instead. Such a task has a ``key`` that identifies
-it, and ``newest``, which identifies its latest event.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
-``is_sent=False`` stays out of the message.
-
-The arguments of ``@page`` after the path say who may open it: "administer" is the administrators' permission.
+Most rows link to a page on which the task is resolved. The rows of a section with a ``follow_up`` name are marked as done on its
+complete list instead.
 """
 
 from __future__ import annotations
 
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote
 
+from markupsafe import Markup
 from starlette.responses import Response
 
 from handlers.program.dates import format_count
 from messages.approval import ApprovalFollowedUp
 from messages.errors import Invalid
-from messages.lists.today import TodayRow, TodaySection
+from messages.lists.today import PAGE_ROWS, TOP_ROWS, TodayRow, TodaySection
 from messages.values.search_descriptions import REFUSAL_DESCRIPTIONS, UNUSUAL_USE_DESCRIPTIONS
 from notifier.pages import page_url_builder as make_link_builder
 from workers.portal.fields import Choice
 from workers.portal.forms import Form
+from workers.portal.rendering import templates
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
+_PAGE_NUMBER: Final = re.compile(r"[1-9][0-9]{0,5}")
 _SEARCH_SECTION_TEXTS: Final = {"queries-refused": REFUSAL_DESCRIPTIONS, "unusual-use": UNUSUAL_USE_DESCRIPTIONS}
 """The sections about searches, each with plain words for the codes in its rows."""
 _OPERATOR_SECTION_TEXTS: Final = {
@@ -38,45 +38,89 @@ _OPERATOR_SECTION_TEXTS: Final = {
 """Explanations for the sections whose rows only a system administrator can interpret."""
 
 
+@dataclass(frozen=True, slots=True)
+class _ShownRow:
+    """A row with its links. ``path`` is the page about the row, and ``audit_path`` the audit of its user's searches."""
+
+    name: str | None
+    text: str
+    path: str
+    audit_path: str
+    prescriber: str | None
+
+
 @page("/admin/today", "administer")
 async def show_tasks(context: RequestContext) -> Response:
-    """Show the sections of the daily email as they are now. Each row leads to the page where one acts."""
-    sections = await context.read_list("today")
+    """Show the total and the first rows of each section. Each row leads to the page where one acts."""
+    sections = await context.read_list("today", limit=TOP_ROWS)
     return context.render(
-        "today.html",
+        "dashboard/overview.html",
         "Dashboard",
         sections=sections.items,
-        text_of=_format_row,
-        link_of=_build_row_link,
-        searches_of=_build_audit_link,
+        present_row=_present_row,
         for_operator=_OPERATOR_SECTION_TEXTS,
     )
 
 
 @page("/admin/today/{section}", "administer")
 async def follow_up(context: RequestContext) -> Response:
-    """Mark the tasks of one section as done."""
-    try:
-        sections = (await context.read_list("today", only=context.path["section"])).items
-    except Invalid:  # The path does not name a section.
-        sections = ()
-    # ``needs_you`` distinguishes sections that require action from those that only inform.
-    section = next((item for item in sections if isinstance(item, TodaySection) and item.needs_you), None)
+    """Show a page of a section's complete list, and mark the selected rows as done if the section has follow-ups."""
+    page_text = context.request.query_params.get("page", "")
+    page_number = int(page_text) if _PAGE_NUMBER.fullmatch(page_text) else 1
+    offset = (page_number - 1) * PAGE_ROWS
+    section = await _read_section(context, offset)
+    if section is None and page_number > 1:  # The list has become shorter.
+        return context.redirect(context.request.url.path)
     if section is None:
-        return context.redirect("/admin/today", "The task list you tried to open has no remaining items.")
+        return context.redirect("/admin/today", "The list you tried to open has no remaining items.")
+    row_count = offset + len(section.rows) + section.left_out
+
     # If a task has had a new event since the page was shown, its option value differs, so it is not marked as done.
-    rows = {f"{row.task.newest} {row.task.key}": row for row in section.rows if row.task}
-    options = {}
-    for value, row in rows.items():
-        label_parts = (row.name, _format_row(section, row))
-        options[value] = ": ".join(filter(None, label_parts))
-    is_for_operator = context.path["section"] in _OPERATOR_SECTION_TEXTS
+    rows_by_value = {f"{row.task.newest} {row.task.key}": row for row in section.rows if row.task}
+    form = None
+    if section.follow_up and rows_by_value:
+        form = _build_done_form(context, section, rows_by_value)
+        tasks = [rows_by_value[value].task for value in form.values.get("done") or ()]
+        if await form.send(ApprovalFollowedUp, section=section.follow_up, tasks=tasks):
+            has_more = len(tasks) < row_count
+            next_path = f"{context.request.url.path}?page={page_number}" if has_more else "/admin/today"
+            return context.redirect(next_path, f"You marked {format_count(len(tasks), 'item')} as done.")
+    return context.render(
+        "dashboard/section.html",
+        section.title,
+        back=("Dashboard", "/admin/today"),
+        section=section,
+        explanation=_OPERATOR_SECTION_TEXTS.get(section.follow_up or "", ""),
+        rows=[_present_row(section, row) for row in section.rows],
+        form=form,
+        page_number=page_number,
+        offset=offset,
+        row_count=row_count,
+    )
+
+
+async def _read_section(context: RequestContext, offset: int) -> TodaySection | None:
+    """Return the rows from this offset on of the section that the path names, or None if there are none."""
+    try:
+        sections = await context.read_list("today", only=context.path["section"], after=str(offset))
+    except Invalid:  # The path cannot be the key of a section.
+        return None
+    return next((item for item in sections.items if isinstance(item, TodaySection)), None)
+
+
+def _build_done_form(context: RequestContext, section: TodaySection, rows_by_value: Mapping[str, TodayRow]) -> Form:
+    """Return a form with a checkbox for each row."""
+    render_row = templates().get_template("dashboard/row.html").render
+    is_for_operator = section.follow_up in _OPERATOR_SECTION_TEXTS
     done = Choice(
         "done",
         "Select the issues you have reported" if is_for_operator else "Select the items you have followed up on",
-        hint="Selected items will be removed from your dashboard. They will reappear if there is new activity, or after 30 "
-        "days if the issue is still unresolved.",
-        options=options,
+        hint="Selected items will be removed from your dashboard. They will reappear if there is new activity. Most also "
+        "reappear after 30 days if the issue is still unresolved.",
+        options={
+            value: Markup(render_row(row=_present_row(section, row)))  # noqa: S704 - the template escapes the row
+            for value, row in rows_by_value.items()
+        },
         is_multiple=True,
         is_sent=False,
         errors={
@@ -87,13 +131,17 @@ async def follow_up(context: RequestContext) -> Response:
         },
     )
     errors = {"own_account": "One of these items involves your own account. Another administrator must review it."}
-    form = Form(context, done, button="Mark as done", errors=errors)
-    tasks = [rows[value].task for value in form.values.get("done") or ()]
-    if await form.send(ApprovalFollowedUp, section=section.follow_up, tasks=tasks):
-        return context.redirect("/admin/today", f"You marked {format_count(len(tasks), 'item')} as done.")
-    # ``to_do`` is the section's instruction for administrators.
-    lead = f"{_OPERATOR_SECTION_TEXTS.get(context.path['section'], '')} {section.to_do}".lstrip()
-    return context.render("form.html", section.title, form=form, lead=lead, back=("Dashboard", "/admin/today"))
+    return Form(context, done, button="Mark as done", errors=errors)
+
+
+def _present_row(section: TodaySection, row: TodayRow) -> _ShownRow:
+    return _ShownRow(
+        name=row.name,
+        text=_format_row(section, row),
+        path=_build_row_link(section, row),
+        audit_path=_build_audit_link(section, row),
+        prescriber=row.prescriber,
+    )
 
 
 def _format_row(section: TodaySection, row: TodayRow) -> str:
@@ -104,16 +152,15 @@ def _format_row(section: TodaySection, row: TodayRow) -> str:
 
 
 def _build_row_link(section: TodaySection, row: TodayRow) -> str:
-    """Return the page about a row. A row that has none leads to where it is marked as done."""
+    """Return the page about a row. The result is empty if there is none."""
     # ``reference`` is the ID of what the row is about, and ``section.page`` names the page that shows it.
     if row.reference and row.about == "alert":
         return f"/alerts/posted/{quote(row.reference, safe='')}"
     build_link = make_link_builder("", {})  # Without a base URL or overrides, it returns the portal's own paths.
     if row.reference:
         return build_link(section.page or "admin_account", reference=row.reference, number=row.reference)
-    if section.follow_up:
-        return f"/admin/today/{section.follow_up}" if row.task else ""
-    return build_link(section.page, reference="", number="") if section.page else ""
+    is_about_whole_page = section.page and not section.follow_up
+    return build_link(section.page, reference="", number="") if is_about_whole_page else ""
 
 
 def _build_audit_link(section: TodaySection, row: TodayRow) -> str:

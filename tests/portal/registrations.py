@@ -1,0 +1,37 @@
+"""Make up registrations whose documents the portal has stored."""
+
+import struct
+import zlib
+
+from messages.registration import RegistrationDocumentReceived
+from workers.portal import documents
+
+
+def png(text):
+    """Return an image of one pixel that a browser can display. Each text gives a different file."""
+
+    def chunk(name, content):
+        return struct.pack(">I", len(content)) + name + content + struct.pack(">I", zlib.crc32(name + content))
+
+    header = chunk(b"IHDR", struct.pack(">IIBBBBB", 1, 1, 8, 0, 0, 0, 0))
+    comment = chunk(b"tEXt", b"Comment\0" + text.encode())
+    return b"\x89PNG\r\n\x1a\n" + header + comment + chunk(b"IDAT", zlib.compress(b"\0\xc0")) + chunk(b"IEND", b"")
+
+
+async def upload(site, person, document, content):
+    """Add a document to a registration, and return its ID."""
+    sha256 = documents.store_document(site.site.settings.documents, content)
+    await site.does(
+        RegistrationDocumentReceived, registration_id=person.id, document_id=sha256[:32], document=document,
+        media_type=documents.detect_media_type(content), size_bytes=len(content), sha256=sha256,
+        location=f"portal:{sha256}", received_at=site.site.clock(),
+    )  # fmt: skip
+    return sha256[:32]
+
+
+async def complete_applicant(site, **form):
+    """Return a prescriber whose registration waits only for an administrator."""
+    person = await site.applicant(**form)
+    for document in ("identity_form", "photo_id"):
+        await upload(site, person, document, png(f"{person.id} {document}"))
+    return person

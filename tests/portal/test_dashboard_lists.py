@@ -1,0 +1,42 @@
+"""A section of the Dashboard shows five rows, and leads to its complete list."""
+
+import re
+
+from store.reviews import reviews
+from tests.portal.people import ADMIN
+
+
+async def refuse_searches(portal, user_count):
+    """User 1 has the most attempts, and the others have one each."""
+
+    async def log(tx):
+        for number in (1, *range(1, user_count + 1)):
+            user_id = f"USER-{100 - number}"
+            await reviews.log_refusal(
+                tx, requester_id=user_id, on_behalf_of=None, code="no_active_case", now=portal.clock(), seq=1
+            )
+
+    await portal.store.write(log)
+
+
+def list_users(page):
+    return re.findall(r'href="/admin/searches/by/USER-(\d+)"', page.response.text)
+
+
+async def test_five_rows_lead_to_pages_that_have_every_row_once(portal):
+    await refuse_searches(portal, 52)
+    admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
+    assert "Denied patient searches (52)" in admin.text
+    assert list_users(admin) == ["99", "48", "49", "50", "51"]
+    first_page = list_users(await admin.follow("View all 52"))
+    second_page = list_users(await admin.follow("Next page"))
+    assert "Showing 51 to 52 of 52" in admin.text
+    assert "Next page" not in admin.text
+    assert (len(first_page), len({*first_page, *second_page})) == (50, 52)
+
+
+async def test_a_page_beyond_the_end_leads_to_the_first_one(portal):
+    await refuse_searches(portal, 6)
+    admin = await portal.browser(await portal.person(ADMIN))
+    for page_number in ("2", "0", "-1", "x", "9" * 30):
+        assert len(list_users(await admin.open(f"/admin/today/queries-refused?page={page_number}"))) == 6
