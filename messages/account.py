@@ -1,21 +1,4 @@
-"""Messages about the accounts of approved users: sign-in, passwords, profile changes and suspension (rules 20, 22, 26, 30–38).
-
-A ``Sealed`` field is encrypted with the workers' public key. ``OrBlank`` makes a field optional and treats "" as missing.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
-``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
-the reply's result.
-
-``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
-``refuses_with`` is the type of the result that some rejections carry.
-
-``never_own`` keeps an administrator from deciding on their own account. A keyword of ``codes`` defines a new error code as
-``(cause, remedy)``, and one of ``publishes`` defines a new event with the types of its fields. ``sample`` is a valid body for
-the documentation.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Messages about the accounts of approved users: sign-in, passwords, profile changes and suspension (rules 20, 22, 26, 30–38)."""
 
 from __future__ import annotations
 
@@ -77,6 +60,7 @@ __all__ = [
     "AccountPasswordSet",
     "AccountProfileChanged",
     "AccountReinstated",
+    "AccountRenewalRecorded",
     "AccountRevoked",
     "AccountRoleRequested",
     "AccountSuspended",
@@ -303,6 +287,29 @@ class AccountEligibilityKept(FromAdministrator):
     """
 
     refusals = codes("nothing_to_look_at")
+
+
+class AccountRenewalRecorded(FromAdministrator):
+    """Records that a user has renewed their state controlled substance registration, before a license list shows it (rule 21).
+
+    ``expires_on`` is the last valid day, and ``reason`` says how the administrator verified the renewal. This ends only a
+    suspension for the expiration of that registration. A list with a later date takes precedence.
+    """
+
+    refusals = codes(
+        "not_possible",
+        "not_valid",
+        "number_unknown",
+        credential_revoked=(
+            "The licensing office has suspended or revoked the registration, or its holder has surrendered it.",
+            "Ask the licensing office to report the registration as active.",
+        ),
+    )
+    events = publishes("account.reinstated", "credential.changed")
+    returns = StateOfAccount
+
+    expires_on: Day
+    reason: Prose
 
 
 class AccountEmailChangeRequested(FromUser):

@@ -1,11 +1,6 @@
 """Define the paginated lists that a portal shows to its users: the request, the page, and the most common row types.
 
-Replies to users are encrypted (rule 108 in docs/rules.md). ``Shown`` is the base class of rows, and ignores unknown fields.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes.
-
-``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
+Replies to users are encrypted (rule 108).
 """
 
 from __future__ import annotations
@@ -110,7 +105,8 @@ class ListRequested(Message):
     ``address`` (an email address verified through a one-time link). Delegates identify their supervisor in ``on_behalf_of``.
 
     ``state`` and ``search`` filter the lists that support them. To get a single item, set ``only`` to its ID. To get the next
-    page, set ``after`` to the ``next`` value from the previous response.
+    page, set ``after`` to the ``next`` value from the previous response. ``limit`` makes a page shorter than usual.
+    ``unused_since`` limits the list ``accounts`` to users who have not used the system on that day or later (rule 22).
     """
 
     about = "list"
@@ -140,6 +136,8 @@ class ListRequested(Message):
     after: Mark | None = None
     state: ShortLine | None = None
     search: OrBlank[Line] = None
+    unused_since: Day | None = None
+    limit: Annotated[int, Field(ge=1)] | None = None
     answer_key: AnswerKey
 
     @property
@@ -180,6 +178,8 @@ class RaisedAlert(Shown):
     With ``is_doubtful``, this is true only if other records that probably belong to this patient are counted too. With
     ``has_doubted_fill``, it is true only if an implausible days' supply is really a month, or if a possible duplicate is
     really a second fill. The patient report then shows the result as undetermined.
+
+    ``is_viewed`` means that the prescriber or a delegate has opened a current report since the latest notification.
     """
 
     patient: ListedPatient
@@ -187,6 +187,7 @@ class RaisedAlert(Shown):
     raised_on: Day
     is_doubtful: bool = False
     has_doubted_fill: bool = False
+    is_viewed: bool = False
 
 
 class PostedAlert(Shown):
@@ -218,7 +219,7 @@ class DelegateLink(Shown):
 
     ``registration`` means that the delegate has no account yet. An approved link gives access while both parties are
     ``active``. On the supervisor's own list, an approved link has ``roster_due_on``, the date on which the roster must be
-    confirmed again.
+    confirmed again, unless the accounts of all delegates are closed.
     """
 
     delegate: LinkedPerson
@@ -341,7 +342,7 @@ class ListedRegistration(Shown):
     ``expires_on`` is present while the applicant must act (rule 12), and ``trained`` if the role requires training. If
     the form names none of the agencies that list the applicant's address, ``listed_by`` has those agencies, and the
     approval confirms one (rule 8). Only administrators get ``decided_by``, a document's ``added_by`` and, until the
-    decision, ``warnings``.
+    decision, ``warnings``. To get the registrations that follow this one, send its ``cursor`` as ``after``.
     """
 
     registration_id: str
@@ -364,6 +365,7 @@ class ListedRegistration(Shown):
     decided_by: str | None = None
     warnings: tuple[FormWarning, ...] | None = None
     listed_by: tuple[str, ...] | None = None
+    cursor: str | None = None
 
 
 class Submission(Shown):
@@ -384,14 +386,25 @@ class Submission(Shown):
     entered_by: str | None = None
 
 
+class MissingRecord(Shown):
+    """A record of a failed file that has not taken effect. Its ``status`` is ``new``, ``revise`` or ``void``."""
+
+    prescription_number: str
+    filled_on: Day
+    status: str
+
+
 class OpenError(Shown):
     """A rejected record that has not been corrected yet (rule 47).
 
     The first five fields are used to match its correction. A field that was itself invalid is empty, and matches any
-    value. Each item of ``faults`` is a ReportedFault. If ``problem`` is ``failed_file``, the row stands for a whole file.
+    value. Each item of ``faults`` is a ReportedFault.
 
-    Only users, not senders, get ``error_id``, for ``dispenser.error_dismissed``. With ``only``, they also get
-    ``stored_fills``: the active records that match the five fields.
+    If ``problem`` is ``failed_file``, the row stands for a whole file. ``missing_records`` has the first 50 of the
+    ``missing_total`` records that it awaits. ``awaits_file`` is true if it also awaits records that could not be read.
+
+    Only users, not senders, get ``error_id``, for ``dispenser.error_dismissed``, and ``stored_fills``: the active records
+    that match the five fields.
     """
 
     dispenser: str
@@ -407,6 +420,9 @@ class OpenError(Shown):
     error_id: int | None = None
     stored_fills: tuple[OwnFill, ...] | None = None
     problem: str = "records"
+    missing_records: tuple[MissingRecord, ...] | None = None
+    missing_total: int | None = None
+    awaits_file: bool | None = None
 
 
 class MissingDays(Shown):
@@ -459,3 +475,5 @@ class ListPage(Shown):
     list: ListName
     items: tuple[Item, ...] = Field(default=())
     next: str | None = None
+    total: int | None = None
+    """In ``reviews_due`` and ``alerts``: the number of different patients on all pages."""

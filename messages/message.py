@@ -3,8 +3,6 @@
 A message's kind is its type name, such as ``ticket.opened``, and its family is the part before the dot. The sender is the
 program that publishes a message, and the acting person is the user on whose behalf it does so. A standing is the role
 that the acting person must have, such as ``administrator``. A sealed value is encrypted with the workers' public key.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -15,7 +13,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
-from functools import cache
+from functools import cache, lru_cache
 from types import MappingProxyType
 from typing import Annotated, Any, ClassVar, Literal, TypeVar, get_args
 
@@ -403,7 +401,7 @@ def kinds() -> Mapping[str, type[Message]]:
     return MappingProxyType(dict(sorted(models_by_kind.items())))
 
 
-@cache
+@lru_cache(maxsize=1024)  # This is room for all our kinds, but senders can make up others.
 def has_encrypted_reply(kind: str) -> bool:
     """Return whether this kind requests an encrypted reply. Its body may name a patient, so it is never stored (rule 111)."""
     model = kinds().get(kind)

@@ -18,7 +18,9 @@ class SealedResult(Result):
     """A JWE in compact form, encrypted to `answer_key`. It is absent only if `outcome` is present."""
     request_id: str | None = None
     outcome: Literal["deferred"] | None = None
-    """The request is pending an administrator's decision."""
+    """The request is pending an administrator's decision or, with `retry_at`, was not run."""
+    retry_at: datetime | None = None
+    """When the search limit allows the next search. Only a request with `pause_at_limit` gets it."""
 
 
 class DisallowedQuery(Result):

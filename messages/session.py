@@ -1,15 +1,4 @@
-"""Messages about portal sessions (rules 120 and 121). The workers store sessions, so all of a portal's processes share them.
-
-A launch is a session that an EHR (electronic health record system) opens for one patient report.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
-the events that it publishes; ``returns`` is the type of the reply's result.
-
-``refuses_with`` is the type of the result that some rejections carry.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Messages about portal sessions (rules 120 and 121). The workers store sessions, so all of a portal's processes share them."""
 
 from __future__ import annotations
 
@@ -202,6 +191,8 @@ class SessionLaunched(Message):
 
     Verify the EHR's ID token before you send this message, and set ``subject`` to its ``sub`` claim. The session is limited to
     one new patient search, identified by ``request_id``. To identify the user by license number, also send ``last_names``.
+
+    If the reply's user has ``terms_to_accept``, the search is rejected until you send ``account.terms_accepted``.
     """
 
     about = ""
@@ -221,10 +212,6 @@ class SessionLaunched(Message):
         supervisor_unclear=(
             "The delegate has no active supervisor, or has more than one.",
             "Ask the user to search in the PMP portal instead of the EHR.",
-        ),
-        terms_not_accepted=(
-            "The user has not accepted the current terms of use.",
-            "Ask the user to accept them in the portal.",
         ),
         user_unclear=(
             "The user identifiers from the EHR match more than one account.",

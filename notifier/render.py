@@ -1,6 +1,5 @@
 """Render a notice as the bytes of an email. Every attempt to send it produces the same bytes.
 
-A notice is a notification from the outbox: the name of a template, a recipient, and its facts, which are the template variables.
 The plain-text part has its own template, because converters from HTML write tables far wider than a mail window.
 """
 
@@ -113,6 +112,11 @@ class Renderer:
         return self._templates[name]
 
     @property
+    def templates(self) -> tuple[Template, ...]:
+        """Return the metadata of all notices."""
+        return tuple(self._templates.values())
+
+    @property
     def urgent(self) -> frozenset[str]:
         """Return the notices that are sent even to addresses that get no other email."""
         return frozenset(template.name for template in self._templates.values() if template.urgent)
@@ -167,11 +171,9 @@ class Renderer:
         notice = _upgrade_variables(notice)
         facts = self._prepare_variables(template, notice)
         subject = shorten_subject(self._composer.subject(template, facts))
-        # ``template.disclaimer`` is true for an email about prescription data.
         layout_variables = {"disclaimer": self._disclaimer if template.disclaimer else "", "subject": subject}
         text = wrap_text(self._composer.text(template, facts, **layout_variables))
         html_body = _BLANK_LINES.sub("\n", self._composer.html(template, facts, **layout_variables))
-        # ``template.tables`` names the list variables that are also attached as CSV files.
         csv_files = build_csv_attachments(template.tables, notice.facts)
         attachments = (*csv_files, *notice.attachments)
         digest = hashlib.sha256("\0".join((notice.name, notice.key, recipient)).encode("utf-8", "replace"))

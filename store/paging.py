@@ -6,6 +6,10 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import NamedTuple
 
 from store.contract import Row, Transaction, Value
+from store.statements import statements
+
+_SUMMARIZED_ROWS = 10_000
+"""The database summarizes so many rows in a few milliseconds."""
 
 
 class SortColumn(NamedTuple):
@@ -44,3 +48,27 @@ async def paged(
         if len(rows) < page:
             return
         cursor = {parameter: rows[-1][column] for parameter, (column, _) in after.items()}
+
+
+async def iter_page_totals(tx: Transaction, statement: str) -> AsyncIterator[Row]:
+    """Yield the rows of a query that summarizes one page of a table, for all pages. The caller adds them up.
+
+    The query reads ``:most`` rows whose numbers are above ``:after``, and returns the highest of each group as ``last_no``.
+    """
+    after = 0
+    while totals := await tx.rows(statement, after=after, most=_SUMMARIZED_ROWS):
+        for total in totals:
+            yield total
+        after = max(total["last_no"] for total in totals)
+
+
+async def iter_table(tx: Transaction, table: str, *, page: int) -> AsyncIterator[Sequence[Row]]:
+    """Yield all rows of any table page by page, in the order of its key."""
+    next_page = f"next_page.{table}"
+    key_columns = [name for name in statements("sqlite")[next_page].parameters if name != "most"]
+    rows = await tx.rows(f"first_page.{table}", most=page)
+    while rows:
+        yield rows
+        if len(rows) < page:
+            return
+        rows = await tx.rows(next_page, **{column: rows[-1][column] for column in key_columns}, most=page)

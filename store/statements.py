@@ -4,8 +4,8 @@ The line ``-- name: claim`` begins a statement, and the comment below it says wh
 different SQL, the engine's name follows: ``-- name: claim sqlite``. Parameters are written ``:name``. The engines receive
 them as numbers, in the order of their first use.
 
-A fill is one dispensation of a prescription. Statements do not repeat its columns, but use these placeholders, in which
-``d``, ``r`` and ``k`` can be any table alias. A list of columns can have an alias too, as in ``{d.fill}``.
+Statements do not repeat a fill's columns, but use these placeholders, in which ``d``, ``r`` and ``k`` can be any table
+alias. A list of columns can have an alias too, as in ``{d.fill}``.
 
 * ``{fill}``, ``{fill_key}``, ``{fill_patient}``: all of the fill's leading columns, those of its key, or those of its patient.
 * ``{fill_key = parameters}``: each column of the key equals the parameter of the same name.
@@ -16,12 +16,12 @@ A fill is one dispensation of a prescription. Statements do not repeat its colum
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from importlib import resources
 from types import MappingProxyType
-from typing import Literal, get_type_hints
+from typing import Literal, NamedTuple, get_type_hints
 
 from store.contract import Value
 from store.fill_rows import FILL_COLUMN_NAMES, PATIENT_COLUMN_NAMES, FillKey
@@ -36,6 +36,7 @@ INSERT = re.compile(
 _CREATE_TABLE = re.compile(r"CREATE TABLE (\w+) \((.*)", re.DOTALL)
 _PARENTHESES_AND_COMMENTS = re.compile(r"\([^()]*\)|--.*")  # A comma inside these does not begin a column.
 _COLUMN = re.compile(r"(?:^|,)\s*([a-z_]\w*) ")
+_PRIMARY_KEY = re.compile(r"PRIMARY KEY \((?P<columns>[^)]*)\)|\b(?P<column>[a-z_]\w*) [A-Z ]+ PRIMARY KEY(?! \()")
 _ALTER_TABLE = re.compile(r"ALTER TABLE (\w+)")
 _DROP_TABLE = re.compile(r"^DROP TABLE (\w+)", re.MULTILINE)
 
@@ -45,6 +46,11 @@ _KEY_CONDITION_PLACEHOLDER = re.compile(
 )
 _COLUMN_GROUPS = {"fill": FILL_COLUMN_NAMES, "fill_key": FillKey._fields, "fill_patient": PATIENT_COLUMN_NAMES}
 _INTEGER_KEY_COLUMNS = frozenset(name for name, field_type in get_type_hints(FillKey).items() if field_type is int)
+
+
+class _Table(NamedTuple):
+    columns: list[str]
+    key: Sequence[str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,37 +166,55 @@ def statements(engine: Engine) -> Mapping[str, Statement]:
 
 
 def _build_table_statements(engine: Engine) -> dict[str, Statement]:
-    """Return two statements for each table: ``every.<table>`` reads all rows, and ``count.<table>`` counts them.
+    """Return the statements that every table has.
 
-    If the table's first column is the row number ``no``, ``every.<table>`` reads one page at a time.
+    ``first_page.<table>`` and ``next_page.<table>`` read it in the order of its key. Tests also use ``count.<table>``, and
+    ``every.<table>``, which reads all rows at once unless the table's first column is the row number ``no``.
     """
     sql_by_name = {}
-    for table, columns in _columns_of_tables(engine).items():
+    for table, (columns, key) in _parse_tables(engine).items():
+        select = f"SELECT {', '.join(columns)} FROM {table}"  # noqa: S608 - names of our own SQL files
         paging = " WHERE no > :after ORDER BY no LIMIT :most" if columns[0] == "no" else ""
-        sql_by_name[f"count.{table}"] = f"SELECT count(*) AS number FROM {table}"  # noqa: S608 - names of our own SQL files
-        sql_by_name[f"every.{table}"] = f"SELECT {', '.join(columns)} FROM {table}{paging}"  # noqa: S608 - the same
+        sql_by_name[f"count.{table}"] = f"SELECT count(*) AS number FROM {table}"  # noqa: S608 - the same
+        sql_by_name[f"every.{table}"] = select + paging
+        if key:
+            key_list = ", ".join(key)
+            last_key = ", ".join(f":{column}" for column in key)
+            order = f"ORDER BY {key_list} LIMIT :most"
+            sql_by_name[f"first_page.{table}"] = f"{select} {order}"
+            sql_by_name[f"next_page.{table}"] = f"{select} WHERE ({key_list}) > ({last_key}) {order}"
     return {name: _statement(name, sql, engine) for name, sql in sql_by_name.items()}
 
 
-def _columns_of_tables(engine: Engine) -> dict[str, list[str]]:
-    """Return the columns of each table after all of this release's migrations.
+def _parse_tables(engine: Engine) -> dict[str, _Table]:
+    """Return the columns and the key of each table after all of this release's migrations.
 
-    They are listed because ``SELECT *`` would fail in a running process when a newer release adds a column.
+    The columns are listed because ``SELECT *`` would fail in a running process when a newer release adds one.
     """
-    tables: dict[str, list[str]] = {}
+    tables: dict[str, _Table] = {}
     for _name, script in migrations(engine):
         for sql in split_script(script):
             if created := _CREATE_TABLE.match(sql):
                 table, definition = created.groups()
-                tables[table] = _COLUMN.findall(_PARENTHESES_AND_COMMENTS.sub("", definition))
+                columns = _COLUMN.findall(_PARENTHESES_AND_COMMENTS.sub("", definition))
+                tables[table] = _Table(columns, _parse_key(table, definition))
             elif dropped := _DROP_TABLE.match(sql):
                 tables.pop(dropped[1], None)
             elif (altered := _ALTER_TABLE.match(sql)) and altered[1] in tables:
                 table = altered[1]
-                columns = tables[table] + re.findall(r"ADD COLUMN (\w+)", sql)
+                columns = tables[table].columns + re.findall(r"ADD COLUMN (\w+)", sql)
                 dropped_columns = re.findall(r"DROP COLUMN (\w+)", sql)
-                tables[table] = [column for column in columns if column not in dropped_columns]
+                remaining_columns = [column for column in columns if column not in dropped_columns]
+                tables[table] = tables[table]._replace(columns=remaining_columns)
     return tables
+
+
+def _parse_key(table: str, definition: str) -> Sequence[str]:
+    """Return the columns that identify a row of the table."""
+    if table == "dispensations":  # It has a unique index instead of a primary key.
+        return FillKey._fields
+    primary_key = _PRIMARY_KEY.search(definition)
+    return re.findall(r"\w+", primary_key["columns"] or primary_key["column"]) if primary_key else ()
 
 
 def migrations(engine: Engine) -> tuple[tuple[str, str], ...]:

@@ -1,8 +1,8 @@
-"""Let administrators suspend, revoke, deactivate and reinstate accounts (rule 20 in docs/rules.md).
+"""Let administrators suspend, revoke, deactivate and reinstate accounts (rule 20).
 
 A suspension has one or more causes: an administrator's decision, or an expired credential (a DEA registration, for
-example). The account is active again only when no cause is left. A revoked or deactivated account is "closed". The
-"ground" of a decision is a reason code, and its "reason" is the administrator's own text.
+example). The account is active again only when no cause is left. The "ground" of a decision is a reason code, and its
+"reason" is the administrator's own text.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from pydantic import JsonValue
 from handlers.accounts.numbers import check_may_reopen
 from handlers.accounts.states import NEXT_ACCOUNT_STATE, REASON_TEXTS, Decision, State
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, record_account_change, reinstate, set_account_state
+from handlers.accounts.validity import assess_validity
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
@@ -137,8 +138,9 @@ async def _sync_credential_suspensions(context: Context, account: Account) -> bo
     required_kinds = context.programme.roles.named(account.role).credentials
     for credential in await credentials.list_for_account(context.tx, account.account_id):
         cause = CREDENTIAL_CAUSES[credential.kind]
-        if credential.kind in required_kinds and credential.lapses_on <= context.today:
+        validity = assess_validity(context, credential) if credential.kind in required_kinds else "valid"
+        if validity == "lapsed":
             await suspensions.begin(context.tx, account.account_id, cause=cause, until_on=None, now=context.now)
-        else:
+        elif validity == "valid":
             await suspensions.end(context.tx, account.account_id, cause=cause, now=context.now)
     return bool(await suspensions.list_causes(context.tx, account.account_id))

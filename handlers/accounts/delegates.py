@@ -1,8 +1,8 @@
-"""Request, decide, end and confirm the links between delegates and supervisors (rules 7, 23 in docs/rules.md).
+"""Request, decide, end and confirm the links between delegates and supervisors (rules 7, 23).
 
-A delegate, such as a nurse, looks up patients on behalf of a supervisor, such as a physician. A link is the permission
-to do so. It starts in the state ``asked``, and the supervisor approves or refuses it. A supervisor's roster is the list
-of their approved delegates. Messages identify both people by email address.
+A link is a delegate's permission to look up patients on behalf of a supervisor. It starts in the state ``asked``, and
+the supervisor approves or refuses it. A supervisor's roster is the list of their approved delegates. Messages identify
+both people by email address.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from handlers.rights.users import check_delegate, check_supervisor
 from messages.delegate import DelegateConfirmed, DelegateDecided, DelegateLinked, DelegateUnlinked
 from messages.errors import FieldFault
 from messages.message import normalize_address
-from store.accounts import accounts, delegates
+from store.accounts import accounts, delegates, roster_reminders
 from store.accounts.accounts import Account
 from store.accounts.delegates import OpenLink
 
@@ -209,6 +209,7 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
         raise Refuse("roster_differs", text, field=errors[0].field, faults=tuple(errors))
 
     await delegates.confirm(context.tx, supervisor.account_id, now=context.now)
+    await roster_reminders.delete(context.tx, supervisor.account_id)
     delegate_count = len(set(confirmed_addresses))
     context.publish("delegate.confirmed", {"supervisor_id": supervisor.account_id, "delegates": delegate_count})
     return DONE

@@ -2,8 +2,6 @@
 
 In a launch, the user opens the portal from a patient's chart. The EHR identifies the user by numbers such as the NPI,
 and the resulting session can open only the one patient request that is named by ``request_id``.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -22,8 +20,9 @@ from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from handlers.rights.refused_queries import record_refused_query
+from messages.history import HistoryRequested
 from messages.session import Launched, SessionLaunched
-from store.accounts import accounts, delegates, launches
+from store.accounts import accounts, delegates, last_uses, launches
 from store.accounts.accounts import Account
 from store.accounts.launches import Launch
 from store.contract import Conflict
@@ -36,7 +35,6 @@ async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done
     """Find the user's account (rule 94), and start a session that can open one new patient request."""
     tx = context.tx
     message = context.message
-    # ``message.session`` is the hash of the new session's secret. ``requests`` stores the requests for patient reports.
     if (
         await launches.get_by_request(tx, message.request_id)
         or await launches.get_by_session(tx, message.session)
@@ -50,8 +48,6 @@ async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done
     await check_session_unused(context, message.session)
     account = await _authorize_user(context)
     supervisor_id = await _find_supervisor_id(context, account)
-    if await find_unaccepted_terms(context, account):
-        raise Refuse("terms_not_accepted", "The user has not accepted the current terms of use (rule 26).")
     launch = Launch(
         request_id=message.request_id,
         session_hash=message.session,
@@ -67,8 +63,8 @@ async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done
     session = await start_session(
         context, message.session, holder="launch", holder_id=account.account_id, address=account.email
     )
+    await last_uses.record(tx, account.account_id, context.today)
     result = Launched(user=await describe_new_session_user(context, session), on_behalf_of=supervisor_id)
-    # ``record`` names the account in the audit trail.
     return Done(result.as_json(), record=account.account_id)
 
 
@@ -108,6 +104,15 @@ async def _find_supervisor_id(context: AnyContext, account: Account) -> str | No
             "A delegate must have exactly one active supervisor to open the PMP from an EHR (rule 123).",
         )
     return supervisors[0]
+
+
+async def check_launch_terms(context: HandlerContext[HistoryRequested]) -> None:
+    """Refuse the search of a launch until its user has accepted the current terms (rule 26)."""
+    if context.message.session is None or not await launches.get_by_session(context.tx, context.message.session):
+        return
+    account = await accounts.get(context.tx, context.message.requester)
+    if account is not None and await find_unaccepted_terms(context, account):
+        raise Refuse("terms_not_accepted", "The user has not accepted the current terms of use (rule 26).")
 
 
 async def check_launch(context: AnyContext, _first_result: object = None) -> None:

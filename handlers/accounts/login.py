@@ -1,16 +1,11 @@
-"""Handle logins and the terms of use that a user must accept (rules 26, 34–37 in docs/rules.md).
+"""Handle logins and the terms of use that a user must accept (rules 26, 34–37).
 
 A login is accepted, or refused as ``wrong``, ``locked``, ``expired`` or ``not_active``. Only someone who knows the
 password gets the last two replies or is asked for an MFA code. Unknown email addresses are counted and locked like
 known ones, so that a reply does not reveal who has an account.
 
 The "owner" of an address is an account, or the registration of an applicant who has no account yet. Hashing is slow, so
-the password is compared before the transaction, and the handler finds the result in ``context.prepared``. The
-``session`` of a message is the hash of a secret that the portal chose for the new session. A refusal with ``is_kept``
-still commits its writes.
-
-In ``@handles``, ``read_first`` loads what ``prepare`` needs from the database, and ``check_repeat`` can refuse a duplicate of an
-accepted message.
+the password is compared before the transaction, and the handler finds the result in ``context.prepared``.
 """
 
 from __future__ import annotations
@@ -46,7 +41,7 @@ from messages.account import (
     AccountTermsPublished,
 )
 from messages.session import LoginResult, SessionCodeEntered
-from store.accounts import accounts, addresses, applicants, factors, logins, sessions, terms
+from store.accounts import accounts, addresses, applicants, factors, last_uses, logins, sessions, terms
 from store.accounts.accounts import Account
 from store.accounts.sessions import Session
 from store.contract import Conflict, Transaction
@@ -234,13 +229,11 @@ async def enter_code(context: HandlerContext[SessionCodeEntered, str]) -> Done:
     # Read the session again, because it may have ended while we waited for the lock on the account.
     pending_session = await load_active_session(context, session_hash)
     factor = await factors.get(context.tx, pending_session.holder_id)
-    # A session's ``holder`` is its type, and "code" means that it waits for the MFA code. ``holder_id`` is the account.
     if pending_session.holder != "code" or account is None or account.state != "active" or factor is None:
         raise SESSION_OVER
     await check_not_locked(context, account.email)
     await consume_mfa_code(context, account, factor, context.prepared)
     ends_at = context.now + timedelta(hours=context.policy.session_hours)
-    # ``seen_at`` is when the session was last used. The idle timeout counts from then.
     session = replace(pending_session, holder="account", seen_at=context.now, ends_at=ends_at)
     if not await sessions.save(context.tx, session):
         raise Conflict("The session ended while this request was being processed.")
@@ -251,6 +244,7 @@ async def enter_code(context: HandlerContext[SessionCodeEntered, str]) -> Done:
 async def _complete_login(context: AnyContext, account: Account, session: Session | None) -> Done:
     """Clear the failed attempts, send any reminders that are due, and return the reply to a successful login."""
     await logins.clear(context.tx, account.email)
+    await last_uses.record(context.tx, account.account_id, context.today)
     expires_on = account.password_expires_on
     days_left = (expires_on - context.today).days
     must_remind = days_left <= context.policy.password_warning_days

@@ -1,4 +1,4 @@
-"""Check reminders about an account just before they are sent (rules 21, 23, 33 and 35 in docs/rules.md).
+"""Check reminders about an account just before they are sent (rules 21, 23, 33 and 35).
 
 The checks read the account's current state, so it does not matter how a password was changed or a credential was renewed.
 They receive the template variables that were stored when the email was queued.
@@ -11,6 +11,7 @@ from datetime import date, timedelta
 
 from pydantic import JsonValue
 
+from handlers.accounts.validity import ACTIVE_STATUSES, compute_expiration_date, describe_license_list
 from handlers.program.policy import Policy
 from store.accounts import accounts, credentials, delegates
 from store.contract import Transaction
@@ -43,16 +44,16 @@ async def refresh_credential_warning(
 ) -> Mapping[str, JsonValue] | None:
     """Return the variables of a credential warning with the days left today, or None after a renewal or the expiration.
 
-    A credential is a state or DEA registration or a license, and ``kind`` says which. ``lapses_on`` is the first day on which
-    it is not valid.
+    A credential is a state or DEA registration or a license, and ``kind`` says which.
     """
     account = await accounts.get(tx, account_id)
     if account is None or account.state not in ("active", "suspended"):
         return None
     for credential in await credentials.list_for_account(tx, account_id):
-        is_unchanged = credential.kind == kind and credential.lapses_on.isoformat() == template_vars.get("expires_on")
-        if is_unchanged and credential.lapses_on > today:
-            return {**template_vars, "days_left": (credential.lapses_on - today).days}
+        expires_on = compute_expiration_date(credential.lapses_on, credential.source)
+        is_unchanged = credential.kind == kind and expires_on.isoformat() == template_vars.get("expires_on")
+        if is_unchanged and expires_on > today and credential.status in ACTIVE_STATUSES:
+            return {**template_vars, "days_left": (expires_on - today).days, **describe_license_list(credential)}
     return None
 
 

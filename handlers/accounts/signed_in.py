@@ -1,11 +1,6 @@
 """Describe the user of a session, including the permissions that a portal uses to decide what to offer (rules 120, 121).
 
-The description is computed for each request and never stored. A session's ``holder`` is its type: ``account``,
-``applicant``, ``link`` (opened with a one-time link), ``launch`` (opened from an EHR) or ``code`` (still waiting for
-the MFA code). A role's ``history`` says which kind of patient report it may see, and ``delegates`` says whether it may
-supervise delegates.
-
-Rule numbers refer to docs/rules.md.
+The description is computed for each request and never stored.
 """
 
 from __future__ import annotations
@@ -30,7 +25,7 @@ async def describe_session_user(context: Context, session: Session, seconds_left
             if account is None or account.state != "active" or account.email != session.address:
                 return None
             if session.holder == "launch":
-                return _describe_launch_user(context, account, seconds_left)
+                return await _describe_launch_user(context, account, seconds_left)
             return await _describe_account_user(context, account, seconds_left)
         case "applicant":
             return await _describe_applicant(context, session, seconds_left)
@@ -74,8 +69,9 @@ def _mfa_status(*, is_enrolled: bool, is_required: bool) -> Literal["enrolled", 
     return "needed" if is_required else "none"
 
 
-def _describe_launch_user(context: Context, account: Account, seconds_left: int) -> SignedIn:
+async def _describe_launch_user(context: Context, account: Account, seconds_left: int) -> SignedIn:
     """Describe a user who came from an EHR: no permissions, and nothing about their password or MFA (rule 123)."""
+    new_terms = await find_unaccepted_terms(context, account)
     return SignedIn(
         holder="account",  # The reply has no separate value for a launch.
         id=account.account_id,
@@ -83,6 +79,7 @@ def _describe_launch_user(context: Context, account: Account, seconds_left: int)
         address=account.email,
         role=account.role,
         history=context.programme.roles.named(account.role).history,
+        terms_to_accept=new_terms.version if new_terms else None,
         seconds_left=seconds_left,
     )
 

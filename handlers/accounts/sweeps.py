@@ -1,12 +1,4 @@
-"""Daily scheduled jobs ("sweeps") for accounts: send expiration warnings, start and end suspensions, and delete old data.
-
-A job reads one page of rows at a time, outside the write transaction. ``change`` queues a function to run in the next
-write transaction, and ``yield`` lets the scheduler commit. An email's ``occasion`` is its deduplication key, and
-``is_per_address=False`` means that it is not sent again after the user's address changes. A job with ``catches_up``
-also covers the days on which it did not run. Emails that are due at ``context.reminders_due_at`` are combined for each person.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Daily scheduled jobs ("sweeps") for accounts: send expiration warnings, start and end suspensions, and delete old data."""
 
 from __future__ import annotations
 
@@ -16,14 +8,20 @@ from functools import partial
 
 from handlers.accounts.mfa import encrypt_to_newest_key
 from handlers.accounts.passwords import warn_of_expiring_password
+from handlers.accounts.rosters import follow_up_rosters
 from handlers.accounts.states import CREDENTIAL_NAMES
 from handlers.accounts.suspensions import CALENDAR_ACTOR, end_suspension, update_credential_suspensions
+from handlers.accounts.validity import (
+    assess_validity,
+    compute_day_after,
+    compute_expiration_date,
+    describe_license_list,
+)
 from handlers.context import Context
 from handlers.program.schedule import DAILY_TIMES
 from handlers.sweeps import ChoreSweep, change, daily
-from store.accounts import accounts, credentials, delegates, entry_links, logins, reset_links, sessions, suspensions
+from store.accounts import accounts, credentials, entry_links, logins, reset_links, sessions, suspensions
 from store.accounts.credentials import CredentialHolder, HeldCredential
-from store.accounts.delegates import Roster
 from store.operations import sweep_runs
 
 
@@ -54,17 +52,21 @@ async def credential_expiry(context: Context) -> AsyncIterator[None]:
     expiry_dates = {
         day + timedelta(days=days_left) for day in days_to_cover for days_left in context.policy.credential_warning_days
     }
-    for lapses_on in sorted(day for day in expiry_dates if day > context.today):
+    expiry_dates = {day for day in expiry_dates if day > context.today}
+    for lapses_on in sorted({*expiry_dates, *map(compute_day_after, expiry_dates)}):
         async for holders in credentials.iter_holders_lapsing(context.tx, lapses_on):
             for holder in holders:
+                expires_on = compute_expiration_date(lapses_on, holder.source)
                 # A role's ``credentials`` are the kinds that it needs, such as a DEA registration or a state license.
-                if holder.kind in context.programme.roles.named(holder.role).credentials:
-                    _warn_of_expiry(context, holder, lapses_on)
+                is_required = holder.kind in context.programme.roles.named(holder.role).credentials
+                if is_required and expires_on in expiry_dates:
+                    _warn_of_expiry(context, holder, expires_on)
             yield
     # This also finds credentials that expired during a downtime, or before the account was opened.
     async for lapsed in credentials.lapsed_without_suspension(context.tx, context.today):
         for credential in lapsed:
-            await change(context, partial(_suspend_unless_renewed, lapsed=credential))
+            if assess_validity(context, credential) == "lapsed":
+                await change(context, partial(_suspend_unless_renewed, lapsed=credential))
         yield
 
 
@@ -74,12 +76,12 @@ async def _suspend_unless_renewed(context: Context, lapsed: HeldCredential) -> N
     still_lapsed = [
         credential
         for credential in current_credentials
-        if credential.kind == lapsed.kind and credential.lapses_on <= context.today
+        if credential.kind == lapsed.kind and assess_validity(context, credential) == "lapsed"
     ]
     await update_credential_suspensions(context, still_lapsed)
 
 
-def _warn_of_expiry(context: Context, holder: CredentialHolder, lapses_on: date) -> None:
+def _warn_of_expiry(context: Context, holder: CredentialHolder, expires_on: date) -> None:
     context.notify(
         "credential.expiring",
         holder.email,
@@ -87,8 +89,9 @@ def _warn_of_expiry(context: Context, holder: CredentialHolder, lapses_on: date)
             "name": holder.name,
             "credential": CREDENTIAL_NAMES[holder.kind],
             "renewal_page": f"renew_{holder.kind}",
-            "expires_on": lapses_on.isoformat(),
-            "days_left": (lapses_on - context.today).days,
+            "expires_on": expires_on.isoformat(),
+            "days_left": (expires_on - context.today).days,
+            **describe_license_list(holder),
         },
         occasion=f"{holder.account_id}:{holder.kind}:{context.occasion}",
         is_per_address=False,
@@ -98,34 +101,9 @@ def _warn_of_expiry(context: Context, holder: CredentialHolder, lapses_on: date)
 
 @daily(DAILY_TIMES["delegate_roster"])
 async def delegate_roster(context: Context) -> AsyncIterator[None]:
-    """Ask supervisors to confirm their delegates every 180 days, and remind them monthly until they do (rule 23)."""
-    policy = context.policy
-    # A roster is due if it was last confirmed on a day at least ``roster_days`` ago.
-    before = policy.day_begins(context.today - timedelta(days=policy.roster_days - 1))
-    async for page in delegates.rosters_unconfirmed(context.tx, before=before):
-        for roster in page:
-            _ask_to_confirm(context, roster)
+    """Ask supervisors to confirm their delegates every 180 days, and list those who ignore three reminders (rule 23)."""
+    async for _ in follow_up_rosters(context):
         yield
-
-
-def _ask_to_confirm(context: Context, roster: Roster) -> None:
-    today = context.today
-    policy = context.policy
-    # A roster is a supervisor's list of delegates. ``since`` is when its current confirmation period began.
-    first_reminder_on = policy.local_date(roster.since) + timedelta(days=policy.roster_days)
-    interval = timedelta(days=policy.roster_reminder_days)
-    # The deduplication key has the date of the latest reminder that is due, so a missed one is sent late but never twice.
-    elapsed_intervals = (today - first_reminder_on) // interval
-    due_on = first_reminder_on + elapsed_intervals * interval
-    context.notify(
-        "delegate.roster_due",
-        roster.email,
-        # The deadline that the email states is the date of the next reminder.
-        {"name": roster.name, "due_on": (due_on + interval).isoformat(), "delegates": roster.delegates},
-        occasion=f"{roster.supervisor_id}:{due_on.isoformat()}",
-        is_per_address=False,
-        due_at=context.reminders_due_at,
-    )
 
 
 @daily(DAILY_TIMES["password_expiry"])

@@ -1,13 +1,4 @@
-"""Define the lists of accounts: a user's own account, and all accounts for administrators (rules 20–22 in docs/rules.md).
-
-A list is a paged, read-only query that a portal requests by name. Its decorator says who may read it and which SQL
-statement loads the rows, and the function converts the rows to response models. In a request, ``only`` selects one item
-by ID, ``state`` filters, and ``reader`` is the requesting account. An account has the same ID as the registration that
-it began as.
-
-In a decorator, ``page`` is the page size, and ``values`` returns additional parameters for the statement. A list that
-``is_slow`` is read outside the write transaction.
-"""
+"""Define the lists of accounts: a user's own account, and all accounts for administrators (rules 20–22)."""
 
 from __future__ import annotations
 
@@ -18,6 +9,7 @@ from typing import Final, get_args
 
 from handlers.accounts.numbers import load_account_numbers
 from handlers.accounts.states import NEXT_ACCOUNT_STATE, Decision, State
+from handlers.accounts.validity import ACTIVE_STATUSES, assess_validity, compute_expiration_date
 from handlers.context import AnyContext
 from handlers.lists import owners
 from handlers.lists.changes import describe_change_request
@@ -33,9 +25,10 @@ from messages.lists.accounts import (
     SuspensionCause,
 )
 from messages.values.typed import normalize_identifier
-from store.accounts import change_requests, factors, numbers
-from store.accounts.credentials import match_key
+from store.accounts import change_requests, factors, last_uses, numbers
+from store.accounts.credentials import HeldCredential, match_key
 from store.contract import Row
+from store.fields import build_from_row
 from store.registration import agencies, registrations
 from store.registration.registrations import Registration
 
@@ -47,6 +40,8 @@ def _choose_query(request: ListRequested) -> str:
         return "lists_accounts.one"
     if request.search:
         return "lists_accounts.found"
+    if request.unused_since:
+        return "lists_accounts.unused"
     return "lists_accounts.in_state" if request.state else "lists_accounts.all"
 
 
@@ -72,6 +67,7 @@ async def account(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedAc
     page=20,
     states=get_args(State),
     is_searchable=True,
+    has_last_use=True,
     is_slow=True,
     query=_choose_query,
     values=_search_parameters,
@@ -117,7 +113,7 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
         has_factor=await factors.get(tx, account_id) is not None,  # whether MFA is set up
         # This is a reported change, such as retirement, that may end the user's eligibility.
         in_question=details["in_question"],
-        credentials=[_describe_credential(credential_row, context.today) for credential_row in credential_rows],
+        credentials=[_describe_credential(context, credential_row) for credential_row in credential_rows],
         needs_training=role is not None and role.training,
         trained_on=details["trained_on"],
         changes=_describe_history(change_rows[:_CHANGES_MAX], is_for_staff=is_for_staff),
@@ -126,6 +122,7 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
         requests=open_requests or None,
         delisted_by=delisted_by,
         shared_numbers=shared_numbers,
+        last_used_on=await last_uses.get(tx, account_id) if is_for_staff else None,
     )
 
 
@@ -185,11 +182,22 @@ async def _list_shared_numbers(context: AnyContext, account_id: str) -> list[Sha
     return shared
 
 
-def _describe_credential(row: Row, today: date) -> ListedCredential:
+def _describe_credential(context: AnyContext, row: Row) -> ListedCredential:
     """Return a credential with its status. ``is_further`` marks an additional DEA number. ``date.max`` means no expiry."""
-    build = partial(row_to_model, ListedCredential, row, is_further=bool(row["is_further"]))
+    build = partial(
+        ListedCredential, credential=row["credential"], number=row["number"], is_further=bool(row["is_further"])
+    )
     if row["lapses_on"] is None:
         return build(status="unknown")
-    lapses_on = date.fromisoformat(row["lapses_on"])
-    status = "valid" if lapses_on > today else "lapsed"
-    return build(status=status, lapses_on=None if lapses_on == date.max else lapses_on)
+    held = build_from_row(HeldCredential, row, account_id="", kind=row["credential"])
+    validity = assess_validity(context, held)
+    has_end = held.lapses_on != date.max
+    has_expiration = has_end and held.status in ACTIVE_STATUSES
+    return build(
+        status="unknown" if validity == "unconfirmed" else validity,
+        lapses_on=held.lapses_on if has_end else None,
+        expires_on=compute_expiration_date(held.lapses_on, held.source) if has_expiration else None,
+        reported_status=held.status,
+        source=held.source,
+        listed_on=held.listed_on,
+    )

@@ -1,7 +1,4 @@
-"""Define the public list that describes the program to portals: its roles, password rules and contact (rules 3, 26, 30).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Define the public list that describes the program to portals: its roles, password rules and contact (rules 3, 26, 30)."""
 
 from __future__ import annotations
 
@@ -34,6 +31,7 @@ async def programme(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedPro
         time_zone=policy.time_zone,
         veterinarian_report_days=policy.veterinarian_report_days,
         state=policy.state,
+        reportable_drugs=policy.reportable_drugs,
     )
     return [description]
 

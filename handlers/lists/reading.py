@@ -7,10 +7,6 @@ person.
 An "owner" is a key that selects the rows a reader may see, such as their account ID. The list's SQL statement runs once
 for each of the reader's owners. Paging uses a cursor: each row has a sort key in the column ``mark``, and a request's
 ``after`` is the cursor of the last row on the previous page. In a request, ``only`` selects one item by ID.
-
-``context.seq`` is the inbox sequence number of the message being handled.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -33,7 +29,7 @@ from handlers.registry import ReplyPolicy, handles
 from messages.dispensation import DispensationListRequested
 from messages.history_report import Shown
 from messages.list import Item, ListPage, ListRequested
-from store.contract import Row, Value
+from store.contract import Row, Value, format_db_timestamp
 from store.reviews import reviews
 
 
@@ -48,10 +44,14 @@ class OtherOwner(NamedTuple):
 Owners = Callable[[AnyContext], Awaitable[Sequence[str | OtherOwner]]]
 """Return the keys of the rows that the reader may see, such as the numbers of a prescriber. Refuse everybody else."""
 Build = Callable[[AnyContext, Sequence[Row]], Awaitable[Sequence[Any]]]
+FindNext = Callable[[AnyContext, Sequence[Any]], str | None]
+"""Return the cursor of the page after these items, or None if they are the last ones."""
 B = TypeVar("B", bound=Build)
 S = TypeVar("S", bound=Shown)
 
 _NUMERIC_CURSOR_MAX: Final = 1 << 62
+_COUNTED_MAX: Final = 100_000
+"""Far more rows than one prescriber can have."""
 _DATE_CURSOR_MAX: Final = "9999"
 """Sorts after every cursor that begins with a date. A letter or symbol would sort before them in some PostgreSQL collations."""
 
@@ -78,6 +78,12 @@ class ReadableList:
     """The list is read after the commit, in a read transaction, so that no writer waits. It must not name patients."""
     other_queries: Mapping[str, str] = field(default_factory=dict)
     """The statement for each sort of ``OtherOwner``."""
+    counted_column: str = ""
+    """The column whose different values a page's ``total`` counts. All rows are read for that, so the list must be short."""
+    find_next: FindNext | None = None
+    """Pages a list that has no query of its own."""
+    has_last_use: bool = False
+    """Whether ``unused_since`` can filter the list."""
 
 
 REGISTERED_LISTS: dict[str, ReadableList] = {}
@@ -90,9 +96,12 @@ class Options(TypedDict, total=False):
     query: str | Callable[[ListRequested], str]
     states: tuple[str, ...]
     is_searchable: bool
+    has_last_use: bool
     values: Callable[[ListRequested], Mapping[str, Value]]
     is_slow: bool
     other_queries: Mapping[str, str]
+    counted_column: str
+    find_next: FindNext
 
 
 def newest_first(owners: Owners, *, page: int, by_day: bool = False, **options: Unpack[Options]) -> Callable[[B], B]:
@@ -109,8 +118,11 @@ def oldest_first(owners: Owners, *, page: int, **options: Unpack[Options]) -> Ca
 
 
 def computed_list(owners: Owners, **options: Unpack[Options]) -> Callable[[B], B]:
-    """Register a list of one page that has no query of its own. The function gets no rows."""
-    return _register(owners, page=0, first_cursor="", options=options)
+    """Register a list that has no query of its own. The function gets no rows.
+
+    The list has one page. With ``find_next`` it has several, and its cursor is the number of rows to skip.
+    """
+    return _register(owners, page=0, first_cursor=0 if "find_next" in options else "", options=options)
 
 
 def _register(owners: Owners, page: int, first_cursor: str | int, options: Options) -> Callable[[B], B]:
@@ -157,10 +169,25 @@ async def _read_page(context: AnyContext) -> ListPage:
     owners = await definition.owners(context)
     values = _build_query_parameters(context, definition)
     rows = await _load_rows(context, definition, owners, values) if definition.page else []
-    items = await definition.build(context, rows[: definition.page])
+    page_size = min(definition.page, getattr(message, "limit", None) or definition.page)
+    items = await definition.build(context, rows[:page_size])
     await _record_patient_access(context, items)
-    next_cursor = str(rows[definition.page - 1]["mark"]) if len(rows) > definition.page else None
-    return ListPage(message_id=context.envelope.own_id, list=message.list, items=tuple(items), next=next_cursor)
+    next_cursor = str(rows[page_size - 1]["mark"]) if len(rows) > page_size else None
+    return ListPage(
+        message_id=context.envelope.own_id,
+        list=message.list,
+        items=tuple(items),
+        next=definition.find_next(context, items) if definition.find_next else next_cursor,
+        total=await _count_total(context, definition, owners, values) if definition.counted_column else None,
+    )
+
+
+async def _count_total(
+    context: AnyContext, definition: ReadableList, owners: Sequence[str | OtherOwner], values: Mapping[str, Value]
+) -> int:
+    """Return how many different values the counted column has on all pages."""
+    rows = await _load_rows(context, definition, owners, {**values, "after": definition.first, "most": _COUNTED_MAX})
+    return len({row[definition.counted_column] for row in rows})
 
 
 async def _load_rows(
@@ -197,6 +224,7 @@ def _build_query_parameters(context: AnyContext, definition: ReadableList) -> Ma
         "most": definition.page + 1,  # the extra row shows whether another page follows
         "after": _parse_cursor(message.after, definition.first),
         **_build_filter_parameters(definition, message),
+        **_build_last_use_parameters(context, definition),
         **_build_date_parameters(context),
     }
     return values if definition.values is None else {**values, **definition.values(message)}
@@ -215,6 +243,18 @@ def _build_filter_parameters(
     words = " ".join((search or "").lower().split())
     pattern = "%" + re.sub(r"[!%_]", r"!\g<0>", words) + "%"  # the queries use ``!`` as the escape character
     return {"only": message.only or "", "state": state or "", "search": words, "pattern": pattern}
+
+
+def _build_last_use_parameters(context: AnyContext, definition: ReadableList) -> Mapping[str, str]:
+    """Return the filter by last use (rule 22). An account without any use matches only if it could have been used earlier."""
+    unused_since = getattr(context.message, "unused_since", None)
+    if unused_since is None:
+        return {"unused_since": "", "approved_before": ""}
+    if not definition.has_last_use:
+        raise Refuse("not_valid", "This list cannot be filtered by last use.", field="unused_since")
+    was_live = context.policy.first_day < unused_since
+    approved_before = format_db_timestamp(context.policy.day_begins(unused_since)) if was_live else ""
+    return {"unused_since": unused_since.isoformat(), "approved_before": approved_before}
 
 
 def _parse_cursor(cursor: str | None, first_cursor: str | int) -> str | int:

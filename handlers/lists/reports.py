@@ -1,41 +1,33 @@
 """Define the lists for pharmacies and their senders: submissions, records to correct, and unreported days (rules 42, 47).
 
-A list is a paged, read-only query. A person requests it with ``ListRequested``, and a sender (the broker user that
-delivers files) with another message. A submission is a file or a batch of records, and its ``report`` is our file
-status report.
-
 In a submission's row, ``seq`` is its message number, ``mark`` is its own number, ``contact`` is the address of the
 person who entered it in the portal, if any, and ``is_alone`` says that it contains only the reader's pharmacy.
-
-A list's decorator takes a function from ``owners``, which returns the keys of the rows that the reader may see: sender
-names, and possibly pharmacies or the reader's email address. ``other_queries`` names the SQL statements for the latter two,
-and ``page`` is the page size. The decorated function converts the rows of one page. ``message.only`` selects a single row.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from datetime import timedelta
+from datetime import date
 from typing import Any
 
 from handlers.context import AnyContext
+from handlers.dispensing.coverage import find_last_day_before, find_missing_periods
 from handlers.dispensing.deadlines import (
-    check_overdue,
-    compute_next_deadline,
+    find_deadline,
     find_next_due_submission,
+    find_overdue_periods,
     find_unprocessed_day,
 )
+from handlers.dispensing.failed_files import NAMED_RECORDS_MAX
 from handlers.dispensing.reports import list_record_errors, restrict_result
 from handlers.lists import owners
 from handlers.lists.reading import computed_list, newest_first, oldest_first, row_to_model
-from messages.list import ListRequested, MissingDays, OpenError, Submission
+from messages.list import ListRequested, MissingDays, MissingRecord, OpenError, Submission
 from messages.lists.pharmacies import ListedDrug, OwnFill, OwnPharmacy
 from messages.message import normalize_address
 from store.contract import Row
-from store.dispensing import dispensers, reporting_gaps
+from store.dispensing import dispensers, failed_files
 from store.dispensing import submissions as stored
 from store.dispensing.drugs import load_by_ndc
 
@@ -120,8 +112,25 @@ async def _describe_error(context: AnyContext, row: Row, report: Mapping[str, An
         checks=row["checks"].split(),
         faults=_list_validation_errors(report, row),
         error_id=row["mark"] if is_for_person else None,  # In these rows, ``mark`` is the number of the error.
-        stored_fills=await _list_stored_fills(context, row) if is_for_person and context.message.only else None,
+        stored_fills=await _list_stored_fills(context, row) if is_for_person else None,
+        **_describe_missing_data(row),
     )
+
+
+def _describe_missing_data(error: Row) -> dict[str, Any]:
+    if error["problem"] != "failed_file":
+        return {"missing_records": None, "missing_total": None, "awaits_file": None}
+    awaited = failed_files.read_awaited(error)
+    records = sorted(record for record in awaited if not record.is_file)
+    listed = [
+        MissingRecord(
+            prescription_number=record.prescription_number,
+            filled_on=date.fromisoformat(record.filled_on),
+            status=record.status,
+        )
+        for record in records[:NAMED_RECORDS_MAX]
+    ]
+    return {"missing_records": listed, "missing_total": len(records), "awaits_file": len(records) < len(awaited)}
 
 
 async def _list_stored_fills(context: AnyContext, error: Row) -> list[OwnFill]:
@@ -152,27 +161,21 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
     """Your pharmacies that have unreported days."""
     # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
+    distinct_rows = {row["dispenser"]: row for row in rows}  # A pharmacy has a row for each of its submitters.
     items = []
-    # Each dispenser is loaded with its zero reports and exemptions. Its field ``dispenser`` is its permanent key.
-    for dispenser in await dispensers.read_with_periods(context.tx, rows):
-        key = dispenser.dispenser
-        # A gap is an unreported period between two submissions. The overdue period is the one since the last submission.
-        for gap in await reporting_gaps.load_for_dispenser(context.tx, key):
-            # The deadline is computed from the last day that was reported, which is the day before the gap.
-            due_on = compute_next_deadline(dispenser.kind, gap.missing_from - timedelta(days=1), context.policy)
+    for dispenser in await dispensers.read_with_periods(context.tx, list(distinct_rows.values())):
+        rejected = [(day, day) for day in dispenser.rejected_days]  # The list of open errors has these.
+        periods = find_overdue_periods(dispenser, processed_before, context.policy, excused=rejected)
+        for missing in periods:
+            first_day, last_day = missing.period
+            is_ongoing = missing is periods[-1] and first_day > dispenser.covered_to
             items.append(
                 MissingDays(
-                    dispenser=key,
+                    dispenser=dispenser.dispenser,
                     name=dispenser.name,
-                    missing_from=gap.missing_from,
-                    missing_to=gap.missing_to,
-                    due_on=due_on,
-                )
-            )
-        if overdue := check_overdue(dispenser, context.today, context.policy, processed_before=processed_before):
-            items.append(
-                MissingDays(
-                    dispenser=key, name=dispenser.name, missing_from=overdue.missing_from, due_on=overdue.due_on
+                    missing_from=first_day,
+                    missing_to=None if is_ongoing else last_day,
+                    due_on=find_deadline(dispenser, missing, context.policy),
                 )
             )
     return items
@@ -194,6 +197,9 @@ async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharm
         due_on = None
         if next_submission := find_next_due_submission(reporting_status, context.today, policy):
             _first_unreported_day, due_on = next_submission
+        reported_to = reporting_status.covered_to
+        if skipped := find_missing_periods(reporting_status, reported_to, policy):
+            reported_to = find_last_day_before(reporting_status, skipped[0], policy)
         items.append(
             OwnPharmacy(
                 dispenser=pharmacy.dispenser,
@@ -201,8 +207,7 @@ async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharm
                 # The sender of this message is the portal, which needs the pharmacy's authorization to submit for it.
                 allows_sender=context.envelope.sender in pharmacy.submitters,
                 report_days=policy.veterinarian_report_days if pharmacy.kind == "veterinarian" else None,
-                # ``covered_to`` is the day through which everything is reported. It is shown only after the first submission.
-                reported_to=reporting_status.covered_to if row["last_report_on"] else None,
+                reported_to=reported_to if row["last_report_on"] else None,
                 due_on=due_on,
             )
         )

@@ -1,8 +1,6 @@
 """The checks that decide which operator alerts are firing.
 
-Most checks take a ``Status`` (the state of the database at the time ``seen_at``) and yield their alerts. A pause is a queue,
-relay service or scheduled job (sweep) that an operator has stopped on purpose. A relay is the process that sends the
-outbox and runs retries. A failure's or pause's ``part`` names its component, and ``status.troubles`` lists the current failures.
+Most checks take a ``Status`` (the state of the database at the time ``seen_at``) and yield their alerts.
 
 No text here contains personal data: there are only message kinds, codes, numbers and the names of our own components.
 """
@@ -51,7 +49,7 @@ _INTAKE_ALERTS: Final = frozenset({"intake_blocked", "queues_unchecked"})
 _CHANNEL_LABELS = {"mail": ("email", "emails"), "event": ("event", "events"), "answer": ("reply", "replies")}
 _HELD_STATES: Final = {
     "held": ("on hold", "The message may already have been delivered, so resending it could create a duplicate."),
-    "refused": ("rejected", "The mail server or RabbitMQ did not accept the message, or the address is suppressed."),
+    "refused": ("rejected", "The mail server or RabbitMQ did not accept the message."),
     "unknown": ("unconfirmed", "Delivery was not confirmed, but the message may have arrived."),
 }
 """The outbox states that require an operator's decision, each with its label and explanation."""
@@ -72,7 +70,6 @@ def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iter
     queues = workers[0].queues  # The newest worker comes first, and it knows the queues of the current release.
     idle_since = {}
     for queue in queues:
-        # ``worker.queues`` has the last time at which the worker was consuming from each queue.
         consumed_at = max(worker.queues[queue] for worker in workers if queue in worker.queues)
         if status.seen_at - consumed_at > PROCESS_GONE_AFTER and queue not in explained_queues:
             idle_since[queue] = consumed_at
@@ -171,7 +168,6 @@ def _is_stalled(group: OutboxCount, status: Status) -> bool:
     cutoff = status.seen_at - _NOT_SENT_MAX
     if group.state != "due" or group.oldest_at is None or group.oldest_at >= cutoff:
         return False
-    # ``status.passed`` has message counts in five-minute slots, each with its start time.
     recent_traffic = [traffic for traffic in status.passed if traffic.slot > cutoff]
     has_sent = any(traffic.kind == group.channel and traffic.outcome == "sent" for traffic in recent_traffic)
     is_temporary_refusal = status.last_reply.startswith("4")  # an SMTP reply of the class 4xx
@@ -307,7 +303,6 @@ def _check_failed_messages(status: Status, _: Sequence[Pause], __: Policy) -> It
 
     Messages that failed for the same reason form a group, whose field ``cause`` is the ID of that reason.
     """
-    # ``status.waiting`` has the groups of deferred messages, and ``status.causes`` those of open dead letters.
     retried_by_cause = {group.cause: group for group in status.waiting if group.is_retried}
     dead_by_cause = {group.cause: group for group in status.causes}
     other_dead = []

@@ -10,17 +10,19 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
-from handlers.operations import alert_checks, bounce_waves, recoverability
+from handlers.operations import alert_checks, bounce_waves, license_lists, mail_quota, recoverability
 from handlers.operations.alert_help import HELP
 from handlers.operations.alert_keys import parse_alert_key
 from handlers.operations.operator_alerts import PROCESS_GONE_AFTER, OperatorAlert
 from handlers.program.policy import Policy
+from handlers.program.roles import Roles, standard_roles
 from store.contract import Transaction
 from store.dispensing import drugs
+from store.messaging import mail_queue
 from store.operations import clocks, failures, overview, paused
 from store.operations.overview import Status
 from store.operations.paused import Pause
-from store.recovery import coverage, journal
+from store.recovery import comparison, coverage, journal
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +32,7 @@ class Snapshot:
     status: Status
     pauses: Sequence[Pause]
     needs: Sequence[OperatorAlert]
+    """The operator alerts that are firing."""
 
 
 _EFFECTS_OF_NO_WRITES: Final = frozenset(
@@ -45,7 +48,7 @@ _EFFECTS_OF_NO_WRITES: Final = frozenset(
 )
 
 
-async def take_snapshot(tx: Transaction, policy: Policy, now: datetime) -> Snapshot:
+async def take_snapshot(tx: Transaction, policy: Policy, now: datetime, roles: Roles | None = None) -> Snapshot:
     """Return the state of the database with all operator alerts, the urgent ones first."""
     status = await overview.status(tx, now)
     pauses = await paused.pauses(tx)
@@ -54,7 +57,13 @@ async def take_snapshot(tx: Transaction, policy: Policy, now: datetime) -> Snaps
     alerts += alert_checks.check_future_runs(await clocks.last_future_run(tx, policy.local_date(now), now))
     alerts += alert_checks.check_recovery(await journal.open_findings(tx))
     alerts += alert_checks.check_bounces(await bounce_waves.count_wave_recipients(tx, status))
-    if risk := recoverability.find_worst_risk(await coverage.read(tx), now):
+    alerts += mail_quota.check_quota(await mail_queue.list_delayed(tx), policy, now)
+    if list_alert := await license_lists.find_alert(tx, policy, roles or standard_roles(), policy.local_date(now)):
+        alerts.append(list_alert)
+    risks = [recoverability.find_worst_risk(await coverage.read(tx), now)]
+    if first_lost := (await comparison.read(tx)).first_lost:
+        risks.insert(0, recoverability.describe_lost_commits(first_lost, policy.zone))
+    for risk in filter(None, risks):
         alerts.append(
             OperatorAlert(risk.name, HELP[risk.name].urgency, risk.text, risk.detail, HELP[risk.name].command)
         )

@@ -1,11 +1,4 @@
-"""Scheduled jobs for staff: the administrators' daily digest (rule 11), data retention, and emails to the operators on call.
-
-A scheduled job (a sweep) is an async generator that reads outside the write transaction. It writes through ``change``,
-which runs a function in a transaction. Its notifications are committed when it yields. An operator alert is a problem
-that a person must deal with. With ``is_for_staff``, a job's emails are sent even before the program goes live.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Scheduled jobs for staff: the administrators' daily digest (rule 11), data retention, and emails to the operators on call."""
 
 from __future__ import annotations
 
@@ -23,6 +16,7 @@ from handlers.operations.alert_help import HELP
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.rights.administrators import list_administrator_addresses
 from handlers.sweeps import ChoreSweep, change, daily, every
+from messages.lists.today import TOP_ROWS
 from store.messaging import sealings
 from store.operations import alarms, retention, sweep_runs
 from store.operations.flow import Process
@@ -36,10 +30,11 @@ async def administrators_digest(context: Context) -> AsyncIterator[None]:
     email_sections: list[JsonValue] = []
     item_count = 0
     task_count = 0  # only the items that require an administrator to act
-    for section in sections():
+    for section in sorted(sections(), key=lambda section: not section.needs_you):  # Tasks come first.
         # The result has the section's rows, and in ``number`` the count of its pending items.
         section_rows = await section.find(digest)
-        if section.is_slow:  # The portal shows the stored rows instead of repeating a slow query.
+        # The portal shows the stored rows instead of repeating a slow query.
+        if section.is_slow or section.is_standing or section.recheck:
             await change(context, partial(store_section_rows, section=section, section_rows=section_rows))
         item_count += section_rows.number
         if section_rows.rows:
@@ -59,16 +54,19 @@ async def administrators_digest(context: Context) -> AsyncIterator[None]:
 
 def _build_email_section(section: Section, result: SectionRows) -> dict[str, JsonValue]:
     """Return the template variables for one section of the digest."""
-    rows: list[JsonValue] = [section.format_email_row(entry) for entry in result.entries]
-    if result.left_out:
-        rows.append(f"and {result.left_out} more")
+    entries = result.entries[:TOP_ROWS] if section.is_standing else result.entries
+    rows: list[JsonValue] = [section.format_email_row(entry) for entry in entries]
+    if result.row_count > len(entries):
+        rows.append(f"and {result.row_count - len(entries)} more")
     variables: dict[str, JsonValue] = {
         "title": f"{section.title} ({result.number})" if result.number else section.title,
         "to_do": section.to_do,
         "page": section.page or None,
         "rows": rows,
-        "ids": [[entry.reference, entry.by] for entry in result.entries],  # each row's subject and user, for links
+        "ids": [[entry.reference, entry.by] for entry in entries],  # each row's subject and user, for links
     }
+    if section.is_standing:
+        variables["standing_count"] = result.number
     if section.about:
         variables["about"] = section.about
     return variables
@@ -135,8 +133,7 @@ _SOLVED_BY_STARTING = frozenset(
 async def operators_on_call(context: Context) -> AsyncIterator[None]:
     """Email the on-call operators when an urgent alert fires or is resolved."""
     if context.programme.operators_on_call:
-        snapshot = await status_snapshot.take_snapshot(context.tx, context.policy, context.now)
-        # ``needs`` has the operator alerts that are firing, and the urgency "now" is the highest.
+        snapshot = await status_snapshot.take_snapshot(context.tx, context.policy, context.now, context.programme.roles)
         urgent_alerts = [alert for alert in snapshot.needs if alert.urgency == "now"]
         firing = {alert.name for alert in urgent_alerts}
         already_emailed = await alarms.list_emailed(context.tx)

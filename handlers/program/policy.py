@@ -1,9 +1,6 @@
 """Define the policy: all limits, deadlines and switches of the business rules, which a site can change through settings.
 
-The defaults come from the program's manual. The rule numbers refer to the project's list of business rules, and IDs
-such as F02 or R21 name the validation checks of submitted files and records.
-
-Rule numbers refer to docs/rules.md.
+The defaults come from the program's manual.
 """
 
 from __future__ import annotations
@@ -135,6 +132,13 @@ class Policy(BaseModel):
     credential_warning_days: tuple[Days, ...] = Field(
         (30, 14, 7, 1), description="How many days before a credential expires its holder is warned (rule 21)."
     )
+    renewals_by_message: bool = Field(
+        default=False,
+        description=(
+            "Whether the licensing system sends every renewal as a message. An expiration date from a license list then "
+            "suspends the account without waiting for a newer list (rule 21)."
+        ),
+    )
     invite_unregistered: bool = Field(
         default=False, description="Whether CSP holders without an account receive email reminders (rule 5)."
     )
@@ -228,6 +232,13 @@ class Policy(BaseModel):
         30,
         description="The maximum number of emails per recipient per hour. Additional emails are delayed unless they are urgent.",
     )
+    mails_per_day: Positive | None = Field(
+        None,
+        description=(
+            "The number of emails that the mail service accepts in 24 hours, if it has a quota. Reminders and invitations "
+            "wait once 80% of it is used."
+        ),
+    )
     transient_bounces_max: int = Field(
         5,
         ge=2,
@@ -258,7 +269,11 @@ class Policy(BaseModel):
     )
     review_days: Length = Field(90, description="Days between two reviews of a treatment (rules 52 and 55).")
     review_days_schedule_v: Length = Field(
-        365, description="Days between two reviews of a treatment with Schedule V drugs only (rules 53 and 55)."
+        365,
+        description=(
+            "Days between two reviews of a treatment with nonnarcotic Schedule V drugs only (rules 53 and 55). "
+            "If you set it, even to the default, it also applies to Schedule V narcotics."
+        ),
     )
     review_reminder_days: frozenset[Days] = Field(
         frozenset({14, 7, 1, 0}),
@@ -295,6 +310,10 @@ class Policy(BaseModel):
     )
     alert_daily_mme: int = Field(
         0, ge=0, description="The MME/day that triggers a clinical alert (rule 29). 0 disables this threshold."
+    )
+    merge_same_patients: bool = Field(
+        False,
+        description="Whether the system merges patients whose records clearly belong to one person (rule 117).",
     )
     figures_page: bool = Field(
         False,
@@ -352,6 +371,16 @@ class Policy(BaseModel):
         le=8784,
         description="A supply for this many hours or fewer is exempt or not reportable (rules 43 and 44).",
     )
+    reportable_drugs: str = Field(
+        "Schedule II–V controlled substances, gabapentin and, except for animals, naloxone, insulin, glucagon and "
+        "diabetic devices",
+        min_length=1,
+        max_length=1000,
+        description=(
+            'The drugs that dispensers are told to report. It completes the sentence "Reportable prescriptions are those '
+            'for …" in the portal and in emails, and does not change which drugs are monitored (rule 44).'
+        ),
+    )
     veterinarian_report_days: Length = Field(
         7, description="The maximum number of days between a veterinarian's submissions (rule 41)."
     )
@@ -381,6 +410,11 @@ class Policy(BaseModel):
     history_searches_max: Positive = Field(
         30,
         description="The maximum number of searches per user in 10 minutes. This limits the misuse of a stolen account.",
+    )
+    history_unmatched_daily_max: Positive = Field(
+        100,
+        description="A user who searches for more people than this in one day without a match is listed for unusual "
+        "search activity (rule 115).",
     )
     history_choice_minutes: Positive = Field(
         15, description="How long a user has to select from a list of matching patients (rule 83)."
@@ -440,6 +474,11 @@ class Policy(BaseModel):
     def first_day(self) -> date:
         """The first day on which deadlines apply, after a cutover from another system. Without one, they always apply."""
         return self.begins_on or date.min
+
+    @property
+    def has_own_schedule_v_interval(self) -> bool:
+        """Whether the site has set the review interval for Schedule V. It then applies to narcotics too (rule 53)."""
+        return "review_days_schedule_v" in self.model_fields_set
 
     @property
     def has_daily_review_reminders(self) -> bool:

@@ -1,15 +1,13 @@
-"""Encrypt the bodies of failed messages before they are stored (rule 38 in docs/rules.md).
+"""Encrypt the bodies of failed messages before they are stored (rule 38).
 
-Such a body may contain anything, including a password in clear text or a patient's name. An envelope is a message with
-its metadata. Its ``sealed_with`` is the ID of the key that encrypted the body, and is empty for a plain body. Its
-``whole`` keeps the size and digest of the original body when the stored one is truncated, encrypted or dropped.
+Such a body may contain anything, including a password in clear text or a patient's name.
 """
 
 from __future__ import annotations
 
 import json
 from dataclasses import replace
-from functools import cache
+from functools import lru_cache
 
 from handlers.secrets import SealBroken, Vault
 from messages.envelope import Envelope, OriginalBody
@@ -62,7 +60,7 @@ def open_body(envelope: Envelope, vault: Vault) -> Envelope:
     return replace(envelope, body=body, whole=None if is_complete else envelope.whole, sealed_with="")
 
 
-@cache
+@lru_cache(maxsize=1024)  # This is room for all our kinds, but senders can make up others.
 def _may_hold_secret(kind: str) -> bool:
     """Return whether messages of this kind have a sealed field. Unknown kinds may have one."""
     model = kinds().get(kind)

@@ -1,7 +1,4 @@
-"""The rows of the lists ``account``, ``accounts`` and ``changes``.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The rows of the lists ``account``, ``accounts`` and ``changes``."""
 
 from __future__ import annotations
 
@@ -28,7 +25,8 @@ class SuspensionCause(Shown):
 class ListedCredential(Shown):
     """An account's credential. Its status is ``unknown`` until the licensing system reports it (rule 21).
 
-    ``csp`` is the state's controlled substance registration.
+    It is also ``unknown`` after an expiration that no license list has confirmed. ``csp`` is the state's controlled substance
+    registration.
     """
 
     credential: Literal["csp", "dea", "license"]
@@ -37,6 +35,14 @@ class ListedCredential(Shown):
     lapses_on: Day | None = None
     is_further: bool = False
     """Whether this is an additional DEA number. Access depends only on the primary one."""
+    expires_on: Day | None = None
+    """The expiration date as it was reported. ``lapses_on`` is the first day on which the credential is not valid."""
+    reported_status: str | None = None
+    """The status as it was reported, such as ``active_in_renewal`` or ``revoked``."""
+    source: str | None = None
+    """Who reported it: ``message``, ``list`` or ``administrator``."""
+    listed_on: Day | None = None
+    """The date of the license list or of the administrator's entry."""
 
 
 class AccountChange(Shown):
@@ -92,7 +98,8 @@ class ListedAccount(Shown):
 
     ``in_question`` is a reported change that is pending an administrator's review (rule 22). ``decisions`` lists the
     actions that an administrator can take in this state. ``registered_as`` is the name on the approved form.
-    ``has_factor`` means that multi-factor authentication is set up.
+    ``has_factor`` means that multi-factor authentication is set up. Administrators get ``last_used_on``, the last day on
+    which the user signed in, searched or came from an EHR, unless no use is recorded.
 
     A single account also has ``requests`` (its pending changes). For administrators, it has ``shared_numbers`` and
     ``delisted_by``, the agency that no longer lists the user.
@@ -126,3 +133,4 @@ class ListedAccount(Shown):
     delisted_by: str | None = None
     shared_numbers: tuple[SharedNumber, ...] | None = None
     specialty: str | None = None
+    last_used_on: Day | None = None

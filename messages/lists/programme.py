@@ -1,7 +1,4 @@
-"""The row of the list ``programme``: what a portal must know before anybody has signed in.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The row of the list ``programme``: what a portal must know before anybody has signed in."""
 
 from __future__ import annotations
 
@@ -49,7 +46,8 @@ class Office(Shown):
 class ListedProgramme(Shown):
     """The program's public settings. ``terms_version`` is absent while no terms of use are in effect.
 
-    ``state`` is the postal code of the program's state, such as CT.
+    ``state`` is the postal code of the program's state, such as CT. ``reportable_drugs`` names the drugs that dispensers
+    must report.
     """
 
     office: Office | None = None
@@ -59,3 +57,4 @@ class ListedProgramme(Shown):
     time_zone: str
     veterinarian_report_days: int | None = None
     state: str | None = None
+    reportable_drugs: str | None = None

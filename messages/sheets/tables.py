@@ -1,14 +1,6 @@
 """Define the tables that are imported from the previous system at cutover, in the order of their import.
 
 Each ``Sheet`` names the message that carries its rows, and the parsers of the columns that need special handling.
-
-A ``FieldFault`` with the code ``understood`` is a warning that a cell was imported in a changed form. An NCPDP (National
-Council for Prescription Drug Programs) number identifies a pharmacy, and a CSP number is a practitioner's state controlled
-substance registration.
-
-ASAP is the standard file format in which pharmacies report dispensations.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -20,6 +12,7 @@ from typing import Any, Final
 
 from pydantic import TypeAdapter
 
+from messages.credential import IN_RENEWAL
 from messages.errors import FieldFault
 from messages.import_ import ImportAccounts, ImportDelegates, ImportDispensers, ImportLicenses, ImportReviews
 from messages.message import Email, PrescriberDea
@@ -65,8 +58,14 @@ def species(text: str) -> str:
 
 
 def _parse_license_status(text: str) -> str:
-    """Return a status. A registration in renewal is valid until its date, as any other (rule 21)."""
-    return "active" if normalize_identifier(text) in ("ACTIVEINRENEWAL", "INRENEWAL") else text.casefold()
+    """Return a status in our spelling."""
+    return IN_RENEWAL if normalize_identifier(text) in ("ACTIVEINRENEWAL", "INRENEWAL") else text.casefold()
+
+
+def _parse_weekdays(text: str) -> list[str]:
+    """Return the days of a list such as ``Sat/Sun`` or ``Sundays and Mondays``. A range stays one entry, which is invalid."""
+    words = re.findall(r"[^\s;,/&+.]+", text.casefold())
+    return [re.sub("days$", "day", word) for word in words if word != "and"]
 
 
 def _filter_valid(texts: Iterable[str], adapter: TypeAdapter[str]) -> Iterator[str]:
@@ -107,7 +106,7 @@ def _split_dea_numbers(cells: dict[str, Any]) -> Iterator[FieldFault]:
 DISPENSERS: Final = Sheet(
     name="dispensers",
     batch=ImportDispensers,
-    readers={"ncpdp": ncpdp, "npi": parse_identifier},
+    readers={"ncpdp": ncpdp, "npi": parse_identifier, "closed_weekdays": _parse_weekdays},
     split=_keep_first_email,
 )
 LICENSES: Final = Sheet(

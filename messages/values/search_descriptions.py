@@ -30,7 +30,8 @@ REFUSAL_DESCRIPTIONS: Final = {
 """What a user did, by the code with which the search was rejected."""
 
 UNUSUAL_USE_DESCRIPTIONS: Final = {
-    "guessing": "ran many searches in one hour that did not match a unique patient",
+    "guessing": "tried many variations of a name or date of birth in one hour without matching a unique patient",
+    "many unmatched people": "searched for an unusually high number of people in one day without matching a patient",
     "many users for one person": (
         "searched for a patient who was also searched by many other users with no known treatment relationship"
     ),

@@ -1,10 +1,6 @@
 """Store user accounts and their passwords.
 
-An account is created when a registration is approved, and has the same ID. It is open while it is active or suspended,
-and closed once it is revoked or deactivated. ``run_with_attribute_parameters`` fills a statement's parameters from its keywords,
-and the rest from the attributes of the objects that it is given.
-
-Rule numbers refer to docs/rules.md.
+An account is created when a registration is approved, and has the same ID.
 """
 
 from __future__ import annotations
@@ -19,7 +15,7 @@ from messages.message import normalize_address
 from messages.values.sentences import format_full_name
 from store.accounts import credentials, prescriber_numbers, terms
 from store.contract import Conflict, Transaction
-from store.fields import build_from_row, full_name, read_one, run_with_attribute_parameters
+from store.fields import build_from_row, full_name, read_count, read_one, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 from store.registration.registrations import Registration
 
@@ -96,6 +92,11 @@ async def get_for_update(tx: Transaction, account_id: str) -> Account | None:
 async def find_by_address(tx: Transaction, email: str) -> Account | None:
     """Return the account with this address, or None. Closed accounts do not count (rule 2)."""
     return await read_one(tx, Account, "accounts.by_address", email_key=normalize_address(email))
+
+
+async def count(tx: Transaction, *, limit: int) -> int:
+    """Return the number of accounts in any state. Counting stops at the limit."""
+    return await read_count(tx, "accounts.count", most=limit)
 
 
 async def set_password(

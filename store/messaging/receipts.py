@@ -1,4 +1,4 @@
-"""Record the order in which submissions were received (rule 49 in docs/rules.md).
+"""Record the order in which submissions were received (rule 49).
 
 Inbox numbers (``seq``) give only the order of processing, which differs when a submission waits in the backlog.
 """
@@ -52,3 +52,13 @@ async def store_header_time(tx: Transaction, seq: int, made_at: datetime | None,
     """
     if made_at is not None and made_at > received_at:
         await tx.run("receipts.keep_header", seq=seq, made_at=format_db_timestamp(made_at))
+
+
+async def store_recovery(tx: Transaction, seq: int, *, arrived_at: datetime, recovered_at: datetime) -> None:
+    """Store that a lost message arrived before those that were processed meanwhile, although its number is higher."""
+    await tx.run(
+        "receipts.recover",
+        seq=seq,
+        arrived_at=format_db_timestamp(arrived_at),
+        taken_at=format_db_timestamp(recovered_at),
+    )

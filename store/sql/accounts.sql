@@ -67,3 +67,6 @@ ORDER BY password_expires_on, no LIMIT :most
 -- Rule 2: At most one open account has an address.
 SELECT account_id, email, role, state, first_name, last_name, password_hash, password_set_on, password_expires_on
 FROM accounts WHERE email_key = :email_key AND state IN ('active', 'suspended')
+
+-- name: count
+SELECT count(*) AS number FROM (SELECT 1 FROM accounts ORDER BY no LIMIT :most) AS counted

@@ -27,15 +27,16 @@ FROM agency_persons WHERE email_key = :email_key AND dropped_on IS NULL
 
 -- name: dropped
 -- Rule 8: People with an account who were removed from a list and are on no other list, page by page.
-SELECT accounts.no, account_id, agency, dropped_on FROM agency_persons
-JOIN accounts ON accounts.email_key = agency_persons.email_key AND accounts.state IN ('active', 'suspended')
+-- CROSS JOIN makes SQLite begin with the few dropped people instead of all accounts.
+SELECT accounts.no, account_id, agency, dropped_on FROM agency_persons CROSS JOIN accounts
 JOIN agency_lists ON agency_lists.no = (
     SELECT max(no) FROM agency_lists AS newest WHERE newest.agency_key = agency_persons.agency_key
 )
-WHERE dropped_on IS NOT NULL AND kept_on IS NULL AND accounts.no > :after_no AND NOT EXISTS (
-    SELECT 1 FROM agency_persons AS others
-    WHERE others.email_key = agency_persons.email_key AND others.dropped_on IS NULL
-)
+WHERE accounts.email_key = agency_persons.email_key AND accounts.state IN ('active', 'suspended')
+    AND dropped_on IS NOT NULL AND kept_on IS NULL AND accounts.no > :after_no AND NOT EXISTS (
+        SELECT 1 FROM agency_persons AS others
+        WHERE others.email_key = agency_persons.email_key AND others.dropped_on IS NULL
+    )
 ORDER BY accounts.no, dropped_on LIMIT :most
 
 -- name: dropped_by

@@ -24,9 +24,6 @@ FROM dead_letters WHERE no = :no
 UPDATE dead_letters SET state = :state, resolved_at = :resolved_at, resolved_by = :resolved_by, resolved_why = :resolved_why
 WHERE no = :no AND state = 'open'
 
--- name: counts
-SELECT state, count(*) AS number, min(died_at) AS oldest_at FROM dead_letters GROUP BY state ORDER BY state
-
 -- name: of_message
 -- Refused messages are left out, because their answer gives the reason.
 SELECT no, origin, code, field, text, place, attempts, died_at, state, resolved_at, resolved_by, resolved_why FROM dead_letters

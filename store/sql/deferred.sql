@@ -88,9 +88,6 @@ UPDATE deferred SET due_at = :now WHERE waits_for IN (SELECT value FROM json_eac
 -- name: wake postgres
 UPDATE deferred SET due_at = :now WHERE waits_for IN (SELECT jsonb_array_elements_text(CAST(:things AS jsonb)))
 
--- name: count
-SELECT count(*) AS number FROM deferred
-
 -- name: overdue
 -- Since when a message is due although no process handles it. A message that waits behind another one has no time of its own.
 SELECT d.due_at FROM deferred d WHERE d.due_at <= :now AND (d.leased_until IS NULL OR d.leased_until <= :now)

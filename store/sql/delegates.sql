@@ -51,9 +51,11 @@ WHERE (l.delegate_id = :account_id OR l.supervisor_id = :account_id) AND l.state
 
 -- name: roster_since
 -- Rule 23: When a supervisor last confirmed the list, or else approved its first delegate. NULL if the list is empty.
+-- Closed accounts do not count as delegates.
 SELECT coalesce(max(confirmed_at), min(decided_at)) AS since
 FROM delegate_links LEFT JOIN roster_confirmations ON roster_confirmations.supervisor_id = delegate_links.supervisor_id
 WHERE delegate_links.supervisor_id = :supervisor_id AND state = 'approved'
+    AND NOT EXISTS (SELECT 1 FROM accounts AS d WHERE d.account_id = delegate_id AND (d.state IN ('revoked', 'deactivated')) IS TRUE)
 
 -- name: confirm
 INSERT INTO roster_confirmations (supervisor_id, confirmed_at) VALUES (:supervisor_id, :confirmed_at)
@@ -69,6 +71,7 @@ FROM delegate_links
 JOIN accounts AS supervisors ON supervisors.account_id = delegate_links.supervisor_id AND (supervisors.state = 'active') IS TRUE
 LEFT JOIN roster_confirmations ON roster_confirmations.supervisor_id = delegate_links.supervisor_id
 WHERE delegate_links.state = 'approved' AND supervisors.account_id > :after_id
+    AND NOT EXISTS (SELECT 1 FROM accounts AS d WHERE d.account_id = delegate_id AND (d.state IN ('revoked', 'deactivated')) IS TRUE)
 GROUP BY supervisors.account_id, supervisors.email, supervisors.first_name, supervisors.last_name, confirmed_at
 HAVING COALESCE(confirmed_at, min(delegate_links.decided_at)) < :before
 ORDER BY supervisors.account_id LIMIT :most

@@ -9,7 +9,7 @@ WHERE prescriber = :owner AND prescriber <> '' AND ends_on >= :today AND due_on 
     AND mark > :after AND :only IN ('', patient_id)
     AND NOT EXISTS (SELECT 1 FROM reviews AS r WHERE CAST(:state AS TEXT) = 'open'
         AND r.patient_key = substr(treatments.patient_id, 1, 32) AND r.reviewed_on = :today
-        AND r.part = substr(treatments.patient_id, 33)
+        AND substr(treatments.patient_id, 33) IN ('', r.part)
         AND instr(' ' || r.prescriber_dea || ' ' || r.prescriber_npi || ' ' || r.prescriber_others || ' ', ' ' || treatments.prescriber || ' '))
 ORDER BY mark LIMIT :most
 
@@ -26,16 +26,18 @@ WHERE t.ends_on >= :today AND t.due_on <= :due_to
     AND t.due_on || ' ' || t.began_on || ' ' || t.patient_id > :after AND CAST(:only AS TEXT) IN ('', t.patient_id)
     AND NOT EXISTS (SELECT 1 FROM reviews AS r WHERE CAST(:state AS TEXT) = 'open'
         AND r.patient_key = substr(t.patient_id, 1, 32) AND r.reviewed_on = :today
-        AND r.part = substr(t.patient_id, 33)
+        AND substr(t.patient_id, 33) IN ('', r.part)
         AND t.prescriber = ANY (ARRAY[r.prescriber_dea, r.prescriber_npi] || string_to_array(r.prescriber_others, ' ')))
 ORDER BY mark LIMIT :most
 
 -- name: alerts
 -- Rule 29: The clinical alerts of a prescriber that were raised or continued since a day, the latest first.
+-- The state 'open' leaves out those whose report was viewed since the prescriber was last notified.
 SELECT a.raised_on || ' ' || a.patient_id || ' ' || a.rule AS mark, a.patient_id, a.rule, a.raised_on, a.is_doubtful,
-    a.has_doubted_fill
+    a.has_doubted_fill, a.viewed_on >= a.noticed_on AS is_viewed
 FROM clinical_alerts AS a
 WHERE a.prescriber = :owner AND (a.raised_on >= :alerts_since OR a.continued_on >= :alerts_since)
+    AND (CAST(:state AS TEXT) <> 'open' OR a.viewed_on < a.noticed_on)
     AND a.raised_on || ' ' || a.patient_id || ' ' || a.rule < :after AND CAST(:only AS TEXT) IN ('', a.patient_id)
 ORDER BY mark DESC LIMIT :most
 
@@ -93,7 +95,7 @@ WHERE p.seq = :seq AND p.is_alone = 1 AND z.dispenser = p.dispenser AND z.seq = 
 -- name: open_errors
 -- Rule 47: The records of a sender that need a correction, the latest first.
 SELECT e.no AS mark, e.seq, e.dispenser, e.prescription_number, e.filled_on, e.fill_number, e.partial_fill, e.checks, e.reported_on,
-    e.problem, s.transaction_control AS "transaction", s.file_name
+    e.problem, e.awaited_records, s.transaction_control AS "transaction", s.file_name
 FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
 WHERE e.sender = :owner AND s.contact = '' AND e.corrected_at IS NULL AND e.no < :after AND CAST(:only AS TEXT) IN ('', e.prescription_number)
     AND e.problem <> 'missing_days'
@@ -102,7 +104,7 @@ ORDER BY e.no DESC LIMIT :most
 -- name: open_errors_of_pharmacy
 -- An error has no dispenser if the pharmacy's numbers were wrong. It still belongs to the only pharmacy of its file.
 SELECT e.no AS mark, e.seq, e.dispenser, e.prescription_number, e.filled_on, e.fill_number, e.partial_fill, e.checks, e.reported_on,
-    e.problem, s.transaction_control AS "transaction", s.file_name
+    e.problem, e.awaited_records, s.transaction_control AS "transaction", s.file_name
 FROM submission_pharmacies AS p JOIN open_errors AS e ON e.seq = p.seq AND (e.dispenser = p.number OR p.is_alone = 1)
     JOIN submissions AS s ON s.no = p.submission_no
 WHERE p.dispenser = :owner AND e.corrected_at IS NULL AND e.no < :after AND CAST(:only AS TEXT) IN ('', e.prescription_number)

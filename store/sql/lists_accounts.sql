@@ -13,6 +13,14 @@ SELECT no AS mark, account_id, email, role, state, first_name, last_name, phone,
     password_expires_on
 FROM accounts WHERE state = :state AND no < :after ORDER BY no DESC LIMIT :most
 
+-- name: unused
+-- Accounts whose last use was before a day, and those without any use that were approved before it.
+SELECT no AS mark, account_id, email, role, state, first_name, last_name, phone, facility, job, employment, approved_at,
+    password_expires_on
+FROM accounts AS a WHERE no < :after AND CAST(:state AS TEXT) IN ('', state)
+    AND coalesce((SELECT used_on < :unused_since FROM last_uses WHERE account_id = a.account_id), a.approved_at < :approved_before)
+ORDER BY no DESC LIMIT :most
+
 -- name: found sqlite
 -- Accounts with all the words in their address or name, also the name on the form, or with a number. The newest come first.
 SELECT a.no AS mark, a.account_id, a.email, a.role, a.state, a.first_name, a.last_name, a.phone, a.facility, a.job, a.employment,
@@ -29,6 +37,8 @@ WHERE a.no < :after AND :state IN ('', a.state) AND (
     OR a.account_id IN (SELECT account_id FROM held_credentials WHERE credential IN ('dea', 'license') AND number_key = :number)
     OR a.account_id IN (SELECT account_id FROM held_credentials WHERE credential = 'csp' AND match_key = :csp)
     OR a.account_id IN (SELECT account_id FROM further_dea_numbers WHERE is_removed = 0 AND number_key = :number))
+    AND (CAST(:unused_since AS TEXT) = '' OR
+        coalesce((SELECT used_on < :unused_since FROM last_uses WHERE account_id = a.account_id), a.approved_at < :approved_before))
 ORDER BY a.no DESC LIMIT :most
 
 -- name: found postgres
@@ -42,6 +52,8 @@ WHERE a.no < :after AND CAST(:state AS TEXT) IN ('', a.state) AND (
     OR a.account_id IN (SELECT account_id FROM held_credentials WHERE credential IN ('dea', 'license') AND number_key = :number)
     OR a.account_id IN (SELECT account_id FROM held_credentials WHERE credential = 'csp' AND match_key = :csp)
     OR a.account_id IN (SELECT account_id FROM further_dea_numbers WHERE is_removed = 0 AND number_key = :number))
+    AND (CAST(:unused_since AS TEXT) = '' OR
+        coalesce((SELECT used_on < :unused_since FROM last_uses WHERE account_id = a.account_id), a.approved_at < :approved_before))
 ORDER BY a.no DESC LIMIT :most
 
 -- name: standing
@@ -54,11 +66,14 @@ SELECT cause, since_at, until_on FROM suspensions WHERE account_id = :account_id
 
 -- name: credentials
 -- lapses_on is NULL if the licensing system has not reported the number.
-SELECT held.credential AS credential, held.number_key AS number, credentials.lapses_on, 0 AS is_further FROM held_credentials AS held
+SELECT held.credential AS credential, held.number_key AS number, credentials.lapses_on, 0 AS is_further,
+    credentials.status, credentials.source, credentials.listed_on
+FROM held_credentials AS held
 LEFT JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
 WHERE held.account_id = :account_id
 UNION ALL
-SELECT 'dea', f.number_key, (SELECT lapses_on FROM credentials WHERE credential = 'dea' AND number_key = f.number_key), 1
+SELECT 'dea', f.number_key, (SELECT lapses_on FROM credentials WHERE credential = 'dea' AND number_key = f.number_key), 1,
+    'active', 'message', ''
 FROM further_dea_numbers AS f
 WHERE is_removed = 0 AND f.account_id = :account_id AND NOT EXISTS (SELECT 1 FROM held_credentials AS held
     WHERE held.account_id = f.account_id AND held.credential = 'dea' AND held.number_key = f.number_key)

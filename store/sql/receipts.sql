@@ -10,6 +10,9 @@ UPDATE inbox SET (after_seq, line_no, taken_at, arrived_at) = (
     WHERE b.no = :no AND b.sender = inbox.sender AND b.message_id = inbox.message_id)
 WHERE seq = :seq
 
+-- name: recover
+UPDATE inbox SET taken_at = :taken_at, arrived_at = :arrived_at WHERE seq = :seq
+
 -- name: keep_header
 UPDATE inbox SET made_at = :made_at WHERE seq = :seq
 

@@ -26,7 +26,7 @@ WHERE locktype = 'relation' AND relation = CAST('inbox' AS regclass) AND mode = 
 -- The message of the last record on the page. Returns no row if there are fewer records.
 SELECT seq FROM dispensations WHERE seq > :after AND seq <= :upto ORDER BY seq LIMIT 1 OFFSET :most
 
--- name: changed
+-- name: changed sqlite
 -- The present content of the records that a span added, revised or voided.
 -- known_as is the patient key of the record's written form, if that form is stored. It may be NULL for unusual spellings.
 SELECT {fill}, state, revision, (SELECT i.patient_key FROM patient_identities AS i
@@ -39,6 +39,21 @@ UNION ALL
 SELECT {d.fill}, d.state, d.revision, NULL
 FROM dispensation_versions AS v JOIN dispensations AS d
     ON {d.fill_key = v.fill_key}
+WHERE (v.superseded_by_seq, v.patient_born_on, v.prescription_number) >= (:from_seq, :from_born_on, :from_number)
+    AND (v.superseded_by_seq, v.patient_born_on, v.prescription_number) < (:to_seq, :to_born_on, :to_number)
+
+-- name: changed postgres
+-- The planner overestimates a span. With a plain join, it could scan all records to find the revised ones.
+SELECT {fill}, state, revision, (SELECT i.patient_key FROM patient_identities AS i
+    WHERE i.born_on = patient_born_on AND i.is_animal = 0 AND i.last_name = upper(patient_last_name)
+        AND i.first_name = upper(patient_first_name) AND i.gender = patient_gender AND i.zip = substr(patient_zip, 1, 5)
+    LIMIT 1) AS known_as
+FROM dispensations WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
+    AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
+UNION ALL
+SELECT {d.fill}, d.state, d.revision, NULL
+FROM dispensation_versions AS v
+CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = v.fill_key} OFFSET 0) AS d
 WHERE (v.superseded_by_seq, v.patient_born_on, v.prescription_number) >= (:from_seq, :from_born_on, :from_number)
     AND (v.superseded_by_seq, v.patient_born_on, v.prescription_number) < (:to_seq, :to_born_on, :to_number)
 

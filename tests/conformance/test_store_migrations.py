@@ -104,4 +104,37 @@ async def test_migration_0112_lets_the_latest_report_count_for_all_forms_of_a_cs
         await store.migrate()
     await store.migrate()
     held = await store.read(lambda tx: credentials.list_for_account(tx, "DOC"))
-    assert held == [credentials.HeldCredential("DOC", "csp", date(2026, 2, 1))]
+    assert held == [credentials.HeldCredential("DOC", "csp", date(2026, 2, 1), "revoked")]
+
+
+_BEFORE_0190 = """
+INSERT INTO inbox (sender, message_id, kind, digest, body_bytes, state, traceparent, received_at)
+VALUES ('a', '1', 'import.licenses', '', 0, 'done', '', ''), ('a', '2', 'credential.changed', '', 0, 'done', '', '');
+INSERT INTO origins (seq, sender, message_id, kind, body_bytes, received_at)
+VALUES (77, 'a', '3', 'credential.roster_received', 0, '');
+INSERT INTO credentials (credential, number_key, status, lapses_on, as_of, holder_name, holder_email, holder_email_key, npi, seq)
+VALUES ('csp', '1', 'active', '2027-02-28', '1970-01-01T00:00:00+00:00', '', '', '', '', 1),
+    ('csp', '2', 'active', '2027-02-28', '2026-05-01T12:00:00+00:00', 'Kim', '', '', '', 2),
+    ('csp', '3', 'active', '2027-02-28', '2026-05-01T12:00:00+00:00', '', '', '', '', 77),
+    ('csp', '4', 'revoked', '2026-05-01', '2026-05-01T12:00:00+00:00', '', '', '', '', 1),
+    ('csp', '5', 'active', '9999-12-31', '2026-05-01T12:00:00+00:00', '', '', '', '', 1);
+"""
+
+
+async def test_migration_0190_tells_the_rows_of_a_list_from_those_of_a_message(open_store, monkeypatch):
+    store = await open_store()
+    engine = "sqlite" if isinstance(store, sqlite.SqliteStore) else "postgres"
+    before = [migration for migration in migrations(engine) if migration[0] < "0190"]
+    with monkeypatch.context() as patch:
+        patch.setattr(f"store.{engine}.migrations", lambda _: [*before, ("rows", _BEFORE_0190)])
+        await store.migrate()
+    await store.migrate()
+    statuses = [await store.read(lambda tx, number=number: credentials.csp_status(tx, number)) for number in "12345"]
+    may_1 = date(2026, 5, 1)
+    assert [(status.source, status.listed_on, status.lapses_on) for status in statuses] == [
+        ("list", None, date(2027, 3, 1)),
+        ("message", None, date(2027, 2, 28)),
+        ("list", may_1, date(2027, 3, 1)),
+        ("list", may_1, may_1),
+        ("list", may_1, date.max),
+    ]

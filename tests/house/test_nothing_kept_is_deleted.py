@@ -19,6 +19,7 @@ MAY_GO = frozenset(
         "alarms", "attempts", "dead_letters", "deferred", "flow", "inbox", "login_failures", "outbox", "password_resets",
         "journal_changes", "journal_notes", "paused", "processes", "sealings", "sign_ins", "sessions", "entry_links",
         "second_factors", "publishers", "attempt_log", "backlog", "backlog_bodies", "sweeps_begun",
+        "journal_record_ids", "roster_reminders",
     }
 )  # fmt: skip
 """Tables of the message system. Old rows may be deleted."""
@@ -105,7 +106,7 @@ def test_rule_62_no_statement_and_no_migration_empties_a_table(engine: Engine) -
 
 
 def test_rule_62_no_code_holds_a_deletion_of_its_own() -> None:
-    """SQL stands in store/sql; the only exception empties a staging table of the same transaction."""
+    """SQL stands in store/sql; the exceptions are a transaction's staging table and the integrity check's temporary file."""
     found = set()
     for path in committed("*.py"):
         if path.relative_to(ROOT).parts[0] not in FLOORS:
@@ -113,7 +114,10 @@ def test_rule_62_no_code_holds_a_deletion_of_its_own() -> None:
         for node in ast.walk(ast.parse(path.read_text())):
             if isinstance(node, ast.Constant) and isinstance(node.value, str) and _is_deletion(node.value):
                 found.add((path.name, node.value.strip()))
-    assert found <= {("postgres.py", "TRUNCATE")}
+    assert found <= {
+        ("postgres.py", "TRUNCATE"),
+        ("cross_check.py", "DELETE FROM items WHERE bucket >= ? AND bucket < ?"),
+    }
 
 
 def _is_deletion(text: str) -> bool:

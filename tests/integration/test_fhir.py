@@ -28,7 +28,7 @@ ASK = "/fhir/Patient/$pdmp-history"
 
 @pytest.fixture
 async def doctor(client: Client, site: Site) -> AsyncIterator[Client]:
-    """Dr. Ada Sample has the NPI of the example, and a delegate. Her patient Robin has one fill."""
+    """Dr. Ada Sample has the NPI of the example, and a delegate. Her patient Casey has one fill."""
     async with factory.open_store(site.settings()) as store:
         await open_account(store, "ADA", npi="1234567893", dea="AS1234563")
         await open_account(store, "LEE", DELEGATE)
@@ -39,7 +39,7 @@ async def doctor(client: Client, site: Site) -> AsyncIterator[Client]:
         body = record(
             "701",
             filled_on=factory.now().date() - timedelta(days=7),
-            patient={"first_name": "ROBIN"},
+            patient={"first_name": "CASEY", "last_name": "JUNIPER", "date_of_birth": "1975-04-28"},
             dosage_units="01",
         )
         message = DispensationRecordSubmitted.model_validate(body, strict=False)
@@ -79,22 +79,22 @@ async def test_a_health_record_system_gets_the_history(doctor: Client, site: Sit
     asked_by = site.counted.rows("SELECT requester_id, on_behalf_of, state FROM history_requests ORDER BY no")
     assert asked_by == [("ADA", "", "complete"), ("LEE", "ADA", "complete")]
 
-    similar = json.loads(EXAMPLE.replace("Robin", "Robbin"))
+    similar = json.loads(EXAMPLE.replace("Casey", "Cassey"))
     similar["parameter"].append({"name": "list-persons", "valueBoolean": True})
     reply = await doctor.send(ASK, json.dumps(similar).encode())
     request_id, person, _ = reply.body["parameter"]
     assert outcome(reply) == (200, "multiple-matches")
-    assert person["part"][1]["resource"]["name"][0]["given"] == ["ROBIN"]
+    assert person["part"][1]["resource"]["name"][0]["given"] == ["CASEY"]
     similar["parameter"] += [request_id, {"name": "person", "valuePositiveInt": person["part"][0]["valuePositiveInt"]}]
     assert "Oxycodone" in json.dumps((await doctor.send(ASK, json.dumps(similar).encode())).body)
     request_id["valueString"] = "another"
     assert outcome(await doctor.send(ASK, json.dumps(similar).encode())) == (400, "invalid")
 
     for old, new, expected in (
-        ("Robin", "Robbin", (200, "multiple-matches")),
-        ('Example", "given": ["Robin', 'Zweig", "given": ["Olga', (200, "informational")),
+        ("Casey", "Cassey", (200, "multiple-matches")),
+        ('Juniper", "given": ["Casey', 'Zweig", "given": ["Olga', (200, "informational")),
         ("1234567893", "1999999992", (200, "forbidden")),
-        ("1980-01-01", "2980-01-01", (400, "invalid")),
+        ("1975-04-28", "2975-04-28", (400, "invalid")),
     ):
         assert outcome(await doctor.send(ASK, EXAMPLE.replace(old, new).encode())) == expected, new
     assert outcome(await doctor.send(ASK, b"{}")) == (400, "invalid")

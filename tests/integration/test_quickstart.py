@@ -87,21 +87,18 @@ def read_sample(message_type: str) -> dict[str, object]:
     return json.loads((ROOT / f"messages/samples/{message_type}.json").read_text("utf-8"))
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.server
 def test_the_quickstart_runs(local_site: LocalSite) -> None:
     run_page(ROOT / "docs/quickstart.md", local_site)
     local_site.wait_for_mail("submission.status_report", "pharmacy@example.org")
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.server
 def test_the_registration_example_runs_twice(local_site: LocalSite) -> None:
     run_page(REGISTRATION_PAGE, local_site)
     run_page(REGISTRATION_PAGE, local_site)
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.server
 async def test_the_samples_register_and_approve_a_pharmacist(local_site: LocalSite) -> None:
     """Only the sealed values are replaced. The two samples about a document are repeated for the second document."""

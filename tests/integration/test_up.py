@@ -99,7 +99,6 @@ def pmp(folder: Path, variables: Mapping[str, str], *argv: str) -> tuple[int, st
     return asyncio.run(run_pmp(argv, environment(folder, **variables), cwd=folder))[:2]
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.server
 def test_an_operator_works_beside_it_ends_it_and_starts_it_again(tmp_path: Path) -> None:
     """A gzipped file is taken, status and doctor answer, and nothing that was started outlives Ctrl-C.
@@ -151,7 +150,6 @@ def test_an_operator_works_beside_it_ends_it_and_starts_it_again(tmp_path: Path)
     assert_nothing_runs(tmp_path)
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.server
 def test_a_terminal_shows_the_summary_without_routine_log_lines(tmp_path):
     """The file is stored by the child process, which must be as quiet as its parent."""

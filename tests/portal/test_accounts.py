@@ -4,6 +4,7 @@ from datetime import timedelta
 
 from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountFactorAdded
+from tests.helpers.databases import change
 from tests.helpers.sessions import RECOVERY_CODES, SEED
 from tests.portal.people import ADMIN, OFFICER
 
@@ -51,6 +52,17 @@ async def test_each_decision_is_confirmed_takes_effect_once_and_stays_in_the_his
         await portal.mail(officer.email, notice)
     assert (await browser.open(f"{home}/suspend")).path == home
     assert "Suspend account" not in (await opened(browser, admin)).text
+
+
+async def test_the_list_can_be_filtered_by_last_use(portal):
+    gone, present = await portal.person(), await portal.person()
+    await portal.browser(present)
+    await change(portal.store, "UPDATE accounts SET approved_at = '2019-03-04' || substr(approved_at, 11)")
+    browser = await portal.browser(await portal.person(ADMIN))
+    await browser.open("/admin/accounts")
+    await browser.press("Search", {"Last use": "Not in the last 180 days"})
+    assert (gone.email in browser.text, present.email in browser.text) == (True, False)
+    assert "Last use Not recorded" in (await browser.follow(gone.name)).text
 
 
 async def test_bad_searches_and_unknown_addresses_are_explained_and_others_are_refused(portal):

@@ -49,6 +49,21 @@ async def test_whoever_may_administer_gets_the_e_mails_once_and_nobody_else(tmp_
         assert got(unnamed, "ticket.target_missed") and not got(gone, "ticket.target_missed")
 
 
+async def test_the_task_about_missing_searches_leads_to_the_marked_prescriptions(portal):
+    doctor, admin = await portal.person(), await portal.person(ADMIN)
+    await know_drugs(portal.store)
+    await fills(portal, doctor, "Maria", "Quill", (5, 2), product_id=OPIOID)
+    await portal.catch_up()
+    staff = await page_of(portal, admin, "/admin/today")
+    await staff.follow(f"View prescriptions of {doctor.name}")
+    await staff.press("View prescriptions", {"Reason": "A task on the dashboard"})
+    own = await page_of(portal, doctor, "/activity")
+    await own.press("View prescriptions")
+    for text in (staff.text, own.text):
+        assert "2 fills are marked" in text
+        assert text.count("No matching search written") == 2
+
+
 async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     doctor, admin, applicant = await portal.person(), await portal.person(ADMIN), await portal.applicant(ADMIN)
     await know_drugs(portal.store)
@@ -69,7 +84,8 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     ):
         assert row in staff.text
     assert re.search(
-        rf"Prescribers cannot see this list. {doctor.name}: \d+ prescriptions? \(most recent: \w+ \d+, ", staff.text
+        rf"Prescribers cannot see this list, but [^.]+. {doctor.name}: \d+ prescriptions? \(most recent: \w+ \d+, ",
+        staff.text,
     )
     assert not re.search("[0-9a-f]{32}", staff.text)
     await staff.open(re.search(r'href="(/alerts/posted/\w+)"', staff.response.text)[1])

@@ -4,6 +4,7 @@ import asyncio
 import json
 import logging
 from contextlib import asynccontextmanager
+from datetime import timedelta
 from unittest.mock import Mock
 
 import httpx2
@@ -185,7 +186,7 @@ async def test_rule_123_the_workers_hold_a_launch_to_its_user_and_request(clinic
         await Sender(portal.site, first.secret, first.form_id).send(HistoryRequested, search | new)
 
 
-async def test_only_an_active_user_who_treats_and_has_accepted_the_terms_gets_a_session(clinic_on_each_store):
+async def test_only_an_active_user_who_treats_gets_a_session(clinic_on_each_store):
     clinic, portal = clinic_on_each_store, clinic_on_each_store.portal
     colleague, delegate = await portal.person(), await portal.person(DELEGATE, supervisor=clinic.doctor)
     for user, why in [
@@ -205,10 +206,54 @@ async def test_only_an_active_user_who_treats_and_has_accepted_the_terms_gets_a_
         await portal.does(DelegateUnlinked, **link, supervisor=supervisor.email)
     clinic.assert_nothing_searched(await clinic.launch(user=practitioner(delegate)), "exactly one", requests=1)
 
+
+async def publish_terms(portal, version, days_ahead=0):
+    effective_on = portal.today + timedelta(days=days_ahead)
+    text = f"Text {version} <b>"
     await portal.does(
-        AccountTermsPublished, version="2", effective_on=portal.today, administrator=ADMINISTRATOR, text="New."
+        AccountTermsPublished, version=version, effective_on=effective_on, administrator=ADMINISTRATOR, text=text
     )
-    clinic.assert_nothing_searched(await clinic.launch(), "terms of use", requests=1)
+
+
+async def test_new_terms_are_accepted_inside_the_launch_before_any_patient_data(clinic_on_each_store):
+    clinic, portal = clinic_on_each_store, clinic_on_each_store.portal
+    delegate = await portal.person(DELEGATE, supervisor=clinic.doctor)
+    await publish_terms(portal, "2")
+    page = await clinic.launch(user=practitioner(delegate), browser=await clinic.browser())
+    assert (page.title, "Text 2 <b>" in page.text) == ("Accept the terms of use", True)
+    assert "Aspen" not in page.response.text
+    assert clinic.ehr.url in ancestors(page)
+    assert (await page.press("Accept and view report")).errors
+    assert (clinic.count("history_requests"), clinic.count("refused_queries")) == (0, 0)
+
+    click = page.filled("Accept and view report", {"I have read": True})
+    assert fill_count(await page.send(click)) == 2
+    assert fill_count(await (await page.send(click)).follow("View report")) == 2  # a double click
+    assert portal.counted.rows("SELECT account_id FROM terms_acceptances WHERE version = '2'") == [(delegate.id,)]
+    assert portal.counted.rows("SELECT reviewer_id, prescriber_id FROM reviews") == [(delegate.id, clinic.doctor.id)]
+    assert (await page.open("/account")).title == "Sign in"
+    assert fill_count(await clinic.launch(user=practitioner(delegate))) == 2
+
+
+async def test_the_back_end_rejects_the_search_of_a_launch_until_the_terms_are_accepted(clinic):
+    await publish_terms(clinic.portal, "2")
+    keys = keys_of(await clinic.launch())
+    launch = {"session": session_hash(keys.session.text), "request_id": keys.request_id}
+    user = (await clinic.portal.does(SessionChecked, **launch)).result
+    assert (user["terms_to_accept"], user["rights"]) == ("2", [])
+    sam = {"last_name": "Aspen", "first_name": "Sam", "date_of_birth": BORN_ON}
+    search = {"requester": clinic.doctor.id, "is_current_patient": True, "patient": sam}
+    assert await refusal(clinic.portal, HistoryRequested, **search, **launch) == "terms_not_accepted"
+    assert clinic.count("history_requests") == 0
+
+
+async def test_a_launch_never_accepts_a_version_that_it_did_not_show(clinic):
+    await publish_terms(clinic.portal, "2", days_ahead=-1)
+    page = await clinic.launch()
+    await publish_terms(clinic.portal, "3")
+    assert "Text 3" in (await page.press("Accept and view report", {"I have read": True})).text
+    assert clinic.portal.counted.rows("SELECT version FROM terms_acceptances WHERE version IN ('2', '3')") == []
+    assert fill_count(await page.press("Accept and view report", {"I have read": True})) == 2
 
 
 async def test_each_choice_of_two_open_charts_reaches_its_own_patient_through_any_process(clinic):

@@ -4,11 +4,14 @@ import pytest
 
 from messages.errors import Misconfigured
 from notifier.styles import theme
+from tests.helpers.site import SEALING_KEY
 from tests.portal.in_process import portal_in
 from tests.portal.patients import asking
 from tests.portal.people import ADMIN
+from tests.portal.registrations import png
 from workers.portal.navigation import current_link
 from workers.settings import load_settings
+from workers.startup.portal_role import portal_settings
 
 
 def marked(browser, attribute):
@@ -27,6 +30,31 @@ async def test_visitors_learn_whose_service_it_is_even_while_the_workers_are_awa
             assert (browser.status, browser.title) == (200, link)
         for path in "/", "/sign-in", "/no-such-page":
             assert announcement in (await browser.open(path)).page.all("header")[0].text
+
+
+async def test_the_header_shows_the_logo_only_if_there_is_one(tmp_path, portal):
+    logo = tmp_path / "seal.png"
+    logo.write_bytes(png("seal"))
+    without_logo = await (await portal.browser()).open("/")
+    assert not without_logo.page.all("img")
+    assert (await without_logo.open("/logo")).status == 404
+    (tmp_path / "other").mkdir()
+    async with portal_in(tmp_path / "other", portal_logo=logo) as other:
+        browser = await (await other.browser()).open("/")
+        (image,) = browser.page.all("header")[0].all("img")
+        response = (await browser.open(image.get("src"))).response
+        assert (response.headers["content-type"], response.content) == ("image/png", png("seal"))
+
+
+@pytest.mark.parametrize(
+    "content", [None, b"", b"%PDF-1.7", png("seal") + bytes(100_000)], ids=["missing", "empty", "pdf", "large"]
+)
+def test_an_unusable_logo_is_refused(tmp_path, content):
+    logo = tmp_path / "seal.png"
+    if content is not None:
+        logo.write_bytes(content)
+    with pytest.raises(Misconfigured, match="PMP_PORTAL_LOGO"):
+        portal_settings(load_settings(sealing_keys={"k1": SEALING_KEY}, portal_logo=logo))
 
 
 def test_a_long_announcement_is_refused():

@@ -71,6 +71,7 @@ async def test_a_one_time_link_opens_tickets_and_nothing_else(portal):
     await browser.open(link)
     assert (await browser.press("Continue", {"Link from": link})).path == "/tickets"
     assert [(await browser.open(path)).status for path in ("/account/password", "/account/factor")] == [403, 403]
+    assert "sign in with your password" in browser.text
     second = await (await portal.browser()).open(link)
     assert (await second.press("Continue", {"Link from": link})).title == "This link is no longer valid"
 

@@ -59,5 +59,5 @@ async def test_an_upgrade_during_a_mail_outage_sends_one_current_reminder(empty_
         practice = Practice(Bench(store, factory.build_programme(settings)))
         first_on = STOPPED_ON + days_down * DAY
         sent = await practice.run_days(first_on, first_on + 3 * DAY, "review_due", "password_expiry")
-        assert sent == {first_on: ["3 PMP reviews overdue"]}
+        assert sent == {first_on: ["3 PMP reviews overdue, the oldest since June 10"]}
         assert not await practice.has_mail_held_alert()

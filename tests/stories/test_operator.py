@@ -15,8 +15,6 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-import pytest
-
 from messages.mail import MailBounced
 from messages.ticket import TicketOpened
 from tests.helpers.forked import run_pmp
@@ -51,7 +49,6 @@ async def pmp(system: RunningSystem, *argv: str) -> Printed:
     return shown
 
 
-@pytest.mark.timeout(240)  # twenty commands, each a process of its own
 async def test_an_operator_at_three_in_the_morning(settle: Settle) -> None:
     """Play the whole story."""
     both = {GATEWAY: ("ticket.*", "mail.*"), LABORATORY: ("ticket.*",)}
@@ -91,7 +88,7 @@ async def reads_the_status(system: RunningSystem) -> None:
     assert "(invalid)" not in shown.out, "the gateway was told; no operator can mend its message"
     assert "2 messages failed" in shown.out
     assert "→ `pmp dead-letters list`" in shown.out
-    assert "→ `pmp outbox list --state refused`" in shown.out
+    assert "pmp outbox list" not in shown.out, "an address that does not exist is no task for an operator"
     queues = [line.split() for line in shown.out.splitlines() if line.startswith("pmp.")]
     assert ["pmp.ticket", "0", "1"] in queues
     assert {tuple(numbers) for _, *numbers in queues} == {("0", "1")}

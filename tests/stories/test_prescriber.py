@@ -112,7 +112,8 @@ async def is_reminded_on_the_right_days(system: RunningSystem) -> None:
     await digests(system)
     for days_left in (15, 14, 13, 8, 7, 6, 2, 1, 0):
         await system.day_comes(DUE_ON - timedelta(days=days_left))
-        wanted = ["2 PMP reviews due soon"] if days_left in (13, 6, 0) else []
+        due_soon = [f"2 PMP reviews due, the first on {DUE_ON:%B} {DUE_ON.day}"]
+        wanted = {13: due_soon, 6: due_soon, 0: ["2 PMP reviews due today"]}.get(days_left, [])
         assert await digests(system) == wanted, days_left
     assert await reviews_in_the_portal(system) == {ROBIN, JULES}
 
@@ -138,7 +139,8 @@ async def a_delegate_reviews_one(system: RunningSystem) -> None:
     assert await reviews_in_the_portal(system) == {JULES}
     for days in (7, 8, 9):
         await system.day_comes(DUE_ON + timedelta(days=days))
-        assert await digests(system) == (["1 PMP review overdue"] if days == 8 else []), days
+        overdue = f"1 PMP review overdue since {DUE_ON:%B} {DUE_ON.day}"
+        assert await digests(system) == ([overdue] if days == 8 else []), days
 
 
 async def a_voided_record_ends_the_other(system: RunningSystem) -> None:

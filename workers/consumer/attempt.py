@@ -2,8 +2,6 @@
 
 A *deferred* message waits in the store, for a retry or for a *prerequisite* (something that must exist first, such as a
 pharmacy's registration). A *dead letter* is a message that we have given up on. It is stored so that an operator can replay it.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -24,7 +22,7 @@ from store.messaging.backlog import SenderBatch
 from store.messaging.dead_letters import Origin, Reason
 from store.messaging.deferred import CHECK_AGAIN, Deferred
 from store.operations.overview import RETRIED
-from workers.consumer.sources import BacklogTurn, DeferredRow, Redelivery, Source
+from workers.consumer.sources import BacklogTurn, DeferredRow, Recovery, Redelivery, Source
 from workers.infrastructure.logs import find_code_location
 
 OUTAGE_ERRORS = (Transient, StoreUnusable)
@@ -53,14 +51,18 @@ class Attempt:
     """The stored row, if this is a deferred message."""
     turn: SenderBatch | None = None
     """The leased batch, if the messages come from one sender's backlog."""
+    recovered_at: datetime | None = None
+    """The present time, if the messages were lost in a database failover and are processed as of ``received_at``."""
     source: Source = field(init=False, compare=False, repr=False)
-    """Where the messages come from. It is derived from the three fields above."""
+    """Where the messages come from. It is derived from the four fields above."""
 
     def __post_init__(self) -> None:
         if self.deferred is not None:
             source: Source = DeferredRow(self.deferred)
         elif self.turn is not None:
             source = BacklogTurn(self.turn)
+        elif self.recovered_at is not None:
+            source = Recovery(self.received_at, self.recovered_at)
         elif self.is_counted:
             source = Redelivery(lost_attempts=self.number - 1)
         else:
@@ -111,7 +113,6 @@ class Wait:
     @property
     def is_retry(self) -> bool:
         """Return whether the message waits because an attempt failed. The next one comes soon, so there is no interim reply."""
-        # ``RETRIED`` has the codes for a write conflict and for a bug in a handler.
         return self.code in RETRIED
 
 

@@ -1,11 +1,7 @@
 """Implement ``pmp up``, which starts everything with one command: broker, queues, database and all worker roles.
 
-A "site" is one installation, represented by its settings. It is "private" if no broker is configured: a local
-development site that starts its own RabbitMQ and gets sample data. The "entrance" is the HTTP API, and the console is
-the operators' web page. Clients encrypt passwords to the public half of the sealing key. ``say`` is a callback that
-prints a line for the user.
-
-Rule numbers refer to docs/rules.md.
+A site is "private" if no broker is configured: a local development site that starts its own RabbitMQ and gets sample
+data.
 """
 
 from __future__ import annotations
@@ -101,6 +97,7 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False, quiet: b
         # Each ``with_...`` function returns a copy of the settings that is completed for one component.
         site = with_sftp(base_site.model_copy(update={"entrance_listen": api_address}), is_private=is_private)
         site = with_portal(site, is_private=is_private, port_reservations=port_reservations)
+        site = _with_automatic_merges(site)
         # The programme has the state program's rules and the vault, which holds the private keys.
         programme = factory.build_programme(site)
         sealing_key = programme.vault.sealing_key
@@ -134,6 +131,13 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False, quiet: b
             async with portal_server, serve_sftp_if_configured(site, say):
                 await _run_roles(site, say, samples.logins, needs_fills=samples.needs_fills, quiet=quiet)
         say("Stopping after the messages in progress are finished.")
+
+
+def _with_automatic_merges(site: Settings) -> Settings:
+    """Merge patients automatically, as a new site with ``deploy/pmp.toml`` does, unless the setting was given."""
+    if "merge_same_patients" in site.programme.model_fields_set:
+        return site
+    return site.model_copy(update={"programme": site.programme.model_copy(update={"merge_same_patients": True})})
 
 
 async def _prepare_samples(

@@ -1,20 +1,12 @@
 """Build the portal's web application, and handle each request.
 
 A request passes these steps: check the session and the permission, read the form and its CSRF token, run the page
-function, and turn any failure into an error page. The "workers" are the back end, which the portal reaches through
-RabbitMQ.
+function, and turn any failure into an error page.
 
 A posted form is *stale* if the user signed in or out after it was shown. A stale form takes no effect. Its text is
 saved as an *unsent form* and is shown again when its author returns to the page. The result of every POST is cached and
 reached by a redirect (Post/Redirect/Get). Inputs that begin with an underscore, such as ``_form`` (the form's name),
 belong to the portal.
-
-``site`` holds what all requests share: the settings, the RabbitMQ connection and the clock. ``context.visitor`` is the
-signed-in user or None, ``context.secret`` is the secret in the session cookie, and ``context.posted.texts`` are the
-posted text inputs.
-
-``context.identity`` identifies the user across sessions. ``context.form_author`` is the identity to which the posted form was
-shown, and is empty if it was not shown in this browser. The error page shows the inputs in ``kept`` again.
 """
 
 from __future__ import annotations
@@ -35,7 +27,7 @@ from starlette.staticfiles import StaticFiles
 from messages.errors import Invalid, Malformed, Misconfigured, NotAuthorised, Transient
 from workers.infrastructure.logs import list_frames as stack_locations
 from workers.patient_report import embedded
-from workers.portal import cached_pages, unsent_forms, wording
+from workers.portal import cached_pages, documents, saved_schedule, unsent_forms, wording
 from workers.portal.acting import NotAllowed
 from workers.portal.form_data import SECRET_INPUT_PREFIX, read_form_data
 from workers.portal.forms import NOT_SENT
@@ -49,6 +41,10 @@ from workers.server_common.styles import stylesheet_route
 
 log = structlog.get_logger("pmp.portal")
 
+_LINK_IS_NOT_ENOUGH: Final = (
+    "Your one-time link does not open this page. If you have an account, please sign out and then sign in with "
+    "your password."
+)
 _ERROR_TEXTS: Final = {
     400: ("We could not process your form", "Please go back, reload the page and submit the form again."),
     403: (
@@ -88,8 +84,14 @@ def portal_app(site: Site) -> Starlette:
     async def no_such_page(request: Request, _: Exception) -> Response:
         return _render_error(RequestContext(site, request), 404)
 
+    async def send_logo(_: Request) -> Response:
+        if not site.settings.logo:
+            raise HTTPException(404)
+        return Response(site.settings.logo, media_type=documents.detect_media_type(site.settings.logo))
+
     routes.append(Route("/report.css", lambda _: Response(embedded.stylesheet(), media_type="text/css")))
     routes.append(stylesheet_route("workers.portal", "static/portal.css"))
+    routes.append(Route("/logo", send_logo))
     # These are the electronic health record systems (EHRs) that may open the portal from a chart.
     if site.settings.ehrs:
         from workers.portal.launch.routes import launch_routes  # noqa: PLC0415 - it needs the extra `oidc`
@@ -97,7 +99,6 @@ def portal_app(site: Site) -> Starlette:
         routes += launch_routes(site)
     return Starlette(
         routes=[*routes, Mount("/static", StaticFiles(packages=[("workers.portal", "static")]))],
-        # ``Guard`` checks the host name and adds the security headers. ``what`` is the name of this server.
         middleware=[Middleware(Guard, url=site.settings.url, what="portal", health_path="/health")],
         exception_handlers={HTTPException: no_such_page},
     )
@@ -134,6 +135,7 @@ async def _handle_request(site: Site, rate_limit: RateLimit, page: Page, request
         response = _render_error(context, 500)
     if context.next_secret != context.secret:  # The user signed in or out, so the cached pages must go.
         await cached_pages.delete_pages(context)
+        await saved_schedule.delete_schedule(context)
     if request.method == "POST":
         response = await cached_pages.cache_and_redirect(context, response)
     context.set_cookies(response)
@@ -285,6 +287,8 @@ def _redirect_to_prerequisite(context: RequestContext, page: Page, notice: str =
 def _render_error(context: RequestContext, status: int, title_and_text: tuple[str, str] | None = None) -> Response:
     """Return an error page. After a temporary failure it carries the form's input, so that the user can try again."""
     title, text = title_and_text or _ERROR_TEXTS.get(status, _ERROR_TEXTS[400])
+    if status == 403 and not title_and_text and context.visitor and context.visitor.holder == "link":
+        text = _LINK_IS_NOT_ENOUGH
     context.status = status
     context.forms = []  # Otherwise the error page would list the errors of the page's forms.
     inputs = context.posted.without_secrets() if status in (429, 503) else []

@@ -26,6 +26,7 @@ _LINKS: Final[tuple[tuple[str, str, Right], ...]] = (
     ("Statistics", "/admin/figures", "administer"),
     ("Help desk", "/admin/tickets", "support"),
     ("Patient search", "/search", "search"),
+    ("Schedule", "/schedule", "search"),
     ("Request history", "/requests", "search"),
     ("Cases", "/cases", "cases"),
     ("Patient search", "/search", "cases"),

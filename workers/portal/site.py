@@ -43,6 +43,8 @@ class PortalSettings:
     """The size limit of a file that a pharmacy uploads."""
     announcement: str = ""
     ehrs: tuple[Ehr, ...] = ()
+    logo: bytes = b""
+    """The image beside the program's name, if there is one."""
 
     @property
     def is_encrypted(self) -> bool:

@@ -98,6 +98,11 @@ class WebSettings(BaseSettings):
         max_length=300,  # more would push each page off a phone's screen
         description="Plain text above every portal page, such as a planned downtime. At most 300 characters.",
     )
+    portal_logo: Path | None = Field(
+        None,
+        description="A PNG or JPEG file of up to 100 KB, such as the state's seal, which the portal shows beside the "
+        "program's name.",
+    )
     portal_ehrs: Ehrs = Field(
         default_factory=dict,
         description="The EHRs that may open a patient report from a chart, by name. Each has fhir_url, issuer, "

@@ -36,6 +36,8 @@ from workers.settings import Settings
 
 _PUBLISH_ATTEMPTS = 2
 """A person waits for the page. The second attempt replaces a connection that was lost."""
+_LOGO_BYTES_MAX = 100_000
+"""Browsers may not cache anything from the portal, so they load the logo with every page."""
 
 
 async def run_portal(settings: Settings, on_ready: Callable[[], None]) -> None:
@@ -120,7 +122,7 @@ def portal_settings(settings: Settings) -> PortalSettings:
     """Return the settings that the portal may see. The sealing key is the public key with which it encrypts passwords.
 
     Raises:
-        Misconfigured: there is no sealing key.
+        Misconfigured: there is no sealing key, or the logo cannot be used.
     """
     if settings.portal_sealing_key:
         key_id, encoded_key = settings.portal_sealing_key.split()
@@ -156,7 +158,19 @@ def portal_settings(settings: Settings) -> PortalSettings:
         file_bytes_max=settings.file_bytes_max,
         announcement=settings.portal_announcement.strip(),
         ehrs=ehrs,
+        logo=_read_logo(settings.portal_logo) if settings.portal_logo else b"",
     )
+
+
+def _read_logo(path: Path) -> bytes:
+    try:
+        with path.open("rb") as file:
+            logo = file.read(_LOGO_BYTES_MAX + 1)
+    except OSError as error:
+        raise Misconfigured(f"PMP_PORTAL_LOGO: {path} cannot be read ({error.strerror}).") from None
+    if len(logo) > _LOGO_BYTES_MAX or documents.detect_media_type(logo) not in ("image/png", "image/jpeg"):
+        raise Misconfigured(f"PMP_PORTAL_LOGO: {path} must be a PNG or JPEG file of up to 100 KB.")
+    return logo
 
 
 def refuse_unsafe_portal(settings: Settings) -> None:

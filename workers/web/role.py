@@ -1,9 +1,6 @@
 """Start the web servers of a process: health and metrics for every role, and the console and HTTP API for the role ``web``.
 
-A role is one job that a process performs, such as ``worker`` or ``web``. The console is the operators' web interface. Settings
-call the HTTP API the "entrance".
-
-Rule numbers refer to docs/rules.md.
+Settings call the HTTP API the "entrance".
 """
 
 from __future__ import annotations
@@ -21,6 +18,7 @@ from urllib.parse import urlsplit
 
 from starlette.applications import Starlette
 
+from handlers.program.roles import load_roles
 from messages.errors import Misconfigured
 from notifier.pages import page_url_builder
 from store.contract import Store
@@ -77,7 +75,11 @@ async def web_services(
         failures = FailureTracker(store, now, settings.machine)  # ``machine`` is the name of this process, as HOST:PID.
         servers = _ServerTasks(failures, stopping)
         # The cache holds the system's status and alerts for the console and the metrics. Only the web role has one.
-        snapshots = SnapshotCache(store, settings.programme, now) if "web" in roles else None
+        snapshots = (
+            SnapshotCache(store, settings.programme, now, roles=load_roles(settings.roles_file))
+            if "web" in roles
+            else None
+        )
         if snapshots is not None:
             console = _open_address("console", settings.console_listen, settings.console_certificate, stack)
             api_address = _open_address("entrance", settings.entrance_listen, settings.entrance_certificate, stack)

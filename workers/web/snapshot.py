@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from handlers.operations import status_snapshot
 from handlers.operations.status_snapshot import Snapshot
 from handlers.program.policy import Policy
+from handlers.program.roles import Roles
 from store.contract import Store
 from workers.operator_tools.write_probe import WriteProbe
 
@@ -26,6 +27,7 @@ class SnapshotCache:
     store: Store
     policy: Policy
     clock: Callable[[], datetime]
+    roles: Roles | None = field(default=None, kw_only=True)
     _last: Snapshot | None = None
     """The cached snapshot."""
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -42,9 +44,10 @@ class SnapshotCache:
         """
         async with self._lock:
             now = self.clock()
-            # ``seen_at`` is when the snapshot was taken.
             if self._last is None or now - self._last.status.seen_at > _CACHE_LIFETIME:
-                stored = await self.store.read(lambda tx: status_snapshot.take_snapshot(tx, self.policy, now))
+                stored = await self.store.read(
+                    lambda tx: status_snapshot.take_snapshot(tx, self.policy, now, self.roles)
+                )
                 self._last = await self._probe.complete(stored)  # Adds an alert if the trial write fails.
             return self._last
 

@@ -59,7 +59,8 @@ async def test_a_listed_link_is_approved_confirmed_and_ended(bench, state):
     assert bench.sent == ([("delegate.link_decided", ROBIN)] if state == "active" else [])
     bench.now += timedelta(days=2)
     assert await bench.send(DelegateConfirmed(supervisor=SAM, delegates=(row.delegate.email,))) == DONE
-    assert [one.roster_due_on for one in await listed(bench)] == [bench.today + timedelta(days=180)]
+    due_on = None if STANDINGS[state] == "closed" else bench.today + timedelta(days=180)
+    assert [one.roster_due_on for one in await listed(bench)] == [due_on]
     assert await bench.send(DelegateUnlinked(delegate=row.delegate.email, supervisor=SAM, by="supervisor")) == DONE
     told = {"applicant": "registration.supervisors_refused", "closed": None}.get(
         STANDINGS[state], "delegate.link_decided"

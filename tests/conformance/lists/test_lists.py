@@ -178,7 +178,7 @@ async def test_registrations_cases_and_links(office: Office) -> None:
     assert (waiting.registration_id, waiting.form.agency_name) == ("JO", "Sample Office")
     assert [one.location for one in waiting.documents] == ["box/1"]
     (own,) = (await read(office, "registration", applicant="JO")).items
-    assert own == waiting.model_copy(update={"warnings": None})
+    assert own == waiting.model_copy(update={"warnings": None, "cursor": None})
     assert own.missing == ("Email address verification",)
     await office.send(ConductReported(case_id="C-1", what="policy_violation", text="Shared a password."))
     (case,) = (await read(office, "conduct_cases", administrator=ADMINISTRATOR)).items

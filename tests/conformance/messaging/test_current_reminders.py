@@ -60,7 +60,7 @@ async def test_after_an_outage_a_prescriber_gets_one_reminder_with_current_count
     await practice.treat("ROBIN", due_on=FRIDAY)
     await practice.treat("KIM", due_on=SATURDAY)
     await run_outage(practice, FRIDAY, MONDAY, "review_due")
-    assert await practice.deliver(MONDAY, 14) == ["2 PMP reviews overdue"]
+    assert await practice.deliver(MONDAY, 14) == ["2 PMP reviews overdue, the oldest since June 12"]
     assert await practice.states(REVIEW) == ["discarded", "discarded", "sent"]
     assert not await practice.has_mail_held_alert()
 
@@ -68,11 +68,17 @@ async def test_after_an_outage_a_prescriber_gets_one_reminder_with_current_count
 async def test_a_waiting_reminder_is_recounted_and_is_the_only_one_of_its_day(practice):
     await practice.treat("ROBIN", due_on=SATURDAY)
     await run_outage(practice, FRIDAY, SUNDAY, "review_due")
-    assert await practice.deliver(MONDAY, 5) == ["1 PMP review overdue"]
+    assert await practice.deliver(MONDAY, 5) == ["1 PMP review overdue since June 13"]
     ((facts,),) = await rows(practice.store, f"SELECT facts FROM outbox WHERE name = '{REVIEW}'")
-    assert json.loads(facts) == {"name": "Sam Sample DR-1", "due_count": 0, "overdue_count": 1}
+    assert json.loads(facts) == {
+        "name": "Sam Sample DR-1",
+        "due_count": 0,
+        "overdue_count": 1,
+        "due_today": 0,
+        "earliest_due_on": "2026-06-13",
+    }
     assert await practice.run_days(MONDAY, MONDAY + 7 * DAY, "review_due") == {
-        MONDAY + 7 * DAY: ["1 PMP review overdue"]
+        MONDAY + 7 * DAY: ["1 PMP review overdue since June 13"]
     }
 
 
@@ -82,7 +88,7 @@ async def test_a_reminder_outlasts_its_deadline_while_nothing_runs(practice):
     practice.server.failure = UNREACHABLE
     await practice.deliver(SATURDAY + 20 * DAY)
     practice.server.failure = None
-    assert await practice.deliver(SATURDAY + 21 * DAY) == ["1 PMP review overdue"]
+    assert await practice.deliver(SATURDAY + 21 * DAY) == ["1 PMP review overdue since June 13"]
 
 
 async def test_a_true_reminder_that_the_server_keeps_rejecting_alerts_the_operator(practice):
@@ -96,7 +102,9 @@ async def test_a_true_reminder_that_the_server_keeps_rejecting_alerts_the_operat
 
 
 @pytest.mark.parametrize("is_projected", [True, False])
-@pytest.mark.parametrize(("reviewed", "subjects"), [(["ROBIN"], ["1 PMP review overdue"]), (["ROBIN", "KIM"], [])])
+@pytest.mark.parametrize(
+    ("reviewed", "subjects"), [(["ROBIN"], ["1 PMP review overdue since June 12"]), (["ROBIN", "KIM"], [])]
+)
 async def test_reviews_made_while_the_reminder_waits_are_not_counted(practice, reviewed, subjects, is_projected):
     await practice.treat("ROBIN", due_on=FRIDAY)
     await practice.treat("KIM", due_on=FRIDAY)

@@ -27,6 +27,7 @@ SENT = {
     "account.suspended": 4,
     "credential.expiring": 36,
     "credential.lapsed": 4,
+    "delegate.roster_due": 10,  # the others are asked on later days
     "registration.invited": 4,
     "registration.expired": 8,
     "account.invited": 3,
@@ -87,7 +88,7 @@ async def test_everything_is_sent_once(store, run):
     await run(store)
     found = await sent(store)
     assert {name: found[name] for name in SENT} == SENT
-    assert await rows(store, "SELECT notices FROM sweep_runs WHERE sweep = 'delegate_roster'") == [(36,)]
+    assert await rows(store, "SELECT notices FROM sweep_runs WHERE sweep = 'password_expiry'") == [(32,)]
     assert await rows(store, "SELECT sweep FROM sweeps_begun") == []
 
 

@@ -35,6 +35,7 @@ KINDS = {
     "account.eligibility_kept": BY_ADMINISTRATOR,
     "account.factor_removed": BY_ADMINISTRATOR,
     "account.reinstated": BY_ADMINISTRATOR,
+    "account.renewal_recorded": BY_ADMINISTRATOR,
     "account.revoked": BY_ADMINISTRATOR,
     "account.suspended": BY_ADMINISTRATOR,
     "account.terms_published": BY_ADMINISTRATOR,

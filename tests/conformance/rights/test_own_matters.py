@@ -30,7 +30,7 @@ OWN = [
     ),
     *(
         (f"account.{act}", "administrator", {"account_id": "admin"}, "own_account")
-        for act in ("change_decided", "corrected", "email_change_started")
+        for act in ("change_decided", "corrected", "email_change_started", "renewal_recorded")
     ),
     *((f"conduct.{act}", "actor", {"case_id": "K-1"}, "own_case") for act in ("noted", "referred", "outcome_recorded")),
     *(

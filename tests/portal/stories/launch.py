@@ -4,10 +4,12 @@ from urllib.parse import urlencode
 
 from playwright.async_api import expect
 
+from messages.account import AccountTermsPublished
 from tests.portal.chromium import check, fill
 from tests.portal.ehr import mock_ehr, patient, practitioner, serving
 from tests.portal.in_process import portal_in
 from tests.portal.patients import fills
+from tests.portal.people import ADMINISTRATOR
 from workers.server_common.serve import open_listener
 
 _KEEPS_COOKIES = "(document.cookie = 'probe=1; SameSite=None; Secure', document.cookie.includes('probe'))"
@@ -51,6 +53,16 @@ async def test_two_charts_show_their_reports_in_frames_without_third_party_cooki
 
         async with page.expect_console_message(lambda message: "frame-ancestors" in message.text):
             await page.goto(f"{stranger.url}/chart?{urlencode({'frame': aspen.url})}")
+
+        terms = {"version": "2", "effective_on": portal.today, "text": "Search only for your own patients."}
+        await portal.does(AccountTermsPublished, administrator=ADMINISTRATOR, **terms)
+        await page.goto(button("Aspen"))
+        await check(page)
+        await page.goto(f"{ehr.url}/chart?{urlencode({'frame': button('Aspen')})}")
+        (aspen,) = page.main_frame.child_frames
+        await fill(aspen, {"I have read": True})
+        await aspen.get_by_role("button", name="Accept and view report").click()
+        await expect(aspen.locator("article h1")).to_contain_text("Aspen")
 
         await page.clock.install()
         await page.goto(button("Aspen"))  # a window of its own

@@ -186,9 +186,7 @@ def test_missing_reports_of_several_pharmacies_are_one_table(renderer: Renderer)
     ]
     mail = renderer.render_all(overdue)
     assert mail.subject == "Submissions overdue for 3 pharmacies"
-    assert "Third Pharmacy: submission overdue (first unreported date: January 1, 2026)" in " ".join(
-        part(parsed(mail), "plain").split()
-    )
+    assert "Third Pharmacy: submission overdue for January 1, 2026" in " ".join(part(parsed(mail), "plain").split())
 
 
 def test_every_attempt_gives_the_same_bytes(renderer: Renderer, sender: Sender) -> None:

@@ -86,10 +86,13 @@ def test_every_statement_is_used() -> None:
     code = "".join(
         file.read_text("utf-8") for package in ("store", "handlers", "workers") for file in _python_files(package)
     )
-    named = {name for name in statements("sqlite") if not name.startswith(("every.", "count."))}
+    named = {
+        name for name in statements("sqlite") if not name.startswith(("every.", "count.", "first_page.", "next_page."))
+    }
     # A list in ``handlers/lists`` reads the statement with the name of its function.
     unused = {name for name in named if f'"{name}"' not in code and f"def {name.removeprefix('lists.')}(" not in code}
-    assert unused == {"alerts.raise_clinical"}  # Released writes stay, because the audit trail records their names.
+    # Released writes stay, because the audit trail records their names. Tests count messages with the other statement.
+    assert unused == {"alerts.raise_clinical", "inbox.counts"}
 
 
 def _python_files(package: str) -> list[resources.abc.Traversable]:

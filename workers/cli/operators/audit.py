@@ -1,10 +1,4 @@
-"""`pmp audit`: verify the audit trail (rule 60 in docs/rules.md), and show who did what.
-
-The audit trail consists of several hash chains. An entry's ``place`` is its position in its chain, and a chain's head is its
-last entry. A break is a point at which a chain does not verify. Entries contain the hashes of changed fields, never values.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-"""
+"""`pmp audit`: verify the audit trail (rule 60), and show who did what."""
 
 from __future__ import annotations
 
@@ -18,7 +12,7 @@ from cyclopts import App, Parameter
 from handlers.program.dates import format_count
 from store.contract import Row, Transaction, format_db_timestamp
 from store.operations import audit
-from store.operations.audit import ChainHead, Verified
+from store.operations.audit import ChainHead
 from workers.cli.app import (
     EXIT_FAILURE,
     EXIT_OK,
@@ -64,13 +58,8 @@ async def verify(
             "from an email to the administrators."
         )
 
-    async def verify_trail(tx: Transaction) -> Verified:
-        # ``audit.verify`` yields its cumulative result as it goes, so the last one covers the whole trail.
-        running_totals = [total async for total in audit.verify(tx, keys=keys, expected=expected_heads)]
-        return running_totals[-1]
-
     async with open_existing_store(settings) as store:
-        result = await store.read(verify_trail)
+        result = await store.read(lambda tx: audit.verify_to_end(tx, keys=keys, expected=expected_heads))
     if json:
         print_json({"rows": result.rows, "breaks": result.breaks})
     elif result.breaks:

@@ -1,16 +1,4 @@
-"""`pmp status`, `pmp trace` and `pmp reconcile`: show the operator alerts, and what happened to messages.
-
-An operator alert (``OperatorAlert``) is a problem that requires a person. A ``FailureGroup`` groups the messages that failed or
-wait for the same reason, and a sweep is a scheduled job. A ``Depth`` has one queue's counts: ``depth`` is None if the queue is
-missing, and ``hidden`` counts dead letters that RabbitMQ cannot move. Reconciliation checks that every message is in exactly one
-place.
-
-In the site's ``Status``, ``causes`` groups the open dead letters, ``waiting`` groups the deferred messages, ``passed`` counts
-the traffic of the last 24 hours, and ``troubles`` lists the failing components. In a ``Reconciliation``, ``taken`` is the
-number of messages ever received, and ``offences`` are the inconsistencies.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-"""
+"""`pmp status`, `pmp trace` and `pmp reconcile`: show the operator alerts, and what happened to messages."""
 
 from __future__ import annotations
 
@@ -25,12 +13,13 @@ from handlers.operations import status_snapshot
 from handlers.operations.operator_alerts import OperatorAlert, format_capped_count, sanitize_kind
 from handlers.operations.status_snapshot import Snapshot
 from handlers.program.dates import format_age, format_count
+from handlers.program.roles import load_roles
 from messages.errors import BrokerAway, Misconfigured, PmpError
 from store.contract import Transaction
 from store.operations import message_history, overview
 from store.operations.flow import sum_by_outcome
 from store.operations.message_attempts import OUTCOME_LABELS, PastAttempt
-from store.operations.overview import FailureGroup, MessageTotals, Reconciliation, Status
+from store.operations.overview import FailureGroup, MessageTotals, OutboxCount, Reconciliation, Status
 from store.reviews import projection_progress
 from workers.broker import queue_depths
 from workers.broker.queue_depths import Depth
@@ -49,9 +38,18 @@ from workers.factory import build_management_client, now
 from workers.operator_tools.write_probe import WriteProbe
 from workers.settings import Settings
 
-_STATE_LABELS = {"dead": "failed", "claimed": "being sent", "handed_over": "being sent"}
-"""Clearer words for some states."""
-_CHANNEL_LABELS = {"mail": "email", "event": "event", "answer": "reply"}
+_STATE_LABELS = {
+    "done": "processed",
+    "refused": "rejected",
+    "dead": "failed",
+    "due": "pending",
+    "held": "on hold",
+    "unknown": "unconfirmed",
+    "claimed": "being sent",
+    "handed_over": "being sent",
+}
+"""The console's words for the states of incoming and outgoing messages."""
+_CHANNEL_NOUNS = {"mail": ("email", "emails"), "event": ("event", "events"), "answer": ("reply", "replies")}
 
 
 async def status(
@@ -70,7 +68,9 @@ async def status(
     current_time = now()
 
     async def read_status(tx: Transaction) -> tuple[Snapshot, int | None, MessageTotals | None]:
-        snapshot = await status_snapshot.take_snapshot(tx, settings.programme, current_time)
+        snapshot = await status_snapshot.take_snapshot(
+            tx, settings.programme, current_time, load_roles(settings.roles_file)
+        )
         # The projection computes patient data from the records. Its percentage is None unless it is being rebuilt.
         progress = await projection_progress.progress(tx)
         message_totals = await overview.count_messages(tx) if json else None  # Only the JSON output has these counts.
@@ -171,11 +171,16 @@ def _show_traffic(site: Status) -> None:
     """Print how many messages were handled in the last day, and how many outgoing ones are not sent yet."""
     handled = [f"{count:,} {_STATE_LABELS.get(state, state)}" for state, count in sum_by_outcome(site.passed).items()]
     print_wrapped(f"Last 24 hours: {', '.join(handled) or 'no messages were processed'}.")
-    unsent = [
-        f"{format_capped_count(group.count)} {_CHANNEL_LABELS[group.channel]} {_STATE_LABELS.get(group.state, group.state)}"
-        for group in site.outbox
-    ]
-    print_wrapped(f"Not sent: {', '.join(unsent) or 'nothing'}.")
+    unsent = [_describe_unsent(group, site.seen_at) for group in site.outbox]
+    print_wrapped(f"Outbox: {'; '.join(unsent) or 'empty'}.")
+
+
+def _describe_unsent(group: OutboxCount, seen_at: datetime) -> str:
+    singular, plural = _CHANNEL_NOUNS[group.channel]
+    messages = f"{format_capped_count(group.count)} {singular if group.count == 1 else plural}"
+    if group.state == "due" and group.oldest_at is not None and group.oldest_at > seen_at:
+        return f"{messages} scheduled (next: {format_table_time(group.oldest_at, seconds=False)})"
+    return f"{messages} {_STATE_LABELS.get(group.state, group.state)}"
 
 
 def _show_queues(queues: Sequence[Depth], *, include_empty: bool) -> None:
@@ -277,7 +282,7 @@ async def trace(
         )
         return EXIT_FAILURE
     for history in histories:
-        state = _STATE_LABELS.get(history.state, history.state)
+        state = "failed" if history.state == "dead" else history.state
         print_wrapped(f"{history.kind} from {history.sender}: {state} ({history.message_id})")
         for event in history.events:
             print_wrapped(f"{format_table_time(event.at)}  {event.what:<10} {event.text}", indent="  ", rest=" " * 6)

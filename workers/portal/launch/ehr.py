@@ -22,6 +22,7 @@ from typing import Annotated, Any, Final, TypeVar
 from urllib.parse import urlsplit
 
 import httpx2
+from authlib.oauth2.claims import ClaimsOption
 from authlib.oauth2.rfc6749.parameters import prepare_grant_uri, prepare_token_request
 from authlib.oauth2.rfc7636 import create_s256_code_challenge
 from authlib.oidc.core import CodeIDToken
@@ -213,7 +214,7 @@ class EhrClient:
             raise EhrFailed(f"The ID token is not valid. Check iss. {oauth.describe_issuer(issuer)}")
 
     def _check_claims(self, id_token: jwt.Token, access_token: str, nonce: str, now: datetime) -> None:
-        options = {"aud": {"values": [self.ehr.client_id]}}
+        options = {"aud": ClaimsOption(values=[self.ehr.client_id])}
         expected = {"nonce": nonce, "client_id": self.ehr.client_id, "access_token": access_token}
         claims = CodeIDToken(id_token.claims, id_token.header, options, expected)
         try:

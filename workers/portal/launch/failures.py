@@ -1,7 +1,6 @@
 """Explain why an EHR launch shows no patient report.
 
-A launch opens the portal from a patient's chart in an electronic health record system (EHR). No error page may be
-mistaken for a report that says that the patient has no prescriptions. The "workers" are the back end.
+No error page may be mistaken for a report that says that the patient has no prescriptions.
 """
 
 from __future__ import annotations
@@ -56,10 +55,7 @@ _REASONS: Final = {
         "The identifiers in your EHR profile match more than one PMP account. Please contact the program office.",
     ),
     "not_treating": (403, "Only users who treat patients can open a PMP report from the EHR."),
-    "terms_not_accepted": (
-        403,
-        f"You have not accepted the current terms of use. Please sign in to the PMP portal and accept them. {_AGAIN}",
-    ),
+    "terms_not_accepted": (403, f"New terms of use have just taken effect. {_AGAIN}"),
     "supervisor_unclear": (
         403,
         "To open a report from a chart, a delegate must have exactly one approved supervisor. Please use the PMP "

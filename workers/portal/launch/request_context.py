@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from messages.account import AccountTermsAccepted
 from messages.answer import Answer
 from messages.message import Message
 from messages.session import SessionChecked, SignedIn
@@ -33,7 +34,9 @@ class LaunchContext(RequestContext):
         self.visitor = parse_result(await Sender(self.site, self.secret).send(SessionChecked, fields), SignedIn)
 
     async def send(self, model: type[Message], /, *, acting: str = "", **fields: Any) -> Answer:
-        """Send a message about the launch's request."""
+        """Send a message about the launch's request, or the user's acceptance of the terms."""
+        if model is AccountTermsAccepted:
+            return await super().send(model, acting=acting, **fields)
         return await super().send(model, acting=acting, session=self.session, request_id=self.keys.request_id, **fields)
 
     async def read(self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any) -> Parsed:

@@ -2,12 +2,8 @@
 
 First, ``/launch`` redirects the browser to the EHR for an OAuth code. Second, ``/launch/back`` exchanges the code,
 reads the patient and the user from the EHR, starts a session and searches. Third, ``/launch/{id}/report`` shows the
-result. The session is limited to that one search, which the back end calls a history request.
-
-``site`` holds the settings, the RabbitMQ connection and the clock. ``context.visitor`` is the signed-in user. A
-``Failure`` carries a code that selects the error page's text, and ``convert_failures`` turns any exception into one.
-
-Rule numbers refer to docs/rules.md.
+result. The session is limited to that one search, which the back end calls a history request. If the user has not
+accepted the current terms of use, the third step shows them first, and then searches.
 """
 
 from __future__ import annotations
@@ -35,6 +31,7 @@ from workers.portal.launch.failures import NO_REPORT, NOT_SEARCHED, Failure, con
 from workers.portal.launch.keys import LaunchKeys
 from workers.portal.launch.oauth import ERROR_CODES
 from workers.portal.launch.request_context import LaunchContext
+from workers.portal.launch.terms import ChartSearch, ask_for_terms, forget_search, hold_search, load_held_search
 from workers.portal.pages.clinicians.history_replies import show_report
 from workers.portal.pages.clinicians.requests import (
     REQUEST_STATE_TAGS,
@@ -128,17 +125,25 @@ async def _handle_callback(site: Site, client: EhrClient, request: Request) -> R
         context = LaunchContext(site, report_request, keys=keys)
         launched = await _begin_session(context, client.ehr, chart, question)
         context.visitor = launched.user
-    with convert_failures(NO_REPORT):
-        answer = await context.send(
-            HistoryRequested,
+        search = ChartSearch(
             on_behalf_of=launched.on_behalf_of,
-            # The user came from this patient's chart, so the portal does not ask them to confirm this (rule 94).
-            is_current_patient=True,
             patient=question.patient,
             other_names=question.other_names or None,
             animal=question.animal,
         )
-        return await cached_pages.cache_and_redirect(context, _show_reply(context, answer))
+        if launched.user.terms_to_accept:
+            if not await hold_search(context, search):
+                raise Failure("away", "The search could not be stored while the user reads the terms of use.")
+            return context.redirect(keys.path)
+    with convert_failures(NO_REPORT):
+        return await _search(context, search)
+
+
+async def _search(context: LaunchContext, search: ChartSearch) -> Response:
+    """Run the launch's search, and redirect to its result."""
+    # The user came from this patient's chart, so the portal does not ask them to confirm this (rule 94).
+    answer = await context.send(HistoryRequested, is_current_patient=True, **dict(search))
+    return await cached_pages.cache_and_redirect(context, _show_reply(context, answer))
 
 
 def _parse_chart(site: Site, chart: Chart) -> FhirRequest:
@@ -165,22 +170,34 @@ async def _begin_session(context: LaunchContext, ehr: Ehr, chart: Chart, questio
 
 
 async def _handle_report_page(site: Site, _: EhrClient, request: Request) -> Response:
-    """Show the cached report again, or handle the form on which the user chooses a patient."""
+    """Show the cached report again, or handle the form on which the user accepts the terms or chooses a patient."""
     with convert_failures(NO_REPORT):
         request, page_id = cached_pages.extract_page_id(request)
         if (keys := LaunchKeys.find(site, request, request.path_params["id"])) is None:
             raise Failure("session_over")
         context = LaunchContext(site, request, keys=keys)
         await context.check_session()
-        if request.method != "POST":
-            cached_page = await cached_pages.load_page(context, page_id) if page_id else None
-            if cached_page and cached_page.is_permitted(context.visitor):
-                return cached_page.shown(context)
-            return await _show_request_status(context)
-        context.posted = await read_form_data(request, file_bytes_max=0)
-        if not context.is_form_current:
-            raise Failure("bad_form")
-        return await cached_pages.cache_and_redirect(context, await _show_request_status(context))
+        if request.method == "POST":
+            context.posted = await read_form_data(request, file_bytes_max=0)
+            if not context.is_form_current:
+                raise Failure("bad_form")
+        if search := await load_held_search(context):
+            return await _continue_after_terms(context, search)
+        if request.method == "POST":
+            return await cached_pages.cache_and_redirect(context, await _show_request_status(context))
+        cached_page = await cached_pages.load_page(context, page_id) if page_id else None
+        if cached_page and cached_page.is_permitted(context.visitor):
+            return cached_page.shown(context)
+        return await _show_request_status(context)
+
+
+async def _continue_after_terms(context: LaunchContext, search: ChartSearch) -> Response:
+    """Show the terms until the user has accepted them, and then run the search that was waiting."""
+    if terms_page := await ask_for_terms(context):
+        return terms_page
+    response = await _search(context, search)
+    await forget_search(context)
+    return response
 
 
 async def _show_request_status(context: LaunchContext) -> Response:

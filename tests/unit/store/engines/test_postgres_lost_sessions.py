@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
@@ -79,7 +80,7 @@ async def test_the_error_names_the_session_with_the_lock(fresh_postgres_url: str
             await store.write(claim)
     assert "is unreachable" not in str(caught.value)
     assert "another session has locked" in str(caught.value)
-    assert "127.0.0.1, pmp on " in str(caught.value)
+    assert re.search(r"from [\d.]+, pmp on ", str(caught.value))  # A container sees the address of its gateway.
     assert "idle in transaction" in str(caught.value)
 
 

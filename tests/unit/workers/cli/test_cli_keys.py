@@ -10,9 +10,12 @@ import pytest
 import structlog
 from structlog.testing import capture_logs
 
+from handlers.secrets import Vault
 from tests.releases.stores.copies import HERE, restore
-from workers.factory import open_store
+from workers.factory import now, open_store
+from workers.infrastructure.service_loop import FailureTracker
 from workers.operator_tools import key_uses
+from workers.operator_tools.key_check import KeyCheck
 from workers.settings import load_settings
 from workers.startup.process import open_process
 
@@ -40,8 +43,9 @@ def listed(pmp):
 
 def at_startup(monkeypatch):
     async def start():
-        async with open_store(load_settings()) as store:
-            await key_uses.warn_of_missing_keys(store, load_settings())
+        settings = load_settings()
+        async with open_store(settings) as store:
+            await KeyCheck(settings, Vault(settings.private_keys()), FailureTracker(store, now, "here")).run_once()
 
     with capture_logs() as logged:
         monkeypatch.setattr(key_uses, "log", structlog.get_logger())

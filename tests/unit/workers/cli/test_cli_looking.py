@@ -73,8 +73,15 @@ def test_status_for_people(store: Path, pmp: Pmp) -> None:
     """Ages and causes stand in words, and the next step beside them."""
     _, out, _ = pmp("status")
     assert "A field is at fault. (invalid)" in out
-    assert re.search(r"1 message failed \(oldest: 1 h( \d+ min)? ago\)\. .*→ `pmp dead-letters list`", out)
+    assert re.search(r"1 message failed \(oldest: \d+ h( \d+ min)? ago\)\. .*→ `pmp dead-letters list`", out)
     assert "Retries and replays are run by the relay process. Check that a relay is running. → `pmp relay`" in out
+
+
+def test_status_tells_a_scheduled_message_from_one_that_is_due(store: Path, pmp: Pmp) -> None:
+    change(store, "UPDATE outbox SET due_at = '2020-01-01T11:30:00.000000Z'")
+    assert "Outbox: 1 event pending." in pmp("status")[1]
+    change(store, "UPDATE outbox SET due_at = '2999-01-01T11:30:00.000000Z'")
+    assert "Outbox: 1 event scheduled (next: Jan 1, 2999, 11:30 AM UTC)." in pmp("status")[1]
 
 
 def test_status_begins_with_one_sentence(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -109,6 +109,18 @@ def test_a_file_that_was_named_must_be_one(
     assert (code, expected in err, "s3cret" in err) == (78, True, False)
 
 
+def test_a_settings_folder_that_is_closed_to_the_user_is_no_bug(site, pmp, monkeypatch):
+    def is_file(path, original=Path.is_file):  # Root may open every folder.
+        if path.parent.name == "closed":
+            raise PermissionError(13, "Permission denied")
+        return original(path)
+
+    monkeypatch.setattr(Path, "is_file", is_file)
+    monkeypatch.setenv("PMP_SETTINGS_FILE", "closed/site.toml")
+    code, _, err = pmp("settings")
+    assert (code, "cannot be read: Permission denied" in err) == (78, True)
+
+
 def test_a_mistyped_variable_is_told(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
     """It changes nothing, so it must not pass in silence; what is one says nothing."""
     monkeypatch.setenv("PMP_STROE", "x")

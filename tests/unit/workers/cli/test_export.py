@@ -37,7 +37,11 @@ GIVEN = {
         | {"name": FORMULA, "ncpdp": "0700004", "submitters": "portal;b", "exemption": "sample", "exempt_from_on": day}
         for day in ("2020-01-01", "2021-01-01")
     ]
-    + [PHARMACY | {"dea": "", "npi": "1234567893", "closed_on": "2024-02-29"} | RENOVATION],
+    + [
+        PHARMACY
+        | {"dea": "", "npi": "1234567893", "closed_on": "2024-02-29", "closed_weekdays": "monday;sunday"}
+        | RENOVATION
+    ],
     "licenses": [{"csp_number": "CSP.DOC", "name": "'t Hart", "status": "active", "expires_on": "2031-02-28"}],
     "accounts": [
         account("DOC", **{f"photo_id.{name}": text for name, text in DOCUMENT.items()}),

@@ -284,7 +284,9 @@ async def test_a_template_shows_the_text_of_a_row_only_through_a_filter(desk):
 async def test_an_operator_tries_waiting_emails_now(desk):
     await desk.site.store.write(lambda tx: at_night(tx, datetime.now(UTC), failures=1))
     await desk.sign_in()
-    assert "Retry now" in (await desk.browser.get("/outgoing")).text
+    page = (await desk.browser.get("/outgoing")).text
+    assert "Retry now" in page
+    assert re.search(r'"Next attempt">[^<]*\d:\d\d [AP]M', page)
     assert "Please enter a reason" in await desk.said("/outgoing", {"do": "now"})
     assert "emails will be retried now" in await desk.said("/outgoing", {"do": "now", "why": "It works again."})
     assert "No emails are waiting" in await desk.said("/outgoing", {"do": "now", "why": "Once more."})

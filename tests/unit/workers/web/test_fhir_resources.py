@@ -190,7 +190,7 @@ LEFT_OUT = {
     "the identities have it": "patient.last_name patient.first_name patient.middle_name patient.date_of_birth "
     "patient.animal_name patient.zip",
     "the guide has no element, and the NDC tells it": "fills.schedule fills.drug_class",
-    "the text has it": "cautions.code facts.code",
+    "the text has it": "cautions.code facts.code pharmacies.overdue_days",
     "it only decides which day the text about a late pharmacy names": "pharmacies.resumed_to",
     "the drug names it, unless it is a mixture": "fills.daily_doses.ingredient",
     "the client knows when it asked": "made_at",
@@ -329,7 +329,7 @@ def test_a_question_names_patient_practitioner_and_delegate() -> None:
         last_name="Example",
         first_name="Robin",
         middle_name="A",
-        date_of_birth=date(1980, 1, 1),
+        date_of_birth=date(1975, 4, 28),
         gender="F",
         zip="06103",
     )

@@ -1,19 +1,13 @@
 """Let administrators find a user's account and act on it, for example by suspending it.
 
-Each action has a confirmation page that explains its effect, and sends one message to the back end. A *ground* is the
-coded reason for suspending or closing an account.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. Users are
-identified by their Drug Enforcement Administration (DEA) number, National Provider Identifier (NPI), state controlled
-substance registration (CSP) or license.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
+Each action has a confirmation page that explains its effect, and sends one message to the back end.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import timedelta
 from typing import Final
 
 from starlette.exceptions import HTTPException
@@ -27,10 +21,12 @@ from messages.account import (
     AccountEmailChangeStarted,
     AccountFactorRemoved,
     AccountReinstated,
+    AccountRenewalRecorded,
     AccountRevoked,
     AccountSuspended,
 )
 from messages.approval import ApprovalTrainingCompleted
+from messages.credential import SANCTIONS
 from messages.lists.accounts import ListedAccount
 from messages.message import Message
 from messages.values.sentences import format_full_name
@@ -56,6 +52,11 @@ _DEACTIVATION_GROUNDS: Final = {
 _GROUND_HINTS: Final = {ground: f"The email will say: “{text}”" for ground, text in REASON_TEXTS.items()}
 _REASON: Final = Text(
     "reason", "Explanation", hint="This will be included in the email to the user.", rows=4, is_optional=True
+)
+_UNUSED_PERIODS: Final = {str(days): f"Not in the last {days} days" for days in (30, 90, 180, 365)}
+_LAST_USE_HINT: Final = (
+    "Sign-ins and the user’s own searches count, including those from an EHR. A delegate’s searches do not count for the "
+    "supervisor. Accounts that became available during the period are left out."
 )
 _NAME_FIELDS: Final = (Text("first_name", "First name"), Text("last_name", "Last name"), CORRECTION_REASON)
 _UNTIL: Final = Date(
@@ -161,6 +162,22 @@ _ACTIONS: Final = {
             ),
         ),
     ),
+    "renewal": _Action(
+        AccountRenewalRecorded,
+        "Record renewal",
+        "Continue only if the licensing office confirms that the user has renewed their state controlled substance "
+        "registration. The next license list will replace this entry.",
+        "The renewal has been recorded.",
+        (
+            Date("expires_on", "New expiration date", hint=""),
+            Text(
+                "reason",
+                "How did you verify the renewal?",
+                hint="This will be saved in the account history, which the user can see.",
+                rows=3,
+            ),
+        ),
+    ),
     "reinstate": _Action(
         AccountReinstated,
         "Reinstate account",
@@ -230,6 +247,8 @@ def _list_available_actions(account: ListedAccount) -> dict[str, str]:
         "name": True,
         "address": is_open,
         "training": account.needs_training and account.trained_on is None,
+        "renewal": is_open
+        and any(held.credential == "csp" and held.reported_status not in SANCTIONS for held in account.credentials),
         "reinstate": "reinstated" in account.decisions,
         "suspend": "suspended" in account.decisions,
         "deactivate": "deactivated" in account.decisions,
@@ -256,12 +275,17 @@ async def find_accounts(context: RequestContext) -> Response:
             is_optional=True,
         ),
         Choice("state", "Status", options={"any": "All accounts"} | states),
+        Choice(
+            "unused", "Last use", options={"any": "Any time"} | _UNUSED_PERIODS, hint=_LAST_USE_HINT, is_optional=True
+        ),
         button="Search",
         name="search",
-        initial={"state": "any"},
+        initial={"state": "any", "unused": "any"},
     )
     state = form.values.get("state")
-    accounts = await form.search("accounts", state=state if state in states else None)
+    unused_days = form.values.get("unused")
+    unused_since = context.today - timedelta(days=int(unused_days)) if unused_days in _UNUSED_PERIODS else None
+    accounts = await form.search("accounts", state=state if state in states else None, unused_since=unused_since)
     return context.render("accounts/find.html", "Accounts", form=form, found=accounts)
 
 
@@ -307,6 +331,8 @@ async def act_on_account(context: RequestContext) -> Response:
             return context.redirect(
                 account_path, "The account will remain suspended until the user’s license or registration is renewed."
             )
+        if action.model is AccountRenewalRecorded and (answer.result or {}).get("state") == "suspended":
+            return context.redirect(account_path, f"{action.done} The account remains suspended for another reason.")
         return context.redirect(account_path, action.done)
     return context.render(
         "accounts/decide.html", action.label, form=form, account=account, act=action, back=(name, account_path)

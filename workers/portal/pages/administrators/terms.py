@@ -1,9 +1,4 @@
-"""Let administrators publish the terms of use.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
-"""
+"""Let administrators publish the terms of use."""
 
 from __future__ import annotations
 
@@ -55,5 +50,5 @@ async def publish(context: RequestContext) -> Response:
             "/admin/terms",
             f"The terms have been published with an effective date of {format_date(form.values['effective_on'])}.",
         )
-    lead = "Every user must accept the new terms the first time they sign in on or after the effective date."
+    lead = "From the effective date on, every user must accept the new terms when they sign in or open a report from an EHR."
     return context.render("form.html", "Publish new terms", form=form, lead=lead, back=("Terms of use", "/admin/terms"))

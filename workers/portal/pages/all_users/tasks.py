@@ -1,8 +1,4 @@
-"""List the user's pending tasks: the topics of the morning email, as they stand now.
-
-A *delegate* looks up patients on behalf of a supervising prescriber, and a *link* is that relationship. A *review* is a
-prescriber's periodic check of a patient's prescription history.
-"""
+"""List the user's pending tasks: the topics of the morning email, as they stand now."""
 
 from __future__ import annotations
 
@@ -66,18 +62,19 @@ async def _find_patient_tasks(context: RequestContext) -> AsyncIterator[Task]:
     for supervisor_id in supervisor_names if is_delegate else [None]:
         for_whom = f" for {supervisor_names[supervisor_id]}" if supervisor_id else ""
         query = f"?for={supervisor_id}" if supervisor_id else ""
-        # ``read_list`` returns the first page of a named query of the back end.
-        due = await context.read_list("reviews_due", on_behalf_of=supervisor_id, state="open")
+        due = await context.read_list("reviews_due", on_behalf_of=supervisor_id, state="open", limit=1)
         if due.items:
             yield Task(
                 f"Complete PMP reviews{for_whom}",
                 f"/reviews{query}",
-                f"{_format_count(due, 'review')} due soon or overdue.",
+                f"{count(due.total or 0, 'review')} due soon or overdue.",
             )
-        alerts = await context.read_list("alerts", on_behalf_of=supervisor_id)
+        alerts = await context.read_list("alerts", on_behalf_of=supervisor_id, state="open", limit=1)
         if alerts.items:
             yield Task(
-                f"View clinical alerts{for_whom}", f"/alerts{query}", f"{_format_count(alerts, 'recent alert')}."
+                f"View clinical alerts{for_whom}",
+                f"/alerts{query}",
+                f"{count(alerts.total or 0, 'patient')} with an alert that has not been viewed.",
             )
 
 
@@ -107,10 +104,12 @@ async def _find_account_tasks(context: RequestContext) -> AsyncIterator[Task]:
     for credential in account.credentials:
         # Access does not depend on an additional DEA number (``is_further``).
         if credential.lapses_on and credential.lapses_on <= context.today + _SOON and not credential.is_further:
+            listed_on = credential.listed_on if credential.source == "list" else None
+            basis = f", according to the state’s license list of {format_date(listed_on)}" if listed_on else ""
             yield Task(
                 f"Renew your {_CREDENTIALS[credential.credential]}",
                 "/account",
-                f"Expiration date: {format_date(credential.lapses_on)}.",
+                f"Expiration date: {format_date(credential.expires_on or credential.lapses_on)}{basis}.",
             )
 
 
@@ -149,7 +148,6 @@ async def _find_administrator_tasks(_: RequestContext) -> AsyncIterator[Task]:
 
 
 async def _find_help_desk_tasks(context: RequestContext) -> AsyncIterator[Task]:
-    # ``acting`` names the message field that identifies the user.
     if (tickets := await context.read_list("open_tickets", acting="staff")).items:
         yield Task("Respond to help desk tickets", "/admin/tickets", f"{_format_count(tickets, 'open ticket')}.")
 

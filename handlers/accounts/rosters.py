@@ -1,0 +1,105 @@
+"""Remind supervisors to confirm their roster of delegates, and list those who ignore the reminders for administrators (rule 23).
+
+No link ends by itself, because a supervisor who works only in an EHR may have no password with which to confirm.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import AsyncIterator
+from datetime import date, timedelta
+from functools import partial
+from typing import Final
+
+from handlers.context import Context
+from handlers.sweeps import change
+from store.accounts import delegates, last_uses, roster_reminders
+from store.accounts.delegates import Roster
+from store.accounts.roster_reminders import Reminded
+
+REMINDERS_MAX: Final = 3
+ABSENT_DAYS: Final = 180
+SEARCH_DAYS: Final = 90
+"""Delegates still search if they did so within this time. Long-term patients are reviewed this often."""
+
+_FIRST_REMINDERS_MIN: Final = 10
+"""This many supervisors may become due on one day by chance, even at a small site."""
+_CATCH_UP_FACTOR: Final = 1.25
+"""The daily share is above the average, so that everyone is asked before the first ones are due again."""
+
+
+async def follow_up_rosters(context: Context) -> AsyncIterator[None]:
+    """Take the next step for each roster that is due. Like a scheduled job, this yields wherever it may be paused."""
+    policy = context.policy
+    reminded_by_id = {}
+    async for reminded_page in roster_reminders.iter_reminded(context.tx):
+        reminded_by_id.update({reminded.supervisor_id: reminded for reminded in reminded_page})
+    asked_today = sum(row.reminders == 1 and row.last_on == context.today for row in reminded_by_id.values())
+
+    never_asked = []
+    # A roster is due if it was last confirmed on a day at least ``roster_days`` ago.
+    before = policy.day_begins(context.today - timedelta(days=policy.roster_days - 1))
+    async for rosters in delegates.rosters_unconfirmed(context.tx, before=before):
+        for roster in rosters:
+            if reminded := reminded_by_id.pop(roster.supervisor_id, None):
+                await _take_next_step(context, roster, reminded)
+            else:
+                never_asked.append(roster)
+        yield
+
+    # These rosters are not due any more, for example because they are empty now.
+    for supervisor_id in reminded_by_id:
+        await change(context, partial(_forget, supervisor_id=supervisor_id))
+    never_asked.sort(key=lambda roster: roster.since)
+    room = max(await _compute_daily_share(context) - asked_today, 0)
+    for roster in never_asked[:room]:
+        await change(context, partial(_remind, roster=roster, scheduled_on=context.today))
+    yield
+
+
+async def _compute_daily_share(context: Context) -> int:
+    """Return how many first reminders may be sent in a day. Imported rosters all become due together, and this spreads them."""
+    daily_average = await roster_reminders.count_rosters(context.tx) / context.policy.roster_days
+    return max(math.ceil(daily_average * _CATCH_UP_FACTOR), _FIRST_REMINDERS_MIN)
+
+
+async def _take_next_step(context: Context, roster: Roster, reminded: Reminded) -> None:
+    """Once the date in the latest reminder has come, remind the supervisor again or list them."""
+    interval = timedelta(days=context.policy.roster_reminder_days)
+    elapsed_intervals = (context.today - reminded.last_on) // interval
+    if elapsed_intervals < 1:
+        return
+    if reminded.reminders < REMINDERS_MAX:
+        scheduled_on = reminded.last_on + elapsed_intervals * interval
+        await change(context, partial(_remind, roster=roster, scheduled_on=scheduled_on))
+        return
+    supervisor_id = roster.supervisor_id
+    searches_since = context.policy.day_begins(context.today - timedelta(days=SEARCH_DAYS))
+    searches = await roster_reminders.count_delegate_searches(context.tx, supervisor_id, searches_since)
+    used_on = await last_uses.get(context.tx, supervisor_id)
+    is_absent = used_on is None or (context.today - used_on).days >= ABSENT_DAYS
+    is_task = is_absent and searches > 0
+    if not reminded.is_listed or (is_task, searches) != (reminded.is_task, reminded.searches):
+        await change(context, partial(_list, supervisor_id=supervisor_id, is_task=is_task, searches=searches))
+
+
+async def _remind(context: Context, roster: Roster, scheduled_on: date) -> None:
+    if not await roster_reminders.count_reminder(context.tx, roster.supervisor_id, scheduled_on):
+        return
+    confirm_by = scheduled_on + timedelta(days=context.policy.roster_reminder_days)
+    context.notify(
+        "delegate.roster_due",
+        roster.email,
+        {"name": roster.name, "due_on": confirm_by.isoformat(), "delegates": roster.delegates},
+        occasion=f"{roster.supervisor_id}:{scheduled_on.isoformat()}",
+        is_per_address=False,
+        due_at=context.reminders_due_at,
+    )
+
+
+async def _list(context: Context, supervisor_id: str, *, is_task: bool, searches: int) -> None:
+    await roster_reminders.mark_listed(context.tx, supervisor_id, is_task=is_task, searches=searches)
+
+
+async def _forget(context: Context, supervisor_id: str) -> None:
+    await roster_reminders.delete(context.tx, supervisor_id)
