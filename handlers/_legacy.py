@@ -1,26 +1,29 @@
-"""What only programs for earlier releases need. They reach it through ``messages/_moved.py``; no module here imports it.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""What only programs for earlier releases need. They reach it through ``messages/_moved.py``; no module here imports it."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
-from dataclasses import replace
-from datetime import date, datetime, timedelta
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass, replace
+from datetime import UTC, date, datetime, timedelta
+from operator import attrgetter
 from typing import Final
 
 from handlers.accounts.current_password import compare_unless_locked
 from handlers.accounts.passwords import CheckedPassword, NewPassword, hash_new_password
 from handlers.context import AnyContext, PrepareContext
+from handlers.dispensing.coverage import ReportedDays
+from handlers.dispensing.deadlines import compute_next_deadline, due_on
+from handlers.dispensing.parsing import ParsedSubmission
 from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
 from handlers.drugs.table import DrugFiles
 from handlers.history.indicators import build_indicators, rounded_mme
+from handlers.history.missing_days import MissingDays, check_reported_days
 from handlers.outcomes import Refuse
 from handlers.patients.blocking_keys import BlockingKeyScan, hash_identity_numbers, read_phone, scan_for_blocking_keys
 from handlers.patients.comparison_levels import middle_names_conflict
 from handlers.patients.duplicates import Comparison, plan_writes
+from handlers.patients.lookup import PatientLookup
 from handlers.patients.matches import Match
 from handlers.patients.matching import (
     _BIRTH_DATE,
@@ -42,9 +45,10 @@ from handlers.patients.search import Search
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span as IndicatorsSpan
 from handlers.reviews.assessment import assess
-from handlers.reviews.clinical_alerts import list_enabled_rules
+from handlers.reviews.clinical_alerts import Rule, calculate_levels, find_reached_runs, list_enabled_rules
 from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.supply import Supply
+from handlers.reviews.threshold_crossings import find_crossings_with_evidence
 from handlers.reviews.treatments import DAY
 from handlers.rights.staff import check_administrator
 from handlers.rights.users import check_supervisor
@@ -52,19 +56,23 @@ from handlers.secrets.links import Link, new_link
 from messages.account import AccountEmailChangeRequested, AccountLoginAttempted, AccountPasswordSet
 from messages.files.tables import Table
 from messages.history import Animal, Criteria
-from messages.history_report import Indicator
+from messages.history import Period as HistoryPeriod
+from messages.history_report import Indicator, Pharmacy
 from messages.message import normalize_address
 from messages.values.identifiers import NDC_DIGITS
-from store._legacy import page_end, whole_messages
+from store._legacy import load_for_dispenser, load_open_under_number, page_end, shrink, whole_messages
 from store.accounts import accounts
 from store.accounts.accounts import Account
 from store.contract import Transaction
-from store.dispensing.dispensers import Dispenser, Report
+from store.dispensing import failed_files
+from store.dispensing.dispensers import Dispenser, Period, Report
+from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
 from store.operations import unprocessed
+from store.patients.alerts import Crossing
 from store.patients.identities import Identity
 from store.registration.registrations import Registration
-from store.reviews.treatments import RecordKey
+from store.reviews.treatments import RecordKey, Treatment
 
 
 async def read_password(tx: Transaction, message: AccountPasswordSet) -> str | None:
@@ -298,3 +306,192 @@ def report_of(known: Dispenser, *, made_on: date, last_on: str, today: date) -> 
         return Report(known.dispenser, made_on.isoformat(), today.isoformat())
     day_before = (made_on - timedelta(days=1)).isoformat()
     return Report(known.dispenser, max(day_before, last_on), today.isoformat())
+
+
+@dataclass(frozen=True, slots=True)
+class ClinicalAlert:
+    """A threshold was crossed on a day, and stayed crossed until ``last_on``.
+
+    ``prescribers`` wrote the records that were counted on the first day.
+    """
+
+    rule: Rule
+    raised_on: date
+    prescribers: frozenset[str]
+    last_on: date = date.max
+
+
+def find_alerts(supplies: Sequence[Supply], policy: Policy, since: date = date.min) -> list[ClinicalAlert]:
+    """Return each crossing of a threshold since a day. A threshold that was reached the day before is not crossed again."""
+    # An early refill is moved to the end of the previous supply, so that it does not look like a double dose.
+    placed = adjust_for_refills(supplies)
+    # Methadone from an opioid treatment program counts only toward an overlap with a benzodiazepine.
+    without_clinic_methadone = [supply for supply in placed if not supply.is_clinic_methadone]
+    alerts = []
+    for rule in list_enabled_rules(policy):
+        counted = placed if rule == "opioid_with_benzodiazepine" else without_clinic_methadone
+        for run in find_reached_runs(calculate_levels(rule, counted, policy)):
+            first_level = run[0]
+            if first_level.first_on >= since:
+                alerts.append(ClinicalAlert(rule, first_level.first_on, first_level.prescribers, run[-1].last_on))
+    return sorted(alerts, key=attrgetter("raised_on"))
+
+
+async def list_crossings(
+    tx: Transaction, lookup: PatientLookup, since: Mapping[str, str], courses: Iterable[Treatment], policy: Policy
+) -> list[Crossing]:
+    """Return the crossings of ``find_crossings_with_evidence``, in order."""
+    return sorted(await find_crossings_with_evidence(tx, lookup, since, courses, policy))
+
+
+def extend_coverage(kind: DispenserKind, covered_to: date, periods: Iterable[Period], policy: Policy) -> date:
+    """Return up to which day everything is covered when these periods are (rule 42).
+
+    A period covers its own days only, so it counts if there is no gap before it. Days that are no business days are no gap.
+    For a veterinarian, it must begin before the next report is overdue (rule 41).
+    """
+    for begins, ends in sorted(periods):
+        if begins > due_on(kind, covered_to, policy):
+            break
+        covered_to = max(covered_to, ends)
+    return covered_to
+
+
+@dataclass(frozen=True, slots=True)
+class Duty:
+    """What a dispenser has to report."""
+
+    kind: DispenserKind
+    """The kind of dispenser, which decides its deadlines."""
+    policy: Policy
+    """The program's settings, including its business days."""
+    excused: Sequence[Period] = ()
+    """The periods that need no submission: zero reports, exemptions, and the time after closing."""
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """The effect of a submission on the days after the last reported day."""
+
+    covered_to: date
+    """The new last reported day."""
+    skipped: Sequence[Period] = ()
+    """The overdue periods before that day that the submission left out."""
+
+
+def advance(duty: Duty, covered_to: date, reported: ReportedDays) -> Progress:
+    """Apply a submission to the days after ``covered_to``.
+
+    A dispenser that is on time is trusted to have sent everything up to the day before the submission. One that is overdue
+    covers only the days from its first new fill to its last, and the following days if those are not overdue yet.
+    """
+    span = _find_span(duty, reported, covered_to + DAY)
+    if span is None:
+        if reported.is_routine and _is_on_time(duty, covered_to, reported.made_on):
+            return Progress(max(covered_to, _find_last_implied_day(duty, reported)))
+        return Progress(covered_to)
+
+    first_day, last_day = span
+    # A submission may report days after its stated creation day. Deadlines are then judged as of its last reported day, and it
+    # implies no days beyond that.
+    judged_on = max(reported.made_on, last_day)
+    unreported = list_owed_periods(duty, (covered_to + DAY, first_day - DAY))
+    has_skipped = any(_find_deadline(duty, period) < judged_on for period in unreported)
+    following = list_owed_periods(duty, (last_day + DAY, judged_on))
+    if not any(_find_deadline(duty, period) < judged_on for period in following):
+        last_day = max(last_day, _find_last_implied_day(duty, reported))
+    return Progress(last_day, unreported if has_skipped else ())
+
+
+def fill_gap(duty: Duty, gap: Period, reported: ReportedDays) -> list[Period]:
+    """Return the periods of a gap that are still missing after a submission, which may have arrived out of order."""
+    first_day, last_day = gap
+    reported_inside = ReportedDays(
+        made_on=reported.made_on,
+        dispensed_on=frozenset(day for day in reported.dispensed_on if day <= last_day),
+        is_routine=reported.is_routine and not reported.zero_periods,
+    )
+    progress = advance(duty, first_day - DAY, reported_inside)
+    remaining = [*progress.skipped, (progress.covered_to + DAY, last_day)]
+    owed = []
+    for period in remaining:
+        owed += list_owed_periods(duty, period, also_excused=reported.zero_periods)
+    return owed
+
+
+def list_owed_periods(duty: Duty, period: Period, *, also_excused: Collection[Period] = ()) -> list[Period]:
+    """Return the parts of a period that need a submission.
+
+    Excused days are left out. So is a part without a business day, or for a veterinarian one that is shorter than a week.
+
+    ``due_on`` returns the reporting deadline for a day, so for the day before a part it returns the first day of that part on
+    which a submission is needed.
+    """
+    parts = _subtract(period, [*duty.excused, *also_excused])
+    return [part for part in parts if due_on(duty.kind, part[0] - DAY, duty.policy) <= part[1]]
+
+
+def _subtract(period: Period, removed: Iterable[Period]) -> list[Period]:
+    first_day, last_day = period
+    parts = []
+    for begins_on, ends_on in sorted(removed):
+        if begins_on > last_day:
+            break
+        if begins_on > first_day:
+            parts.append((first_day, begins_on - DAY))
+        if ends_on >= last_day:
+            return parts
+        first_day = max(first_day, ends_on + DAY)
+    if first_day <= last_day:
+        parts.append((first_day, last_day))
+    return parts
+
+
+def _find_span(duty: Duty, reported: ReportedDays, first_day: date) -> Period | None:
+    """Return the first and the last day on which the submission reports, from ``first_day`` on, or None."""
+    days = [day for day in reported.dispensed_on if day >= first_day]
+    if duty.kind == "veterinarian":  # The zero reports of other dispensers count only for their own days.
+        for begins_on, ends_on in reported.zero_periods:
+            if ends_on >= first_day:
+                days += [max(begins_on, first_day), ends_on]
+    return (min(days), max(days)) if days else None
+
+
+def _is_on_time(duty: Duty, covered_to: date, today: date) -> bool:
+    """Return whether the dispenser is not overdue on a day."""
+    excused = [(begins_on, min(ends_on, today)) for begins_on, ends_on in duty.excused]
+    # This moves the last reported day forward over the excused periods that follow it without a gap.
+    reached = extend_coverage(duty.kind, covered_to, excused, duty.policy)
+    return compute_next_deadline(duty.kind, reached, duty.policy) >= today
+
+
+def _find_deadline(duty: Duty, owed: Period) -> date:
+    """Return the last day on which the first business day of a period, or a veterinarian's week, is reported in time."""
+    first_owed_on = due_on(duty.kind, owed[0] - DAY, duty.policy)
+    if duty.kind == "veterinarian":
+        return first_owed_on
+    return due_on(duty.kind, first_owed_on, duty.policy)
+
+
+def _find_last_implied_day(duty: Duty, reported: ReportedDays) -> date:
+    """Return the last day that a timely submission covers whatever its dates. For a veterinarian, its own day counts."""
+    return reported.made_on if duty.kind == "veterinarian" else reported.made_on - DAY
+
+
+async def excuse_days(context: AnyContext, dispenser: Dispenser, period: Period) -> None:
+    """Remove the days of a temporary closing from a dispenser's gaps."""
+    duty = Duty(dispenser.kind, context.policy, excused=[period])
+    for gap in await load_for_dispenser(context.tx, dispenser.dispenser):
+        await shrink(context.tx, gap, list_owed_periods(duty, gap.period), now=context.now)
+
+
+async def find_missing_days(tx: Transaction, pharmacies: Mapping[str, Pharmacy], period: HistoryPeriod) -> MissingDays:
+    """Find the missing days of these pharmacies that overlap the report's period, with the default holidays."""
+    return await check_reported_days(tx, pharmacies, period, datetime.now(UTC).date(), Policy())
+
+
+async def close_damaged_copies(context: AnyContext, read: ParsedSubmission, contact: str) -> None:
+    """Close the errors of failed copies of an accepted file, now that an intact copy has come again."""
+    for failed_file in await load_open_under_number(context.tx, context.envelope.sender, read.control_number, contact):
+        if read.control_number and "F11" not in failed_file.checks.split():
+            await failed_files.close(context.tx, failed_file, now=context.now)

@@ -1,31 +1,35 @@
-"""What only programs for earlier releases need. They reach it through ``messages/_moved.py``; no module here imports it.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""What only programs for earlier releases need. They reach it through ``messages/_moved.py``; no module here imports it."""
 
 from __future__ import annotations
 
 import asyncio
 import threading
 import time
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import date, datetime
 from typing import ParamSpec, TypeVar
 
+from messages.message import normalize_address
 from messages.values.typed import normalize_identifier
 from store.accounts import numbers
 from store.accounts.delegates import RosterEntry
 from store.contract import Row, Transaction, format_db_timestamp
+from store.dispensing.dispensations import withdraw_message
+from store.dispensing.dispensers import load_incomplete, load_submitter_contacts
 from store.dispensing.drugs import Drug, DrugEntry, _by_number, _values, resolve_drug
+from store.dispensing.failed_files import FailedFile, _read_failed_file
+from store.dispensing.order import MessageStamp
+from store.dispensing.reporting_gaps import Gap, load_for_dispensers
 from store.engines.long_reads import long_reads
-from store.fields import full_name
+from store.fields import full_name, read_count, run_with_attribute_parameters
 from store.fill_rows import FillKey
 from store.help_desk.ticket_targets import TargetNotice, iter_due_notifications, mark_notified
 from store.history.fills import find_unprojected_scope
-from store.history.requests import Request, request_from_row
+from store.history.report_keys import oldest_reports
+from store.history.requests import ReportCopy, Request, request_from_row
 from store.operations.audit import Operator, record_operator_action
 from store.paging import SortColumn, paged
 from store.patients.blocking_keys import load_span_records
@@ -362,7 +366,6 @@ async def listed(tx: Transaction, *, schedule: str = "", page: int = 1000) -> As
         tx, "drugs.listed", page=page, after={"after": SortColumn("ndc", starts_after="")}, schedule=""
     ):
         seen |= _by_number(rows)
-        # ``resolve_drug`` returns a package with its product's details, where those apply.
         pending += [
             drug for row in rows if (drug := resolve_drug(seen, row["ndc"])) and schedule in ("", drug.schedule)
         ]
@@ -407,3 +410,92 @@ def normalise_number(number: str) -> str:
 def identity_in(row: Row) -> FillKey:
     """Return the key of a stored record, wherever its columns are in the row."""
     return FillKey._make(row[name] for name in FillKey._fields)
+
+
+async def open_gaps(tx: Transaction, gaps: Sequence[Gap], *, sender: str, reported_on: date) -> None:
+    """Store the gaps that one message left for one dispenser, with an open error that follows up on them."""
+    for gap in gaps:
+        await run_with_attribute_parameters(tx, "reporting_gaps.insert", gap)
+    await run_with_attribute_parameters(
+        tx, "reporting_gaps.open_error", gaps[0], sender=sender, reported_on=reported_on
+    )
+
+
+async def shrink(tx: Transaction, gap: Gap, remaining: Iterable[tuple[date, date]], *, now: datetime) -> None:
+    """Replace a gap with the periods that are still missing. Close its open error if nothing is left."""
+    await run_with_attribute_parameters(tx, "reporting_gaps.delete", gap)
+    for first_day, last_day in remaining:
+        await run_with_attribute_parameters(
+            tx, "reporting_gaps.insert", replace(gap, missing_from=first_day, missing_to=last_day)
+        )
+    await run_with_attribute_parameters(tx, "reporting_gaps.close_error", gap, corrected_at=now)
+
+
+async def load_for_dispenser(tx: Transaction, dispenser: str) -> Sequence[Gap]:
+    """Return the gaps of the dispenser with this key, oldest first."""
+    return (await load_for_dispensers(tx, [dispenser]))[dispenser]
+
+
+async def load_gaps_by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Sequence[Gap]]:
+    """Return the gaps of the dispensers with these numbers, oldest first."""
+    histories = await load_incomplete(tx, numbers, covered_to=date.min)
+    return {number: history.gaps for number, history in histories.items()}
+
+
+async def load_open_under_number(
+    tx: Transaction, sender: str, transaction_control: str, contact: str
+) -> Sequence[FailedFile]:
+    """Return the open errors of a sender's failed files that have this transaction control number."""
+    rows = await tx.rows(
+        "failed_files.open_under_number", sender=sender, transaction_control=transaction_control, contact=contact
+    )
+    return [_read_failed_file(row) for row in rows]
+
+
+async def void_message_records(
+    tx: Transaction,
+    brought_by_seq: int,
+    *,
+    said_at: str,
+    now: datetime,
+    seq: int,
+    except_dispensers: Collection[str] = (),
+) -> int:
+    """Void the active records that came with one message, except those of the dispensers in ``except_dispensers``.
+
+    Return the count.
+    """
+    return len(
+        await withdraw_message(
+            tx, brought_by_seq, MessageStamp(said_at, seq), now=now, except_dispensers=except_dispensers
+        )
+    )
+
+
+async def find_submitter_contact(tx: Transaction, sender: str) -> str | None:
+    """Return the first address that is a contact of all of a sender's open dispensers, or None."""
+    return next(iter(await load_submitter_contacts(tx, sender)), None)
+
+
+async def later_void(
+    tx: Transaction, sender: str, transaction_control: str, created_at: str, contact: str = ""
+) -> str | None:
+    """Return the time of a void that arrived before its transaction, or None (rule 49)."""
+    row = await tx.row(
+        "submissions.void_waiting",
+        sender=sender,
+        transaction_control=transaction_control,
+        created_at=created_at,
+        contact=contact,
+    )
+    return None if row is None else str(row["created_at"])
+
+
+async def oldest_report(tx: Transaction, key_id: str) -> ReportCopy | None:
+    """Return the oldest stored report of a key."""
+    return next(iter(await oldest_reports(tx, key_id, limit=1)), None)
+
+
+async def count_transient(tx: Transaction, address: str, since: datetime) -> int:
+    """Return how many temporary bounces an address had since the given time."""
+    return await read_count(tx, "bounces.transients", address_key=normalize_address(address), since=since)

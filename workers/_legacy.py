@@ -18,7 +18,7 @@ from messages.errors import Malformed
 from messages.files.gunzip import GZIP_START, gunzip
 from messages.message import Message
 from store._legacy import in_background, is_bulk
-from store.contract import Row
+from store.contract import Row, Store
 from workers.broker.connection import to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.cli.senders.watch import _STATE
@@ -28,6 +28,7 @@ from workers.consumer.processor import Processor
 from workers.consumer.queue_consumer import QueueConsumer
 from workers.fhir.question import Person
 from workers.infrastructure.process import Watchdog
+from workers.operator_tools.key_uses import KeyUse, describe_unusable_keys, log
 from workers.settings import Settings
 from workers.startup.consumers import RECORDS_QUEUE, ConsumerBuilder
 from workers.web.console import safe_text, search
@@ -191,3 +192,14 @@ def during_commit(decode: Callable[[Envelope], Message], batch_size: int) -> Cal
             loop.call_soon_threadsafe(cache.read, decode)
 
     return start_reading
+
+
+def describe_missing_keys(keys: Sequence[KeyUse]) -> list[str]:
+    """Return a sentence for each key that is needed, but not set."""
+    return [use.fault for use in keys if not use.is_set and use.fault]
+
+
+async def warn_of_missing_keys(store: Store, settings: Settings) -> None:
+    """Log each unusable key. Processes run a ``KeyCheck``."""
+    for sentence in await store.read(lambda tx: describe_unusable_keys(tx, settings)):
+        log.error("key_missing", reason=sentence)
