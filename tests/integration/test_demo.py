@@ -20,7 +20,6 @@ from workers.settings import load_settings
 SHOWN_TEMPLATES = ("registration.approved", "ticket.answered", "review.due_digest", "account.password_expiring")
 
 
-@pytest.mark.timeout(400)  # three processes start, one after another
 async def test_a_small_day_with_a_killed_worker_adds_up(rabbitmq: Broker, tmp_path: Path) -> None:
     """Every message has its effect once, no process is left, and the output quotes the four emails of the main job."""
     settings = load_settings(amqp_url=rabbitmq.amqp_url, management_url=rabbitmq.management_url or "")

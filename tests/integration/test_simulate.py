@@ -6,9 +6,11 @@ import asyncio
 import copy
 import json
 import os
+import re
 import sqlite3
 import subprocess
 import sys
+from collections import defaultdict
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -17,20 +19,27 @@ import asyncpg
 import pytest
 
 from notifier.catalog import load_catalog
-from tests.helpers.every_row import every_row
+from tests.helpers.every_row import Tables
 from tests.helpers.postgres import Database
 from tests.simulation.judge import every_kind, judge
-from tests.simulation.run import Result, simulate
+from tests.simulation.run import COVERED_DAYS, Result, simulate
 from workers.local.private import Say
 from workers.local.rabbitmq import Broker
 from workers.settings import load_settings
 
-DAYS = 8  # a message that waits in vain is a dead letter on the last
 RULES = {
     f"rule {number}" for number in (5, 6, 12, 20, 21, 23, 24, 27, 29, 33, 35, 37, 38, 42, 47, 48, 51, 55, 60, 73, 74)
 }
 BY_PLACE = ("rule 27", "rule 47", "rule 38", "rule 60")
 """Their counts hold rows, lines and bytes of the place, not of the month alone."""
+CLOSING = {
+    "message types that change data, and were accepted",
+    "integrity checks that passed (pmp prove)",
+    "looks at the ordinary month without any operator alert",
+    "operator alerts that end with their remedy",
+    "administrators' tasks that are true",
+    "tasks that end with their remedy",
+}
 RECOVERED = {"messages that only the journal had (pmp recover)"} | {
     f"recovered {table}"
     for table in ("accounts", "password_resets", "address_changes", "delegate_links", "patient_links", "patient_proposals",
@@ -44,7 +53,7 @@ async def test_a_week_and_a_day_are_as_the_rules_want_them(rabbitmq: Broker, tmp
     Every check agrees, and the important ones have compared something.
     """
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "tests.simulation", "--days", str(DAYS), "--folder", str(tmp_path / "month"), "--json",
+        sys.executable, "-m", "tests.simulation", "--days", str(COVERED_DAYS), "--folder", str(tmp_path / "month"), "--json",
         "--drill",
         env=os.environ | {"PMP_AMQP_URL": rabbitmq.amqp_url, "PMP_MANAGEMENT_URL": rabbitmq.management_url or ""},
         stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
@@ -60,7 +69,8 @@ async def test_a_week_and_a_day_are_as_the_rules_want_them(rabbitmq: Broker, tmp
     assert all(
         one["counted"] for one in output["checks"] if one["rule"] in ("rule 27", "rule 38", "rule 48", "rule 60")
     )
-    assert output["messages"]["approval.administrator_decided"].keys() >= {"done", "refused", "dead"}
+    assert output["messages"]["approval.administrator_decided"].keys() >= {"done", "refused", "waiting"}
+    assert {one["what"] for one in output["checks"] if one["counted"]} >= CLOSING
     assert {one["what"] for one in output["checks"] if one["counted"]} >= RECOVERED
 
 
@@ -133,24 +143,26 @@ TAMPERED = (
 )  # fmt: skip
 
 
-async def test_what_is_tampered_with_is_seen(two_days: Result, folder: Path, tmp_path: Path) -> None:
+def _tamper(tables: Tables, statement: str) -> Tables:
+    """Return the tables after an SQL statement has changed one of them."""
+    table = re.search(r"(?:UPDATE|FROM) (\w+)", statement)[1]
+    columns = list(tables[table][0])
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.execute(f"CREATE TABLE {table} ({', '.join(map(json.dumps, columns))})")
+        insert = f"INSERT INTO {table} VALUES ({', '.join('?' * len(columns))})"
+        database.executemany(insert, [list(row.values()) for row in tables[table]])
+        assert database.execute(statement).rowcount > 0, statement
+        rows = [dict(zip(columns, row, strict=True)) for row in database.execute(f"SELECT * FROM {table}")]
+    return defaultdict(list, {**tables, table: rows})
+
+
+def test_what_is_tampered_with_is_seen(two_days: Result) -> None:
     """Change one row directly in the database. The check of its rule finds it."""
-    file = folder / "pmp.db"
-    failed_rules = {one.rule for one in judge(await every_row(str(file)), two_days.played) if not one.holds}
-    assert failed_rules == set()
+    assert {one.rule for one in judge(two_days.tables, two_days.played) if not one.holds} == set()
     for statement, rule in TAMPERED:
-        with closing(sqlite3.connect(file)) as connection:
-            kept = tmp_path / "kept.db"
-            with closing(sqlite3.connect(kept)) as other:
-                connection.backup(other)
-        with closing(sqlite3.connect(kept)) as other:
-            assert other.execute(statement).rowcount > 0, statement
-            other.commit()
+        checks = judge(_tamper(two_days.tables, statement), two_days.played)
 
-        against = {one.rule for one in judge(await every_row(str(kept)), two_days.played) if not one.holds}
-
-        assert rule in against, statement
-        kept.unlink()
+        assert rule in {one.rule for one in checks if not one.holds}, statement
 
 
 async def test_what_the_model_forgets_is_seen(two_days: Result) -> None:

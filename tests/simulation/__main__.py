@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
@@ -10,8 +12,10 @@ from cyclopts import Parameter, validators
 
 from tests.simulation import run as simulation
 from tests.simulation.command import run
+from tests.simulation.judge import FULL_DAYS
 from tests.simulation.place import emptied
 from tests.simulation.show import report, show
+from tests.simulation.whole_state import play_two_years
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_environment_settings
 from workers.cli.output import print_json, print_line, progress_bar
 from workers.command_support.files import raise_os_errors_as_malformed
@@ -38,6 +42,8 @@ async def simulate(
     The database, the emails, the log and the broker's files are also searched for patient data and secrets. The exit code is 1
     if anything differs.
 
+    After a full month, a few hundred imported accounts go through the events of a state's first two years.
+
     With --postgres the data is in a new PostgreSQL database, which is deleted at the end. The server is the one in
     PMP_TEST_POSTGRES_URL, one in Docker, or a private one.
 
@@ -55,6 +61,9 @@ async def simulate(
             result = await simulation.simulate(
                 settings, print_notice, log=folder / _LOG, days=days, seed=seed, postgres=postgres, drill=drill
             )
+            if days >= FULL_DAYS:
+                two_years = await asyncio.to_thread(play_two_years, print_notice, postgres=postgres)
+                result = replace(result, checks=(*result.checks, *two_years))
     if json:
         print_json(report(result))
     else:

@@ -26,11 +26,10 @@ NOT_IN_A_MONTH = {
     "account.entry_link", "account.factor_added", "account.factor_removed", "account.recovery_code_used",
     "registration.address_in_use", "registration.supervisors_unknown", "review.quarter_figures",
     "account.change_decided", "account.change_incomplete", "account.corrected", "account.email_change_started",
-    "submission.fill_report", "submission.new_contact", "submission.contacts_changed",
-    "submission.sender_contact_removed",
+    "submission.fill_report", "submission.sender_contact_removed",
 }  # fmt: skip
 """In the simulated month no system fails, no investigator asks for a history, no delegate names a supervisor late, nothing is
-imported, no quarterly email is turned on, no contact changes, and nobody uses the portal."""
+imported, no quarterly email is turned on, and nobody uses the portal."""
 
 
 def mails_of(tables: Tables) -> list[Kept]:
@@ -48,7 +47,7 @@ def judge(tables: Tables, played: Played) -> list[Check]:
     month = played.month
     return [
         *_notices(month.book.notices, written(tables)),
-        _left(tables, month),
+        _left(tables, month.ever_marked | played.missing_mailboxes),
         _outcomes(tables, played),
         *_digests(tables, month),
         *_ends(tables, month),
@@ -76,14 +75,13 @@ def every_kind(tables: Tables) -> Check:
     )
 
 
-def _left(tables: Tables, month: Month) -> Check:
-    """Check that all emails were sent, except to addresses that bounced before."""
+def _left(tables: Tables, undeliverable: frozenset[str]) -> Check:
+    """Check that all emails were sent, except to addresses that bounced or have no mailbox."""
     mails = mails_of(tables)
     against = [
         f"{_day(row['created_at'])} {row['name']} {row['destination']}: {row['state']} {row['reply']}"
         for row in mails
-        if row["state"] != "sent"
-        and not (row["state"] == "refused" and row["destination"].lower() in month.ever_marked)
+        if row["state"] != "sent" and not (row["state"] == "refused" and row["destination"].lower() in undeliverable)
     ]
     return Check("rule 14", "emails that were sent, but for addresses that bounced", len(mails), tuple(against))
 

@@ -20,26 +20,34 @@ LOOKS = ("00:20", "03:45", "05:35", "06:35", "07:05", "08:05", "09:50", "11:20",
 class Played:
     month: Month = field(default_factory=Month)
     sent: list[SentMessage] = field(default_factory=list)
+    missing_mailboxes: frozenset[str] = frozenset()
+
+    def hear(self, at: datetime, all_sent: Sequence[SentMessage]) -> None:
+        for sent in all_sent:
+            self.month.hear(sent)
+            self.sent.append(sent)
+        self.month.turns(at)
 
 
 async def play(
     stage: Stage, script: Script, before: Callable[[Stage, datetime], Awaitable[None]] | None = None
 ) -> Played:
     """Publish everything at its moment, and run every sweep at its hour. ``before`` is called before each moment."""
-    played = Played()
+    played = Played(missing_mailboxes=frozenset(script.missing_mailboxes))
     for at, all_sent in _timeline(script):
         if before is not None:
             await before(stage, at)
-        if all_sent is None:
+        messages = all_sent
+        if messages is None:
             await stage.look(at)
+            played.month.turns(at)
             played.month.look(at)
-            continue
-        await stage.say(at, all_sent)
-        await stage.turns(at)
-        for sent in all_sent:
-            played.month.hear(sent)
-            played.sent.append(sent)
-        played.month.turns(at)
+            bounces = enumerate(stage.mail_server.take_bounces(), start=len(played.sent))
+            messages = [SentMessage(at, f"bounce-{number:05}", bounce) for number, bounce in bounces]
+        if messages:
+            await stage.say(at, messages)
+            await stage.turns(at)
+            played.hear(at, messages)
     return played
 
 

@@ -9,23 +9,23 @@ from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
-from datetime import datetime
 from pathlib import Path
 
 from pydantic import SecretStr
 
-from handlers._legacy import read_drugs
 from handlers.patients.keys import use_secret
 from handlers.patients.lookup import derive_patient_key
 from messages.errors import BrokerAway, Misconfigured
 from store.contract import Store, Transaction
-from store.dispensing import drugs
 from store.operations import audit, overview
 from tests.helpers.every_row import Tables, every_row
 from tests.helpers.postgres import own_database, postgres_server
 from tests.simulation.checks import Check
+from tests.simulation.closing import close_month
+from tests.simulation.closing.tasks import check_daily_emails
 from tests.simulation.drill.day import Day
 from tests.simulation.drill.drill import drill_of
+from tests.simulation.errands import check_coverage
 from tests.simulation.judge import FULL_DAYS, every_kind, judge
 from tests.simulation.place import month_settings, own_vhost
 from tests.simulation.play import Played, play
@@ -34,22 +34,21 @@ from tests.simulation.senders import senders_of
 from tests.simulation.stage import Stage, stage
 from tests.simulation.story import expect
 from tests.simulation.story.cast import Cast
-from workers import cli
+from tests.simulation.story.script import Script
 from workers.factory import build_management_client
 from workers.local.private import Say
 from workers.local.up import prepare_site, start_in_thread, with_broker
 from workers.settings import Settings
 
-DRUGS = Path(cli.__file__).with_name("example_drugs.csv")
-_TRUE_ALERTS = {"nobody_consumes", "proof_failed", "drugs_stale", "retries_overdue", "failures", "mail_held"}
-"""The simulation has no heartbeats, nightly proofs or new drugs, and its clock jumps past retries. Its story has dead letters
-and refused emails."""
+COVERED_DAYS = 8
+"""The modeled days have sent each of their message types by then."""
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
     played: Played
     tables: Tables
+    """The database at the end of the modeled month."""
     checks: tuple[Check, ...]
 
     @property
@@ -87,12 +86,12 @@ async def simulate(
         site = await stack.enter_async_context(prepare_site(own, say, local=log.parent))
         senders = await stack.enter_async_context(senders_of(site, ids))
         rehearsal = await stack.enter_async_context(drill_of(site, days, seed)) if drill else None
-        async with stage(site, senders, script.in_order()[0][0]) as scene:
+        async with stage(site, senders, script) as scene:
             await scene.store.write(lambda tx: tx.run("patients.propose_secret", secret=""))  # the model's
-            await load_drugs(scene.store, scene.clock.now)
             played = await play(scene, script, rehearsal.before if rehearsal else None)
             say("The last day is over. Now the result is compared with a simple model of the rules.")
-            result = await _judged(scene, played, cast, days=days, log=log)
+            say("Two more days follow, for the rarer types of messages and for working off every task.")
+            result = await _judge_and_close(scene, script, cast, played, days=days, log=log)
             if rehearsal is None:
                 return result
             say(f"One more day passes. Then the database is lost. The backup is of {rehearsal.backup_at:%B %d}.")
@@ -109,27 +108,31 @@ async def own_postgres(say: Say) -> AsyncIterator[str]:
             yield url
 
 
-async def _judged(scene: Stage, played: Played, cast: Cast, *, days: int, log: Path) -> Result:
+async def _judge_and_close(scene: Stage, script: Script, cast: Cast, played: Played, *, days: int, log: Path) -> Result:
+    """Compare the month with the model, play the days after it, and check what all of them have left behind."""
     site, store = scene.site, scene.store
     where = site.store.get_secret_value()
+    month_tables = await every_row(where)
+    checks = [*judge(month_tables, played), check_daily_emails(month_tables)]
+    checks += [every_kind(month_tables)] if days >= FULL_DAYS else []
+    checks += await close_month(scene, script, cast, played)
+    await scene.prove()
     tables = await every_row(where)
-    checks = judge(tables, played)
-    checks += [every_kind(tables)] if days >= FULL_DAYS else []
+    checks += [check_coverage(tables)] if days >= COVERED_DAYS else []
     keys = site.keys_of_audit()
-    checks += [await conservation(store, len(played.sent), keys), await _trail(store, keys), _no_false_alert(scene)]
+    checks += [await conservation(store, scene.senders.published, keys), await _trail(store, keys)]
+    checks += [
+        Check(
+            "rule 60", "integrity checks that passed (pmp prove)", len(scene.proofs), tuple(filter(None, scene.proofs))
+        )
+    ]
     listing = json.dumps(await store.read(_listing), default=str)
     await asyncio.to_thread(scene.senders.mailbox.read)
     files = () if where.startswith("postgres") else tuple(Path(where).parent.glob(f"{Path(where).name}*"))
     read = {"listing of dead letters": listing, **await _pages(scene, tables)}
     places = Places(tables, files, site.mail_folder, log, read, await _broker_folder(site))
     checks += await asyncio.to_thread(search, places, cast, played.sent, scene.senders.mailbox.secrets)
-    return Result(played, tables, tuple(checks))
-
-
-def _no_false_alert(scene: Stage) -> Check:
-    raised = {name: text for alerts in scene.alerts for name, text in alerts.items()}
-    against = tuple(f"{name}: {text}" for name, text in raised.items() if name not in _TRUE_ALERTS)
-    return Check("rule 50", "looks without a false operator alert (pmp status)", len(scene.alerts), against)
+    return Result(played, month_tables, tuple(checks))
 
 
 async def _pages(scene: Stage, tables: Tables) -> dict[str, str]:
@@ -175,10 +178,3 @@ async def _broker_folder(site: Settings) -> Path | None:
         return None
     folder = Path(nodes[0]["db_dir"])
     return folder if await asyncio.to_thread(folder.is_dir) else None
-
-
-async def load_drugs(store: Store, now: datetime) -> None:
-    """Load the made-up drugs."""
-    lines = (await asyncio.to_thread(DRUGS.read_text, encoding="utf-8")).splitlines()
-    entries = list(read_drugs(lines, {}))
-    await store.write(lambda tx: drugs.put_all(tx, entries, now=now))

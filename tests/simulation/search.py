@@ -15,6 +15,8 @@ from tests.simulation.sent import SentMessage
 from tests.simulation.story.cast import Cast
 
 RECORDS = frozenset({"dispensations", "dispensation_versions", "patient_identities", "unread_persons"})
+SEARCHES = frozenset({"history_requests", "search_audits"})
+"""A search, and an audit of who searched for a patient, are stored with their criteria (rules 112 and 124)."""
 BODIES = frozenset({"dead_letters", "deferred"})
 WORDS = frozenset({"tickets", "ticket_history", "conduct_cases", "conduct_history", "patient_alerts"})
 """What people write in tickets, cases and alerts: stored, shown in the portal, and nowhere else (rules 27, 28)."""
@@ -45,7 +47,7 @@ def search(places: Places, cast: Cast, sent: list[SentMessage], links: set[str])
     found, numbers, rows = Counter[str](), Counter[str](), 0
     for table, row in ((table, row) for table, kept in places.tables.items() for row in kept):
         rows, text = rows + 1, "\n".join(row.values())
-        found[f"table {table}"] += table not in RECORDS | BODIES | WORDS and names_patient(text)
+        found[f"table {table}"] += table not in RECORDS | SEARCHES | BODIES | WORDS and names_patient(text)
         numbers[f"table {table}"] += table not in RECORDS | BODIES | MAY_NUMBER and bool(_NUMBER.search(text))
     mails = 0
     for notice, text in _mails(places.mails):

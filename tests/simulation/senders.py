@@ -13,6 +13,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from handlers.secrets import SealingKey
+from messages.answer import Answer
 from messages.codec import encode
 from messages.dispenser import DispenserRegistered
 from messages.envelope import JSON
@@ -25,7 +26,7 @@ from workers import factory
 from workers.client import Publisher
 from workers.settings import Settings
 
-_LINKS = re.compile(r"/(?P<what>verify|reset|confirm-address)/(?P<id>[\w.:-]+)#(?P<secret>[\w-]+)")
+_LINKS = re.compile(r"/(?P<what>verify|reset|confirm-address|enter)/(?P<id>[\w.:-]+)#(?P<secret>[\w-]+)")
 _UNKNOWN_SECRET = "a-link-that-nobody-mailed-to-anybody-000000"
 
 
@@ -85,22 +86,31 @@ class Senders:
             )
         self.published += 1
 
+    async def ask(self, sent: SentMessage, now: datetime) -> Answer:
+        """Publish a message as its sender, and return the reply. The caller counts it in ``published``."""
+        assert sent.message is not None
+        message = self._sealed(sent, sent.message, now)
+        file_name = str(getattr(message, "file_name", ""))
+        return await self.publishers[sent.sender].ask(message, message_id=sent.message_id, file_name=file_name)
+
     def _sealed(self, sent: SentMessage, message: Message, now: datetime) -> Message:
         """Return the message with its sealed secrets (rule 38), and with the ids that only answers and emails tell."""
-        change: dict[str, Any] = {}
         seal = partial(
             self.key.seal, sender=self.users[sent.sender], kind=message.kind, message_id=sent.message_id, sealed_at=now
         )
+        change: dict[str, Any] = {name: seal(secret) for name, secret in sent.secrets.items()}
         if sent.password:
             change["password"] = seal(sent.password)
         if sent.link:
             link_id, secret = self.mailbox.newest(sent.link_of)
             secret = secret if sent.link == "newest" else _UNKNOWN_SECRET
             change["token"] = seal(secret)
-            change |= {name: link_id for name in ("reset_id", "change_id") if name in type(message).model_fields}
+            change |= {
+                name: link_id for name in ("reset_id", "change_id", "link_id") if name in type(message).model_fields
+            }
         if isinstance(message, DispenserRegistered):
             change["submitters"] = tuple(self.users[one] for one in SENDERS if one in message.submitters)
-        if isinstance(message, PatientMerged):
+        if isinstance(message, PatientMerged) and sent.patient:
             same_as = tuple(self.patient_ids[one] for one in sent.same_as)
             change |= {"patient_id": self.patient_ids[sent.patient], "same_as": same_as}
         if isinstance(message, PatientSplit):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Literal, get_args
@@ -50,6 +51,7 @@ class Submission:
     zero: tuple[date, date] | None = None
     voids_transaction: bool = False
     is_broken: bool = False
+    """The file fails. Its ``lines`` are those that can be read, and it has none if it is not an ASAP file."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +64,8 @@ class SentMessage:
     """None: a body that no reader understands."""
     sender: Sender = "portal"
     password: str = field(default="", repr=False)
+    secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """Other secrets to seal, by field name."""
     link: Link = ""
     link_of: str = ""
     """PatientLookup link: the registration's id, or the address that it was mailed to."""

@@ -4,29 +4,37 @@ from __future__ import annotations
 
 import asyncio
 import time as machine_time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, redirect_stdout
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from functools import partial
+from io import StringIO
+from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
+from handlers._legacy import read_drugs
 from handlers.operations import status_snapshot
 from handlers.secrets import Vault
 from handlers.secrets.links import decrypt_links
 from messages.codec import Limits
 from messages.errors import BrokerAway
-from notifier.folder import FolderTransport
 from store.contract import Store, Transaction
+from store.dispensing import drugs
 from store.messaging.recipients import RecipientRules
 from tests.helpers.contexts import QUICK_HASHER
+from tests.simulation.mail_server import MailServer, mail_server
 from tests.simulation.senders import Senders
 from tests.simulation.sent import SentMessage
-from workers import bootstrap, factory
+from tests.simulation.story.script import Script
+from workers import bootstrap, cli, factory
+from workers.cli.operators.integrity_check import prove
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.consumer.stalls import StallCheck
+from workers.infrastructure.heartbeat import Heartbeat
 from workers.infrastructure.process import Watchdog
 from workers.infrastructure.service_loop import FailureTracker, WakeSignal
 from workers.operator_tools.write_probe import WriteProbe
@@ -40,6 +48,7 @@ from workers.scheduler.scheduler import Scheduler
 from workers.settings import Settings
 from workers.startup.disk_check import check_disks
 
+DRUGS = Path(cli.__file__).with_name("example_drugs.csv")
 SETTLE_SECONDS = 60.0
 LOOK_SECONDS = 0.004
 
@@ -69,16 +78,49 @@ class Stage:
     waiting: DeferredProcessor
     failed: Callable[[], BaseException | None]
     stalls: StallCheck
+    heartbeat: Heartbeat
+    mail_server: MailServer
+    proofs: list[str] = field(default_factory=list)
+    """What each run of `pmp prove` has printed if it failed, and otherwise an empty string."""
+    _last_night: date | None = None
     alerts: list[dict[str, str]] = field(default_factory=list)
     """The operator alerts after each look."""
 
     async def look(self, at: datetime) -> None:
         """Run everything that is due at that time."""
         self.clock.now = at
+        await self.heartbeat.run_once()
+        await self._run_nightly_jobs()
+        await self.turns(at)
         await self.project()
         await self.scheduler.run_due(waits_for_reports=False)  # no report is on its way, but the clock has jumped
         await self.rest()
         await self._monitor()
+
+    async def run_command(self, command: Callable[..., Awaitable[int]], **options: object) -> tuple[int, str]:
+        """Run a command of `pmp` at the simulated time. Return its exit code and its output."""
+        import time_machine  # the demo runs without it
+
+        with (
+            time_machine.travel(self.clock.now, tick=False),
+            patch("workers.cli.app.load_environment_settings", return_value=self.site),
+            redirect_stdout(StringIO()) as output,
+        ):
+            return await command(**options, json=True), output.getvalue()
+
+    async def prove(self) -> None:
+        exit_code, output = await self.run_command(prove)
+        self.proofs.append(f"{self.clock.now:%B %d}, exit code {exit_code}: {output}" if exit_code else "")
+
+    async def _run_nightly_jobs(self) -> None:
+        """Run the integrity check at each day's first look. The drug table is updated on the first day, and then weekly."""
+        today = self.site.programme.local_date(self.clock.now)
+        if today == self._last_night:
+            return
+        if len(self.proofs) % 7 == 0:
+            await load_drugs(self.store, self.clock.now)
+        self._last_night = today
+        await self.prove()
 
     async def _monitor(self) -> None:
         await self.stalls.run_once()
@@ -131,12 +173,12 @@ class Stage:
 
 
 @asynccontextmanager
-async def stage(site: Settings, senders: Senders, begins_at: datetime) -> AsyncIterator[Stage]:
+async def stage(site: Settings, senders: Senders, script: Script) -> AsyncIterator[Stage]:
     """Start the system, and stop it when the block ends."""
     async with AsyncExitStack() as stack:
         store = await stack.enter_async_context(factory.open_store(site))
         threads = stack.enter_context(ThreadPoolExecutor(max_workers=2, thread_name_prefix="prepare"))
-        clock, wake_signal = Clock(begins_at), WakeSignal()
+        clock, wake_signal = Clock(script.in_order()[0][0]), WakeSignal()
         programme = replace(factory.build_programme(site), vault=Vault(site.private_keys(), hasher=QUICK_HASHER))
         limits = Limits(json_bytes_max=site.json_bytes_max, file_bytes_max=site.file_bytes_max)
         private_answers = PrivateAnswers(site.amqp_url.get_secret_value())
@@ -152,8 +194,9 @@ async def stage(site: Settings, senders: Senders, begins_at: datetime) -> AsyncI
         tasks = [asyncio.create_task(consumer.run(), name="consumer") for consumer in consumers]
         stack.push_async_callback(_ended, tasks, consumers)
         renderer = factory.build_renderer(site)
+        server = await stack.enter_async_context(mail_server(site.mail_folder, script.missing_mailboxes, clock))
         mail = MailSender(
-            store, renderer, FolderTransport(site.mail_folder), clock, site.machine, site.lease_seconds,
+            store, renderer, server, clock, site.machine, site.lease_seconds,
             RecipientRules(site.programme.mails_per_recipient_hour, renderer.urgent),
             partial(decrypt_links, vault=programme.vault), policy=programme.policy,
         )  # fmt: skip
@@ -168,8 +211,20 @@ async def stage(site: Settings, senders: Senders, begins_at: datetime) -> AsyncI
             mail, publish, DeferredProcessor(processor, site.lease_seconds),
             lambda: next((one.exception() for one in tasks if one.done() and not one.cancelled()), None),
             StallCheck(consumers, FailureTracker(store, clock, site.machine)),
+            Heartbeat(
+                store, clock, site.machine, bootstrap.ROLES,
+                lambda: {consumer.queue: consumer.consuming.is_set() for consumer in consumers},
+            ),
+            server,
         )  # fmt: skip
         await notes.run_once()  # a process does this all the time, for the work of sweeps and relays
+
+
+async def load_drugs(store: Store, now: datetime) -> None:
+    """Load the made-up drugs."""
+    lines = (await asyncio.to_thread(DRUGS.read_text, encoding="utf-8")).splitlines()
+    entries = list(read_drugs(lines, {}))
+    await store.write(lambda tx: drugs.put_all(tx, entries, now=now))
 
 
 async def _taken(tx: Transaction) -> int:

@@ -23,9 +23,10 @@ from tests.simulation.demo.show import Result, show
 from tests.simulation.judge import judge, mails_of
 from tests.simulation.place import emptied, month_settings, own_vhost
 from tests.simulation.play import Played
-from tests.simulation.run import conservation, load_drugs
+from tests.simulation.run import conservation
 from tests.simulation.senders import Senders, senders_of
 from tests.simulation.sent import SentMessage
+from tests.simulation.stage import load_drugs
 from tests.simulation.story.cast import Person
 from tests.simulation.story.desk import STAFF
 from tests.simulation.story.script import FIRST_DAY, Script, moment

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Coroutine
 from dataclasses import dataclass, field
-from datetime import date, timedelta
-from typing import Any, TypeVar
+from datetime import date
+from typing import Any
 
 from handlers.history.sealing import make_key, public_part
 from messages import account as a
@@ -17,19 +16,17 @@ from messages.dispenser import DispenserRegistered
 from messages.history import AnswerKey, Criteria, HistoryReportReopened
 from messages.history_report import HistoryAnswer
 from messages.message import Message
-from messages.patient import PatientMerged, PatientMergeDeclined, PatientMergeUndone, PatientProposalsListed
+from messages.patient import PatientMerged, PatientMergeDeclined, PatientMergeUndone
 from tests.helpers.asap_writer import write_transaction
-from tests.helpers.databases import rows
 from tests.helpers.pharmacy_files import dispensing
 from tests.simulation.checks import Check, compared
+from tests.simulation.office import Office
 from tests.simulation.stage import Stage
 from tests.simulation.story.accounts import Accounts
 from tests.simulation.story.cast import ADMIN, LICENSED, PHYSICIAN, Cast, Person, with_check
 from tests.simulation.story.joining import Steps
 from tests.simulation.story.script import CHIEF, SEALED, ZONE, Script, moment, on
-from workers.history_client import HistoryClient, NotAnswered, ask_privately
-
-T = TypeVar("T")
+from workers.history_client import HistoryClient, NotAnswered
 
 _PHARMACY = with_check("BD", 4711)
 _FAMILIES = {"DECLINED": date(1975, 5, 6), "UNDONE": date(1976, 6, 7), "MERGED": date(1977, 7, 8)}
@@ -46,11 +43,13 @@ class Day:
     cast: Cast
     _day: int = field(init=False)
     _said: int = field(init=False)
+    _office: Office = field(init=False)
     _wanted: dict[str, object] = field(default_factory=dict)
     _found: dict[str, object] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self._day, self._said = self.script.days, len(self.script.lines)
+        self._office = Office(self.stage, self.script, self.cast, self._day)
         self.script.days += 1
 
     async def play(self) -> Check:
@@ -107,12 +106,7 @@ class Day:
 
     async def _merges(self) -> None:
         """Decline one proposal, merge two, and undo the first merge. The decisions name proposals by number."""
-        async with asyncio.timeout(60):
-            while len(await rows(self.stage.store, "SELECT no FROM patient_proposals")) < len(_FAMILIES):
-                await self.stage.projection.run_once()
-        portal = self.stage.senders.publishers["portal"]
-        listed = await self._answered(ask_privately(portal, PatientProposalsListed, HistoryAnswer, administrator=CHIEF))
-        proposals = {one.persons[0].last_name: one for one in listed.proposals or ()}
+        proposals = {one.persons[0].last_name: one for one in await self._office.read_proposals()}
         await self._does("decline", PatientMergeDeclined(proposal=proposals["DECLINED"].no, **_DECIDED))
         for last_name in ("UNDONE", "MERGED"):
             into, *others = proposals[last_name].patient_ids
@@ -163,25 +157,15 @@ class Day:
 
     async def _note(self, step: str, wanted: str, question: Coroutine[Any, Any, HistoryAnswer]) -> None:
         try:
-            answer = await self._answered(question)
+            answer = await self._office.wait_for_reply(question)
             found = answer.outcome if answer.report is None else f"{len(answer.report.fills)} fills"
         except NotAnswered as error:
             found = error.answer.status
         self._wanted[step], self._found[step] = wanted, found
 
     async def _does(self, step: str, message: Message) -> None:
-        answer: Answer = await self._answered(self.stage.senders.publishers["portal"].ask(message))
+        answer: Answer = await self._office.wait_for_reply(self.stage.senders.publishers["portal"].ask(message))
         self._wanted[step], self._found[step] = "accepted", answer.code or answer.status
-
-    async def _answered(self, question: Coroutine[Any, Any, T]) -> T:
-        """Ask 20 seconds after the last message, and run the relay until the answer is here."""
-        self.stage.clock.now += timedelta(seconds=20)
-        self.stage.senders.published += 1
-        asking = asyncio.create_task(question)
-        while not asking.done():
-            await self.stage.rest()
-            await asyncio.wait([asking], timeout=0.01)
-        return asking.result()
 
     async def _say_the_rest(self) -> None:
         """Publish the lines that were added to the script."""

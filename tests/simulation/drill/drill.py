@@ -10,6 +10,7 @@ from datetime import datetime
 
 from tests.helpers.every_row import every_row
 from tests.simulation.checks import Check
+from tests.simulation.closing import CLOSING_DAYS
 from tests.simulation.drill.backups import Backup, backup_of
 from tests.simulation.drill.pmp import pmp
 from tests.simulation.drill.tables import compare
@@ -20,8 +21,8 @@ from workers.broker.topology import plan_topology
 from workers.factory import build_management_client
 from workers.settings import Settings
 
-_DAYS_BACK = 6
-"""The journal keeps seven days, and the drill adds one to the month."""
+_DAYS_BACK = 6 - CLOSING_DAYS
+"""The journal keeps seven days, and the drill adds one to the month and its closing days."""
 
 
 @dataclass(slots=True)

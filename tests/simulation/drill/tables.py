@@ -18,6 +18,8 @@ MAY_DIFFER: Mapping[str, str] = {
     "journal_notes": "It has notes on their way into the journal.",
     "journal_head": "It names the newest note.",
     "journal_coverage": "It says how far the journal was checked, and which backup is the last.",
+    "journal_comparison": "It says how far the journal was compared with the database.",
+    "journal_record_ids": "It has the IDs of the change records that this database made.",
     "audit_heads": "It names the end of the audit trail, which grows. `pmp prove` checks it.",
 }
 MAY_GROW = ("audit", "operator_acts")

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime, timedelta
 from fractions import Fraction
+from functools import cache, lru_cache
 
 from tests.simulation.model.book import Book
 from tests.simulation.model.calendar import DAY, local_day
@@ -25,6 +26,8 @@ WINDOW, PRESCRIBERS, DISPENSERS, DAILY_MME = timedelta(days=90), 6, 7, 90
 TOLD_LATE = timedelta(days=7)
 GAP = timedelta(days=30)
 """So long a threshold may stay unreached without ending an alert."""
+HELD = 14
+"""After so many days, a lower dose is the baseline. No refill of the month is that late."""
 
 Crossing = tuple[str, str, date, str]
 """The patient, the rule, the day, a prescriber whom it concerns."""
@@ -38,11 +41,15 @@ class Risk:
     last_on: date
     dose: Fraction
     continued_on: date
+    rose_on: date
+    baseline: Fraction
+    """The dose from which it rose."""
 
     def covers(self, other: Risk) -> bool:
         """Return whether the other risk continues this one, and has not risen by half."""
         is_near = other.first_on - self.last_on <= GAP + DAY and self.first_on - other.last_on <= GAP + DAY
-        return is_near and not _has_risen(self.dose, other.dose)
+        dose = min(self.dose, other.baseline) if other.rose_on - self.rose_on >= HELD * DAY else self.dose
+        return is_near and not _has_risen(dose, other.dose)
 
 
 @dataclass(slots=True)
@@ -117,22 +124,37 @@ class Alerts:
 def _find_risks(lines: Sequence[Line], rule: str) -> dict[tuple[date, str], Risk]:
     """Return each alert by its day and prescriber. A prescriber gets one in each episode, and another after each rise."""
     risks: dict[tuple[date, str], Risk] = {}
+    opioids = [line for line in lines if line.ndc in OPIOIDS]
+    dose_on = cache(lambda day: _daily_mme(_current(opioids, day)))
     for episode in _find_episodes(lines, rule):
         notified: dict[str, Risk] = {}
-        notified_dose = Fraction(0)
+        notified_dose = baseline = rose_from = Fraction(0)
+        rose_on = min(episode)
         for day, counted in episode.items():
             dose = _daily_mme(counted) if rule == "daily_mme" else Fraction(0)
-            is_rise = _has_risen(notified_dose, dose)
+            if dose and day - rose_on > HELD * DAY:
+                baseline = min(baseline, _find_held_dose(dose_on, rose_on, day))
+            is_rise = _has_risen(baseline, dose)
             if is_rise:
                 notified = {}
-                notified_dose = dose
+                rose_on, rose_from = day, baseline
+                notified_dose = baseline = dose
             has_joined = is_rise or any(line not in episode.get(day - DAY, ()) for line in counted)
             for number in {line.prescriber for line in counted}:
                 if number not in notified:
-                    notified[number] = risks[day, number] = Risk(min(episode), max(episode), notified_dose, day)
+                    notified[number] = risks[day, number] = Risk(
+                        min(episode), max(episode), notified_dose, day, rose_on, rose_from
+                    )
                 if has_joined:
                     notified[number].continued_on = day
     return risks
+
+
+def _find_held_dose(dose_on: Callable[[date], Fraction], first_on: date, today: date) -> Fraction:
+    """Return the lowest dose that was not exceeded on 14 days of use in a row, from a day until yesterday."""
+    days = (first_on + offset * DAY for offset in range((today - first_on).days))
+    doses = [dose for day in days if (dose := dose_on(day))]
+    return min(max(doses[start : start + HELD]) for start in range(max(len(doses) - HELD, 0) + 1))
 
 
 def _find_episodes(lines: Sequence[Line], rule: str) -> list[dict[date, Sequence[Line]]]:
@@ -181,24 +203,47 @@ def _much(known: Sequence[Line], day: date) -> Sequence[Line]:
 
 
 def _current(known: Sequence[Line], day: date) -> Sequence[Line]:
-    """Return what the patient uses on a day.
+    """Return what the patient uses on a day."""
+    return [use.line for use in _place(tuple(known)) if use.begins <= day < use.ends]
 
-    A refill of the same drug and prescriber in the last quarter of a supply begins when that ends. An earlier one adds up. Each
-    supply is continued once. The month has too few refills for a habit of being early.
+
+@dataclass(slots=True)
+class Use:
+    """The days on which a fill is used. The day ``ends`` is not one of them."""
+
+    line: Line
+    begins: date
+    ends: date
+    is_continued: bool = False
+
+    def is_ending(self, day: date) -> bool:
+        """Return whether at most three days of a long supply are left, or only days that were saved up."""
+        return self.line.days - (day - self.line.filled_on).days <= (3 if self.line.days >= 14 else 0)
+
+
+@lru_cache(maxsize=256)
+def _place(known: tuple[Line, ...]) -> list[Use]:
+    """Return the days of each fill (rule 93).
+
+    A fill waits for an earlier supply of the same drug if that is ending, or is the same prescriber's and in its last quarter. A
+    higher dose replaces an ending supply at once. Any other fill adds up. Each supply is continued once. The month has too few
+    refills for a habit of being early.
     """
-    uncontinued: dict[tuple[str, str], list[tuple[date, int]]] = {}
-    current = []
+    uses: list[Use] = []
     for one in sorted(known, key=lambda one: (one.filled_on, one.key)):
-        earlier = uncontinued.setdefault((one.prescriber, one.ndc), [])
-        next_to_end = min(((end, days) for end, days in earlier if end > one.filled_on), default=None)
-        begins = one.filled_on
-        if next_to_end and next_to_end[0] - one.filled_on <= next_to_end[1] * DAY / 4:
-            earlier.remove(next_to_end)
-            begins = next_to_end[0]
-        earlier.append((begins + one.days * DAY, one.days))
-        if begins <= day < begins + one.days * DAY:
-            current.append(one)
-    return current
+        day = begins = one.filled_on
+        running = [use for use in uses if use.line.ndc == one.ndc and use.ends > day and not use.is_continued]
+        running.sort(key=lambda use: use.ends)
+        own = [use for use in running if use.line.prescriber == one.prescriber][:1]
+        refilled = [use for use in own if use.ends - day <= use.line.days * DAY / 4]
+        if earlier := next(iter(refilled + [use for use in running if use.is_ending(day)]), None):
+            earlier.is_continued = True
+            is_higher = Fraction(one.quantity) / one.days > Fraction(earlier.line.quantity) / earlier.line.days
+            if is_higher and earlier.is_ending(day) and earlier.begins < day:
+                earlier.ends = day
+            begins = earlier.ends
+        uses.append(Use(one, begins, begins + one.days * DAY))
+    return uses
 
 
 RULES: Mapping[str, Callable[[Sequence[Line], date], Sequence[Line]]] = {

@@ -20,7 +20,7 @@ REPORTS_TO = {"gateway": ("files@gateway.example.org",)}
 
 SPEAKS = {
     "portal": ("registration", "approval", "account", "credential", "delegate", "dispenser", "ticket", "conduct",
-               "review", "patient", "mail", "history"),
+               "review", "patient", "mail", "history", "card", "session", "import", "list", "dispensation"),
     "gateway": ("dispensation",),
     "chain": ("dispensation",),
     "stranger": (),

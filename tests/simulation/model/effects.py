@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from messages import account as a
@@ -16,6 +17,7 @@ from messages import ticket as t
 from messages.message import Message
 from tests.simulation.model.access import Access
 from tests.simulation.model.alerts import Alerts
+from tests.simulation.model.contacts import change_contact
 from tests.simulation.model.help_desk import HelpDesk
 from tests.simulation.model.inviting import Inviting
 from tests.simulation.model.joining import Joining
@@ -141,6 +143,7 @@ def _of_records(of: Parts) -> dict[type[Message], Effect]:
         dispenser.DispenserExemptionDeclared: lambda sent, message: of.reporting.changed(sent.at, message),
         dispenser.DispenserExemptionEnded: lambda sent, message: of.reporting.changed(sent.at, message),
         dispenser.DispenserClosed: lambda sent, message: of.reporting.changed(sent.at, message),
+        dispenser.DispenserChanged: partial(change_contact, of.reporting),
         dispensation.DispensationFileSubmitted: lambda sent, _: of.reporting.submitted(sent),
         dispensation.DispensationRecordsSubmitted: lambda sent, _: of.reporting.submitted(sent),
         dispensation.DispensationRecordSubmitted: lambda sent, _: of.reporting.one_record(sent),

@@ -150,7 +150,7 @@ class HelpDesk:
 
     def _speak(self, at: datetime, target: Target) -> None:
         until = target.ended_at or at
-        if target.is_missed:
+        if target.is_missed or target.category not in ("critical", "high"):
             return
         if target.due_at <= until:
             notice, target.is_missed = "ticket.target_missed", True

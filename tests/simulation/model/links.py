@@ -71,14 +71,14 @@ class Links:
         return "done"
 
     def rosters(self, at: datetime) -> None:
-        """Ask for a confirmation after 180 days, and again every 30 days."""
+        """Ask for a confirmation after 180 days, and twice more, 30 days apart. The cast is too small to be spread."""
         for supervisor in self.book.accounts.values():
             roster = self._roster(supervisor)
             if not roster or supervisor.state != "active":
                 continue
             began_on = min(self.book.linked_on[(one, supervisor.account_id)] for one in roster)
             since = self.confirmed_on.get(supervisor.account_id, began_on)
-            turns = [since + (180 + 30 * number) * DAY for number in range(100)]
+            turns = [since + (180 + 30 * number) * DAY for number in range(3)]
             reached = [day for day in turns if day <= local_day(at)]
             if reached and (supervisor.account_id, reached[-1]) not in self.asked:
                 self.asked.add((supervisor.account_id, reached[-1]))

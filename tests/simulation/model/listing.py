@@ -42,10 +42,12 @@ def _registrations(of: Parts, today: date) -> dict[str, int]:
 
 def _help_desk(of: Parts, today: date) -> dict[str, int]:
     midnight = datetime(today.year, today.month, today.day, tzinfo=NEW_YORK)
-    targets = [target for ticket in of.desk.tickets.values() for target in ticket.targets]
     return {
         "Open complaints": sum(state != "closed" for state in of.desk.cases.values()),
-        "Overdue tickets": sum(one.ended_at is None and one.due_at <= midnight for one in targets),
+        "Overdue tickets": sum(
+            any(target.ended_at is None and target.due_at <= midnight for target in ticket.targets)
+            for ticket in of.desk.tickets.values()
+        ),
     }
 
 
@@ -55,10 +57,12 @@ def _records(of: Parts, today: date) -> dict[str, int]:
         one.submission for one in reporting.errors
         if not one.is_corrected and 7 < (today - one.reported_on).days <= 38
     }  # fmt: skip
-    unreported = [problem for problem in reporting.unreported if (today - problem.reported_on).days > 7]
+    unreported = [
+        problem for problem in reporting.unreported if problem.is_failed_file and (today - problem.reported_on).days > 7
+    ]
     recent = [line for line in reporting.current_records() if today - timedelta(days=30) <= line.written_on <= today]
     return {
-        "Overdue submissions": sum(one.days_overdue(today) > 5 for one in reporting.dispensers.values()),
+        "Overdue submissions": sum(reporting.days_overdue(name, today) > 5 for name in reporting.dispensers),
         "Submissions with uncorrected errors": len(late) + len(unreported),
         "New patient alerts": sum(reviewing.posted_on[one] == today - DAY for one in reviewing.alerts),
         "Denied patient searches": len({(who, why) for day, who, why in reviewing.refusals if day == today - DAY}),

@@ -120,10 +120,11 @@ class Month:
         self.parts.reviewing.digests(at, self.parts.reporting.current_records())
 
     def _digest(self, at: datetime) -> None:
-        """Send the daily email to each administrator. The first day already has a dead letter (rule 11)."""
+        """Send the daily email to each administrator if it lists anything (rule 11)."""
         today = local_day(at)
-        self.listed |= {f"{today} {heading}": number for heading, number in listed(self.parts, today).items()}
-        if "dead" in self.outcomes.values():
+        headings = listed(self.parts, today)
+        self.listed |= {f"{today} {heading}": number for heading, number in headings.items()}
+        if headings:
             for one in self.book.administrators():
                 self.book.expect(at, "administrators.digest", one, once=str(today))
 

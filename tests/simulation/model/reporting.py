@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime
+from itertools import count, groupby, takewhile
 
 from messages.dispenser import DispenserClosed, DispenserExemptionDeclared, DispenserExemptionEnded, DispenserRegistered
 from tests.simulation.model.book import REPORTS_TO, Book
-from tests.simulation.model.calendar import DAY, business_day_after, is_business_day, local_day
+from tests.simulation.model.calendar import DAY, HOLIDAYS, business_day_after, is_business_day, local_day
 from tests.simulation.sent import Line, SentMessage, Submission
 
 Key = tuple[str, str, date, str]
@@ -20,66 +21,92 @@ Days = tuple[date, date]
 
 @dataclass(slots=True)
 class Dispenser:
-    """A dispenser, and the days that it has reported: all up to one day, and those in zero reports."""
+    """A dispenser, and the evidence about each day since its registration."""
 
     kind: str
     contact: str
     submitters: tuple[str, ...]
-    covered_to: date
+    registered_on: date
+    closed_weekdays: tuple[str, ...] = ()
     closes_on: date | None = None
+    prescriptions: dict[date, set[str]] = field(default_factory=dict)
+    """The prescriptions of its accepted records, by the day filled."""
     zeros: list[Days] = field(default_factory=list)
+    """Its zero reports, and the days that a veterinarian reports with each submission."""
     exempt: list[tuple[date, date | None]] = field(default_factory=list)
-    told: set[tuple[date, int]] = field(default_factory=set)
+    told: set[tuple[tuple[date, int, int], str | None]] = field(default_factory=set)
+    """Each reminder that was sent, with the submitter's address, or with None for the dispenser's own contact."""
 
-    def reached(self, today: date) -> date:
-        """Return the last day without a gap before it. An exemption that is over fills its days (rule 42)."""
-        over = [(begins, to) for begins, to in self.exempt if to is not None and to < today]
-        if self.kind != "veterinarian":
-            return walked(self.covered_to, [*self.zeros, *over])
-        last = self.covered_to
-        while ends := [to for begins, to in over if begins <= last + 7 * DAY and to > last]:  # Rule 41: within its week
-            last = max(ends)
-        return last
+    @property
+    def covered_to(self) -> date:
+        """Return the last day with a record or a zero report."""
+        return max([self.registered_on, *self.prescriptions, *(last for _, last in self.zeros)])
 
-    def due_on(self, today: date) -> date:
-        """Return the last day to report in time what is missing (rules 40 to 42)."""
-        reached = self.reached(today)
-        return reached + 7 * DAY if self.kind == "veterinarian" else business_day_after(reached + DAY)
+    def overdue_days(self, today: date, rejected: Collection[date]) -> list[date]:
+        """Return the owed days without evidence whose deadline has passed (rules 41 and 42)."""
+        days = sorted(_days_between(self.registered_on + DAY, today - DAY))
+        overdue: list[date] = []
+        for is_reported, group in groupby(days, key=lambda day: day in rejected or self._is_reported(day)):
+            stretch = list(group)
+            is_skipped = stretch[-1] < self.covered_to and not any(
+                map(self.is_exempt, (stretch[0] - DAY, stretch[-1] + DAY))
+            )
+            if is_reported or (self.kind == "veterinarian" and len(stretch) < (6 if is_skipped else 7)):
+                continue
+            if self.kind != "veterinarian":
+                stretch = [day for day in stretch if self._is_owed(day) and self.due_on(day) < today]
+            overdue += [day for day in stretch if self.closes_on is None or day <= self.closes_on]
+        return overdue
 
-    def days_overdue(self, today: date) -> int:
-        """Count the business days since the deadline, without exempt days."""
-        if self.is_exempt(today) or (self.closes_on is not None and self.reached(today) >= self.closes_on):
-            return 0
-        day, number = self.due_on(today), 0
-        while day < today:
-            day += DAY
-            number += is_business_day(day) and not self.is_exempt(day)
-        return number
+    def due_on(self, day: date) -> date:
+        """Return the deadline of a day, or of the veterinarian's week that begins with it (rules 40 and 41)."""
+        if self.kind == "veterinarian":
+            return day + 6 * DAY
+        while self._is_closed(day := business_day_after(day)):
+            pass
+        return day
+
+    def count_business_days(self, due_on: date, today: date) -> int:
+        """Count the business days since a deadline, without exempt days."""
+        return sum(is_business_day(day) and not self.is_exempt(day) for day in _days_between(due_on + DAY, today))
 
     def is_exempt(self, day: date) -> bool:
         """Return whether an exemption covers the day (rule 43)."""
         return any(begins <= day and (to is None or day <= to) for begins, to in self.exempt)
 
-    def owed_days(self, days: set[date]) -> set[date]:
-        """Return those days that need a submission: business days, or for a veterinarian whole weeks (rules 41 and 42)."""
-        days = {day for day in days if not self.is_excused(day)}
-        if self.kind == "veterinarian":
-            return days if len(days) >= 7 else set()
-        return set(filter(is_business_day, days))
-
-    def is_excused(self, day: date) -> bool:
-        """Return whether a zero report, an exemption or the closing covers the day."""
-        is_after_closing = self.closes_on is not None and day > self.closes_on
-        return is_after_closing or self.is_exempt(day) or any(first <= day <= last for first, last in self.zeros)
-
-    def is_any_overdue(self, owed: set[date], today: date) -> bool:
-        """Return whether the deadline of the first of these owed days has passed."""
-        if not owed:
-            return False
-        return today > (min(owed) + 6 * DAY if self.kind == "veterinarian" else business_day_after(min(owed)))
-
     def has_closed(self, today: date) -> bool:
         return self.closes_on is not None and self.closes_on <= today
+
+    def _is_reported(self, day: date) -> bool:
+        return (
+            day in self.prescriptions or self.is_exempt(day) or any(first <= day <= last for first, last in self.zeros)
+        )
+
+    def _is_closed(self, day: date) -> bool:
+        return day in HOLIDAYS or f"{day:%A}".lower() in self.closed_weekdays
+
+    def _is_owed(self, day: date) -> bool:
+        """Return whether the day is a weekday, or a weekend day that had fills in each week that tells anything."""
+        if self._is_closed(day) or day.isoweekday() < 6:
+            return not self._is_closed(day)
+        earlier = [day - 7 * weeks * DAY for weeks in range(1, 9)]
+        counts = [len(self.prescriptions[one]) for one in earlier if one in self.prescriptions]
+        if len(counts) < 2 or sum(counts) < 6:
+            return False
+        known = [
+            one for one in earlier if min(self.prescriptions) <= one <= self.covered_to and not self.is_exempt(one)
+        ]
+        return all(one in self.prescriptions or self._is_missing(one) for one in known)
+
+    def _is_missing(self, day: date) -> bool:
+        """Return whether a day is owed, or lies between two owed days without any evidence in between."""
+        if day <= self.registered_on or self._is_reported(day):
+            return False
+        before = takewhile(
+            lambda one: one > self.registered_on and not self._is_reported(one), (day - n * DAY for n in count())
+        )
+        after = takewhile(lambda one: not self._is_reported(one), (day + n * DAY for n in range(7)))
+        return any(map(self._is_owed, before)) and any(map(self._is_owed, after))
 
 
 def walked(day: date, spans: Sequence[Days]) -> date:
@@ -111,10 +138,9 @@ class Unreported:
     sender: str
     dispenser: str
     reported_on: date
-    days: set[date] | None = None
-    """The days that are still missing, or None for a failed file."""
+    is_failed_file: bool = True
     awaited: set[tuple[str, date]] | None = None
-    """The prescriptions and days of a failed file that have not arrived. None if the story never sends them again."""
+    """The prescriptions and days of a failed file that have not arrived."""
 
 
 def _days_between(first: date, last: date) -> set[date]:
@@ -141,12 +167,15 @@ class Reporting:
     def registered(self, at: datetime, message: DispenserRegistered) -> str:
         """Start the duty to report, or change the details (rules 40 to 42)."""
         name, today = message.dea or message.npi or message.ncpdp or "", local_day(at)
-        one = Dispenser(message.dispenser_kind, message.contact_email, message.submitters, today)
+        one = Dispenser(
+            message.dispenser_kind, message.contact_email, message.submitters, today, message.closed_weekdays or ()
+        )
         known = self.dispensers.get(name)
         if known is not None:
             one.exempt, one.told = known.exempt, known.told
             if not known.has_closed(today):
-                one.covered_to, one.zeros, one.closes_on = known.covered_to, known.zeros, known.closes_on
+                one.registered_on, one.closes_on = known.registered_on, known.closes_on
+                one.prescriptions, one.zeros = known.prescriptions, known.zeros
         self.dispensers[name] = one
         return "done"
 
@@ -160,7 +189,6 @@ class Reporting:
         match message:
             case DispenserExemptionDeclared():
                 known.exempt.append((message.from_on, message.to_on))
-                self._fill_gaps(message.dispenser, _days_between(message.from_on, message.to_on or local_day(at)))
             case DispenserExemptionEnded():
                 ended = message.ended_on
                 if not any(to is None or to > ended for _, to in known.exempt):
@@ -170,6 +198,7 @@ class Reporting:
                 if known.has_closed(local_day(at)):
                     return "refused"
                 known.closes_on = message.closed_on
+        self._follow_skipped_days(message.dispenser, local_day(at))
         return "done"
 
     def submitted(self, sent: SentMessage) -> str:
@@ -194,10 +223,10 @@ class Reporting:
         return self._take_effect(sent, handed, place)
 
     def _fail(self, sent: SentMessage, handed: Submission) -> None:
-        """Report a failed file, and follow up on it (rules 46 and 47)."""
+        """Report a failed file, and follow up on its records that are not stored (rules 46 and 47)."""
         self._report(sent, "submission.failed")
-        awaited = {(line.prescription, line.filled_on) for line in handed.lines} or None
-        self.unreported.append(Unreported(sent.sender, handed.dispenser, local_day(sent.at), awaited=awaited))
+        if awaited := {(line.prescription, line.filled_on) for line in handed.lines if line.key not in self.records}:
+            self.unreported.append(Unreported(sent.sender, handed.dispenser, local_day(sent.at), awaited=awaited))
 
     def _take_effect(self, sent: SentMessage, handed: Submission, place: tuple[str, str]) -> str:
         if self._is_barred(
@@ -208,12 +237,7 @@ class Reporting:
         self.transactions[place] = handed
         if handed.zero is not None:
             self.used.add(place)
-            known = self.dispensers[handed.dispenser]
-            if known.kind == "veterinarian":
-                self._cover(sent, handed)
-            else:
-                known.zeros.append(handed.zero)
-                self._fill_gaps(handed.dispenser, _days_between(*handed.zero))
+            self._cover(sent, handed)
             self._report(sent, "submission.zero_report", handed.dispenser)
             return "done"
         self._take(sent, handed)
@@ -241,17 +265,17 @@ class Reporting:
         if not line.is_good or self._is_barred(sent.sender, sent.handed.dispenser):
             return "refused"
         self._store(line)
-        self._cover(sent, sent.handed)
         self._correct([line])
+        self._cover(sent, sent.handed)
         return "done"
 
     def _take(self, sent: SentMessage, handed: Submission) -> None:
         good = [line for line in handed.lines if line.is_good]
         for line in good:
             self._store(line)
-        self._cover(sent, handed)
         self._correct(good)
         self._keep_errors(sent, [line for line in handed.lines if not line.is_good])
+        self._cover(sent, handed)
 
     def _is_barred(self, sender: str, dispenser: str) -> bool:
         """Return whether the dispenser is not registered for this sender (rule 61)."""
@@ -273,34 +297,42 @@ class Reporting:
             self.records[line.key] = ("voided", line)
 
     def _cover(self, sent: SentMessage, handed: Submission) -> None:
-        """Move the last reported day, and note the overdue days that the submission skips (rules 41 and 42)."""
+        """Note the days of the accepted records and of a zero report (rules 41 and 42)."""
         dispenser = self.dispensers[handed.dispenser]
-        made_on = local_day(min(handed.made_at, sent.at))
-        implied_to = made_on if dispenser.kind == "veterinarian" else made_on - DAY
-        days = {line.filled_on for line in handed.lines if line.is_good and line.status == "new"}
+        lines = [line for line in handed.lines if line.is_good and line.status != "void"]
+        previous_on = dispenser.covered_to
+        for line in lines:
+            dispenser.prescriptions.setdefault(line.filled_on, set()).add(line.prescription)
         if handed.zero is not None:
-            days = _days_between(*handed.zero)
-        self._fill_gaps(handed.dispenser, days)
+            dispenser.zeros.append(handed.zero)
+        if dispenser.kind == "veterinarian" and (lines or handed.zero):
+            made_on = local_day(min(handed.made_at, sent.at))
+            dispenser.zeros.append(
+                (previous_on if previous_on < made_on <= previous_on + 7 * DAY else made_on, made_on)
+            )
+        self._follow_skipped_days(handed.dispenser, local_day(sent.at))
 
-        new_days = {day for day in days if day > dispenser.covered_to}
-        if not new_days:
-            is_routine = bool(handed.transaction or days)
-            if is_routine and (dispenser.due_on(made_on) >= made_on or dispenser.is_exempt(made_on)):
-                dispenser.covered_to = max(dispenser.covered_to, implied_to)
-            return
-        skipped = dispenser.owed_days(_days_between(dispenser.covered_to + DAY, min(new_days) - DAY))
-        if dispenser.is_any_overdue(skipped, made_on):
-            self.unreported.append(Unreported(sent.sender, handed.dispenser, local_day(sent.at), skipped))
-        dispenser.covered_to = max(new_days)
-        if not dispenser.is_any_overdue(dispenser.owed_days(_days_between(max(new_days) + DAY, made_on)), made_on):
-            dispenser.covered_to = max(dispenser.covered_to, implied_to)
+    def _list_overdue_days(self, name: str, today: date) -> list[date]:
+        """Return a dispenser's overdue days, but for those whose rejected records are followed up."""
+        rejected = {one.line.filled_on for one in self.errors if one.line.dispenser == name and not one.is_corrected}
+        return self.dispensers[name].overdue_days(today, rejected)
 
-    def _fill_gaps(self, dispenser: str, days: set[date]) -> None:
-        """Remove reported days from the dispenser's gaps, from the first to the last inside each gap (rule 42)."""
-        for problem in self.unreported:
-            if problem.dispenser == dispenser and problem.days and (inside := problem.days & days):
-                problem.days -= _days_between(min(inside), max(inside))
-        self.unreported = [problem for problem in self.unreported if problem.days != set()]
+    def _follow_skipped_days(self, name: str, today: date) -> bool:
+        """Keep one open error for a dispenser while it has overdue days before its last reported day. Return whether it has."""
+        self.unreported = [
+            problem for problem in self.unreported if problem.is_failed_file or problem.dispenser != name
+        ]
+        has_skipped = any(day < self.dispensers[name].covered_to for day in self._list_overdue_days(name, today))
+        if has_skipped:
+            self.unreported.append(Unreported("", name, today, is_failed_file=False))
+        return has_skipped
+
+    def days_overdue(self, name: str, today: date) -> int:
+        """Count the business days since a dispenser's first missed deadline. An exemption pauses the follow-up."""
+        dispenser, days = self.dispensers[name], self._list_overdue_days(name, today)
+        if not days or dispenser.is_exempt(today):
+            return 0
+        return max(dispenser.count_business_days(dispenser.due_on(days[0]), today), 1)
 
     def _correct(self, good: Iterable[Line]) -> None:
         """Correct errors with a good record of the same dispenser, prescription and day (rule 47)."""
@@ -356,21 +388,27 @@ class Reporting:
         }
         addresses = {address for one in waiting for address in self._addresses(*one)}
         for problem in self.unreported:
-            if 1 <= (today - problem.reported_on).days <= 7:
+            if problem.is_failed_file and 1 <= (today - problem.reported_on).days <= 7:
                 addresses.update(self._addresses(problem.sender, problem.dispenser))
-                if problem.days is not None:
-                    addresses.add(self.dispensers[problem.dispenser].contact)
         for address in addresses:
             self.book.expect(at, "submission.error_reminder", address)
 
     def overdue(self, at: datetime) -> None:
-        """Remind on the first, third and fifth business day; after a gap only the last one (rule 42)."""
+        """Remind on the first, third and fifth business day, and then after each week with a newly missing day (rule 42)."""
         today = local_day(at)
-        if not is_business_day(today):
-            return
-        for known in self.dispensers.values():
-            days, due_on = known.days_overdue(today), known.due_on(today)
-            reached = [number for number in TOLD_ON if number <= days]
-            if reached and (due_on, reached[-1]) not in known.told:
-                known.told.add((due_on, reached[-1]))
-                self.book.expect(at, "submission.overdue", known.contact)
+        for name, known in self.dispensers.items():
+            has_skipped = self._follow_skipped_days(name, today)
+            steps = [number for number in TOLD_ON if number <= self.days_overdue(name, today)]
+            if not steps:
+                continue
+            due_on = known.due_on(self._list_overdue_days(name, today)[0])
+            later_days = sorted(_days_between(due_on + DAY, today))
+            step_on = next(day for day in later_days if max(known.count_business_days(due_on, day), 1) >= steps[-1])
+            newest = self._list_overdue_days(name, today - (today - step_on).days % 7 * DAY)[-1]
+            newest_due_on = newest + 7 * DAY if known.kind == "veterinarian" else known.due_on(newest)
+            reminder = (due_on, steps[-1], max((newest_due_on - step_on).days // 7 + 1, 0))
+            submitters = [address for sender in known.submitters for address in REPORTS_TO.get(sender, ())]
+            for submitter in [None, *(submitters if has_skipped else ())]:
+                if (reminder, submitter) not in known.told:
+                    known.told.add((reminder, submitter))
+                    self.book.expect(at, "submission.overdue", submitter or known.contact)

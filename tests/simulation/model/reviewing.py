@@ -18,7 +18,7 @@ from tests.simulation.sent import Line, SentMessage
 
 SCHEDULES: Mapping[str, str] = {
     "00093005801": "IV", "00406051201": "II", "00228207810": "IV", "00591024001": "IV", "63481062370": "II",
-    "99901000100": "II", "99901000300": "V",
+    "99901000100": "II", "99901000300": "V narcotic",
 }  # fmt: skip
 """Rule 44: the month's drugs and their schedules."""
 SUSPICIOUS = ("no_active_case", "no_queries")

@@ -8,7 +8,7 @@ from datetime import date, datetime
 from messages import account as a
 from messages.credential import CredentialChanged, CredentialRosterReceived
 from tests.simulation.model.book import DEPENDS_ON, ENDED, PRESCRIBERS, Account, Book
-from tests.simulation.model.calendar import local_day
+from tests.simulation.model.calendar import DAY, local_day
 from tests.simulation.sent import SentMessage
 
 WARNED_BEFORE = (30, 14, 7, 1)
@@ -139,10 +139,10 @@ class Suspensions:
         return "done"
 
     def roster(self, sent: SentMessage, message: CredentialRosterReceived) -> str:
-        """Do the same for a whole list (rules 5 and 21)."""
+        """Do the same for a whole list (rules 5 and 21). The expiration of a user's listed registration is left to an errand."""
         for holder in message.holders:
-            until = holder.expires_on or date.max
-            ends = until if holder.status == "active" else min(until, local_day(sent.at))
+            until = holder.expires_on + DAY if holder.expires_on else date.max
+            ends = until if holder.status == "active" else local_day(sent.at)
             self.lapses[("csp", holder.csp_number)] = ends
             for one in self.book.accounts.values():
                 if one.numbers.get("csp") == holder.csp_number and one.is_open:

@@ -10,6 +10,7 @@ from tests.simulation.story.chance import any_acts_of_the_month
 from tests.simulation.story.desk import desk_of_the_month
 from tests.simulation.story.filing import filing_of_the_month
 from tests.simulation.story.mandates import mandates_of_the_month
+from tests.simulation.story.mishaps import mishaps_of_the_month
 from tests.simulation.story.people import founding, newcomers
 from tests.simulation.story.reviews import reviews_of_the_month
 from tests.simulation.story.script import Script
@@ -28,4 +29,5 @@ def expect(days: int, seed: int) -> tuple[Script, Cast]:
     officer = next(one for one in joined if one.role == POLICE)
     reviews_of_the_month(script, cast, people, officer)
     mandates_of_the_month(script, cast)
+    mishaps_of_the_month(script, cast)
     return script, cast

@@ -13,6 +13,8 @@ from tests.simulation.story.cast import PHARMACIST, Cast, Person
 from tests.simulation.story.people import People
 from tests.simulation.story.script import CHIEF, DEPUTY, SEALED, Script, moment, on
 
+NEW_TERMS_DAY = 4
+
 
 @dataclass(frozen=True, slots=True)
 class Accounts:
@@ -186,8 +188,10 @@ def _address(acts: Accounts, one: Person) -> None:
 
 def _terms(acts: Accounts, people: People) -> None:
     """Publish new terms. People are told at their next login, once (rule 26)."""
-    acts.script.say(1, "15:05", a.AccountTermsPublished(version="2025-01", effective_on=on(4), administrator=CHIEF))
-    message = a.AccountTermsPublished(version="2025-11", effective_on=on(4), administrator=CHIEF)
+    acts.script.say(
+        1, "15:05", a.AccountTermsPublished(version="2025-01", effective_on=on(NEW_TERMS_DAY), administrator=CHIEF)
+    )
+    message = a.AccountTermsPublished(version="2025-11", effective_on=on(NEW_TERMS_DAY), administrator=CHIEF)
     acts.script.say(1, "15:10", message)
     acts.script.say(1, "15:15", message)
     for one in people.founders[::3]:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from datetime import datetime
 
 from messages import account as a
 from messages import ticket as t
@@ -14,7 +15,7 @@ from tests.simulation.story.accounts import Accounts
 from tests.simulation.story.cast import Cast
 from tests.simulation.story.desk import CATEGORIES, STAFF
 from tests.simulation.story.people import People
-from tests.simulation.story.script import CHIEF, Script, on
+from tests.simulation.story.script import CHIEF, Script, moment, on
 
 MINUTES = tuple(f"21:{minute:02}" for minute in range(10, 31, 2))
 
@@ -24,7 +25,8 @@ class AnyAct:
     script: Script
     cast: Cast
     people: People
-    tickets: tuple[str, ...]
+    tickets: Mapping[str, datetime]
+    """When each ticket is opened."""
 
     def on_access(self, day: int) -> Message:
         chance, one = self.cast.chance, self.cast.chance.choice(self.people.founders).registration_id
@@ -60,7 +62,8 @@ class AnyAct:
 
     def on_ticket(self, day: int) -> Message:
         chance = self.cast.chance
-        sent = {"ticket_id": chance.choice(self.tickets), "actor": STAFF}
+        opened = sorted(ticket for ticket, opened_at in self.tickets.items() if opened_at < moment(day, MINUTES[0]))
+        sent = {"ticket_id": chance.choice(opened), "actor": STAFF}
         acts: tuple[Callable[[], Message], ...] = (
             lambda: t.TicketAnswered(**sent, answer="Please wait."),
             lambda: t.TicketRecategorised(**sent, category=chance.choice(CATEGORIES), reason="Looked at again."),
@@ -75,8 +78,8 @@ class AnyAct:
 
 def any_acts_of_the_month(script: Script, cast: Cast, people: People) -> None:
     accounts = Accounts(script, cast)
-    opened = [sent.message for sent in script.lines if isinstance(sent.message, t.TicketOpened)]
-    acts = AnyAct(script, cast, people, tuple(sorted({one.ticket_id for one in opened})))
+    opened = {sent.message.ticket_id: sent.at for sent in script.lines if isinstance(sent.message, t.TicketOpened)}
+    acts = AnyAct(script, cast, people, opened)
     for day in range(1, script.days):
         for hour in MINUTES:
             match cast.chance.randrange(6):

@@ -131,17 +131,18 @@ def _mail(script: Script, people: People) -> None:
     script.say(1, "08:30", MailBounced(address=one.email, permanence="permanent", status="5.1.1"))
     script.say(1, "08:30", MailBounced(address=other.email, permanence="transient", status="4.2.2"))
     restored = MailAddressRestored(address=one.email, actor=CHIEF, reason="Spoken to.")
-    script.say(8, "08:30", restored)
-    script.say(8, "08:35", restored)
+    script.say(7, "08:30", restored)
+    script.say(7, "08:35", restored)
 
 
 def _nobody_should(script: Script) -> None:
-    """Publish messages that are unreadable, unknown, not allowed, without a recipient, or repeated."""
-    script.say(-1, "08:30", None, kind="ticket.opened", sender="stranger")
+    """Publish messages that are unreadable, unknown or repeated, and two that wait in vain.
+
+    Those two become dead letters a week later, when ``closing/incidents.py`` expects them.
+    """
     script.say(1, "08:20", None, kind="ticket.opened")
     script.say(2, "08:30", None, kind="billing.invoice_sent")
     unknown = ApprovalAdministratorDecided(registration_id="REG-UNKNOWN", decision="approve", administrator=CHIEF)
-    script.say(0, "08:30", unknown)
-    script.say(3, "08:30", unknown, sender="stranger")
+    script.say(script.days - 6, "13:00", unknown)
     late = t.TicketAnswered(ticket_id="T-UNKNOWN", actor=DEPUTY, answer="To nobody.")
-    script.say(1, "08:35", late, times=2)
+    script.say(script.days - 6, "13:00", late, times=2)

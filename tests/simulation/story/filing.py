@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
 from decimal import Decimal
-from itertools import count
+from itertools import count, pairwise
 from typing import Any
 
 from messages import dispensation as d
@@ -79,8 +79,13 @@ class Filing:
         lines = self.some(dispenser, on(day - 1))
         records = [Dispensing(asap_values(line, self.patients[line.patient])) for line in lines]
         body = write_transaction("4.2B", control, made_at.astimezone(ZONE), [(_pharmacy(dispenser), records)])
-        handed = Submission(control, dispenser.dea, made_at, is_broken=True)
-        self._hand_in(day, hour, body[: len(body) // 2], handed, sender_of(dispenser))
+        handed = Submission(control, dispenser.dea, made_at, tuple(lines), is_broken=True)
+        self._hand_in(day, hour, body[: body.rindex(b"PRE")], handed, sender_of(dispenser))
+
+    def wrong_file(self, dispenser: Dispenser, day: int, hour: str) -> None:
+        """Hand in a PDF by mistake."""
+        handed = Submission(f"invoice-{self.controls():05}", dispenser.dea, moment(day, hour), is_broken=True)
+        self._hand_in(day, hour, b"%PDF-1.7\n%%EOF\n", handed, sender_of(dispenser))
 
     def void_transaction(self, dispenser: Dispenser, day: int, hour: str, control: str) -> None:
         made_at = moment(day, hour) - timedelta(minutes=5)
@@ -153,16 +158,18 @@ def _animal(dispenser: Dispenser) -> dict[str, str]:
 
 def filing_of_the_month(script: Script, cast: Cast, people: People) -> None:
     filing = Filing(script, cast, people.prescribers)
-    for one in cast.dispensers:
+    for place, one in enumerate(cast.dispensers):
         message = DispenserRegistered(
-            dea=one.dea, name=one.name, dispenser_kind=one.kind, contact_email=one.contact, submitters=(sender_of(one),)
-        )
+            dea=one.dea, name=one.name, dispenser_kind=one.kind, contact_email=one.contact, submitters=(sender_of(one),),
+            closed_weekdays=("sunday", "monday") if place == _WITH_CLOSED_WEEKDAYS else None,
+        )  # fmt: skip
         script.say(-1, "09:00", message)
     _history(filing)
     for place, one in enumerate(cast.dispensers):
-        if place not in _WITH_GAPS:
+        if place not in (*_WITH_GAPS, _WITH_CLOSED_WEEKDAYS, _WITH_A_LOST_DAY):
             _month_of(filing, one, place)
     _gaps(filing)
+    _closed_and_lost_days(filing)
     _exceptions(filing)
 
 
@@ -181,6 +188,21 @@ def _history(filing: Filing) -> None:
 
 
 _WITH_GAPS = (10, 12, 19)
+_WITH_CLOSED_WEEKDAYS = 11
+_WITH_A_LOST_DAY = 15
+
+
+def _closed_and_lost_days(filing: Filing) -> None:
+    """Close one pharmacy on Sundays and Mondays, and lose one evening file of another, which it sends much later (rule 42)."""
+    closing, losing = (filing.cast.dispensers[place] for place in (_WITH_CLOSED_WEEKDAYS, _WITH_A_LOST_DAY))
+    open_days = [day for day in range(filing.script.days) if on(day).isoweekday() not in (1, 7)]
+    for day, next_open_day in pairwise(open_days):
+        filing.file(closing, next_open_day, "10:35", filing.some(closing, on(day)))
+    lost_day = 1
+    for day in range(filing.script.days):
+        if day != lost_day:
+            filing.file(losing, day, "18:40", filing.some(losing, on(day)))
+    filing.file(losing, 16, "12:10", [replace(line, status="revise") for line in filing.some(losing, on(lost_day))])
 
 
 def _gaps(filing: Filing) -> None:
@@ -247,6 +269,7 @@ def _exceptions(filing: Filing) -> None:
         filing.record(two, day + 2, "12:35", replace(good[0], status="void", days=7))
         control = filing.file(three, day, "12:30", filing.some(three, on(day - 1)))
         filing.void_transaction(three, day + 1, "12:30", control)
+        filing.wrong_file(four, day, "12:25")
         filing.broken(four, day, "12:30")
         filing.file(
             four, day, "12:45", filing.some(four, on(day - 1)), sender="chain"

@@ -26,7 +26,7 @@ def _invitations(steps: Steps, cast: Cast) -> None:
     """Invite people who are silent, who register, who give up, whose credential ends, and who have no address (rule 5)."""
     silent, comes, gives_up, lapses = (cast.person(role) for role in (PHYSICIAN, NURSE, DENTIST, PHYSICIAN))
     holders = tuple(_holder(one) for one in (silent, comes, gives_up))
-    ends = (_holder(lapses, on(2)), CspHolder(csp_number="CSP.90007", name="Holder Example"))
+    ends = (_holder(lapses, on(1)), CspHolder(csp_number="CSP.90007", name="Holder Example"))
     for day in (1, 20):
         roster = CredentialRosterReceived(as_of=moment(day, "12:00"), holders=(*holders, *ends))
         steps.script.say(day, "12:40", roster)

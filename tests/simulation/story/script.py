@@ -32,6 +32,13 @@ def on(day: int) -> date:
     return FIRST_DAY + timedelta(days=day)
 
 
+@dataclass(frozen=True, slots=True)
+class MissingMailbox:
+    since: datetime
+    rejection: str = ""
+    """The mail server's reply. Without one, the server accepts each email, and a bounce follows."""
+
+
 @dataclass(slots=True)
 class Script:
     """All messages in the order of writing. ``in_order`` returns them in the order of time."""
@@ -39,6 +46,9 @@ class Script:
     chance: random.Random
     days: int
     lines: list[SentMessage] = field(default_factory=list)
+    missing_mailboxes: dict[str, MissingMailbox] = field(default_factory=dict)
+    tasks: set[tuple[str, str]] = field(default_factory=set)
+    """The tasks that administrators must find after the month: the section's title, and what the task is about."""
 
     def say(self, day: int, hour: str, message: Message | None, **more: Any) -> None:
         """Add a message with more fields of ``SentMessage``. After the last day nothing is published."""
