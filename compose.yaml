@@ -1,6 +1,7 @@
-# RabbitMQ, PostgreSQL and PMP Workers on one machine: for a trial. Set three values first, in the file .env or in the shell:
-#     PASSWORD=$(openssl rand -hex 16)  SEALING_KEY=$(openssl rand -base64 32)  AUDIT_KEY=$(openssl rand -hex 16)
-# Then: docker compose up. The messages stay in the volumes. Emails are files in the volume `data`.
+# RabbitMQ, PostgreSQL and PMP Workers on one machine: for a trial. First write three secrets into the file .env, and then start:
+#     printf 'PASSWORD=%s\nSEALING_KEY=%s\nAUDIT_KEY=%s\n' $(openssl rand -hex 16) $(openssl rand -base64 32) $(openssl rand -hex 16) >.env
+#     docker compose up
+# The messages stay in the volumes. Emails are files in the volume `data`. The console cannot be opened from outside its container.
 # The portal is at http://127.0.0.1:8480. In this trial it shares the workers' broker user and sealing key; on a server it must not.
 # SFTP is at sftp://pmp@127.0.0.1:2222/CT/, with the same password.
 services:
@@ -45,7 +46,6 @@ services:
     <<: *pmp
     command: [run]
     depends_on: { topology: { condition: service_completed_successfully } }
-    restart: unless-stopped
     stop_grace_period: 60s
     volumes: ["data:/data"]
     environment: *workers
@@ -54,7 +54,6 @@ services:
     <<: *pmp
     command: [portal]
     depends_on: { topology: { condition: service_completed_successfully } }
-    restart: unless-stopped
     hostname: portal
     ports: ["127.0.0.1:8480:8480"]
     volumes: ["documents:/data"]
@@ -70,7 +69,6 @@ services:
     <<: *pmp
     command: [sftp]
     depends_on: { topology: { condition: service_completed_successfully } }
-    restart: unless-stopped
     stop_grace_period: 60s
     hostname: sftp
     ports: ["127.0.0.1:2222:2222"]

@@ -37,7 +37,6 @@ async def postgres_site(rabbitmq: Broker, fresh_postgres_url: str, tmp_path: Pat
         await site.stop_all()
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("signal_name", ["stop", "kill"])
 async def test_a_broker_that_goes_away_under_load_loses_nothing(
     file_site: Site, postgres_site: Site, rabbitmq: Broker, signal_name: str

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import pytest
-
 from tests.campaign.campaign import campaign
 from tests.campaign.site import running
 from tests.helpers.site import Site
 
 
-@pytest.mark.timeout(300)
 async def test_nothing_is_lost_or_doubled_in_some_rounds(site: Site) -> None:
     """Each round has other messages and other faults. The checker and ``pmp reconcile`` find the same."""
     said: list[str] = []

@@ -14,6 +14,7 @@ from store.operations.intake import format_intake_key
 from store.recovery import coverage
 from tests.helpers.databases import change
 from tests.helpers.journal import cut_power, declare_journal, journal_sizes
+from tests.helpers.servers import local_rabbitmq
 from tests.helpers.site import Site
 from workers import factory
 from workers.broker.connection import connected
@@ -21,7 +22,6 @@ from workers.broker.topology import JOURNAL, JOURNAL_ARGUMENTS
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.infrastructure.retry import retrying
 from workers.infrastructure.service_loop import FailureTracker
-from workers.local.rabbitmq import private_rabbitmq
 from workers.recovery.change_records import ChangeRecordWriter
 from workers.recovery.journal_check import JournalCheck
 from workers.recovery.journal_checkpoints import JournalCheckpoints
@@ -30,7 +30,7 @@ from workers.recovery.journal_publisher import JournalPublisher
 
 @pytest.fixture(scope="module")
 def rabbitmq(say):
-    with private_rabbitmq(say) as broker:
+    with local_rabbitmq(say) as broker:
         yield broker
 
 
@@ -79,7 +79,6 @@ async def begin(checked):
     assert await checked.risk() is None
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize("is_mark_lost", [False, True])
 async def test_a_power_cut_is_found_also_behind_later_notes(checked, rabbitmq, is_mark_lost):
     await declare_journal(checked.site)

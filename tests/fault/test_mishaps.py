@@ -8,7 +8,7 @@ import pytest
 
 from tests.fault import mishaps
 from tests.fault.mishaps.stage import Stage
-from workers.local.rabbitmq import private_rabbitmq
+from tests.helpers.servers import local_rabbitmq
 
 MODULES = [import_module(f"{mishaps.__name__}.{found.name}") for found in pkgutil.iter_modules(mishaps.__path__)]
 TABLE = [
@@ -22,7 +22,7 @@ TABLE = [
 @pytest.fixture(scope="module")
 def rabbitmq(say):
     """Provide a broker that may lose power."""
-    with private_rabbitmq(say) as broker:
+    with local_rabbitmq(say) as broker:
         yield broker
 
 

@@ -16,12 +16,13 @@ from dataclasses import replace
 from pathlib import Path
 from subprocess import PIPE, STDOUT
 from typing import Any, TypeVar
+from unittest.mock import patch
 from urllib.parse import urlsplit, urlunsplit
 
 from messages.errors import Misconfigured
 from tests.helpers.postgres import Database, own_database
-from workers.local.private import Node
-from workers.local.rabbitmq import Broker
+from workers.local.private import Node, Say
+from workers.local.rabbitmq import Broker, private_rabbitmq
 
 Server = TypeVar("Server", Broker, Database)
 
@@ -67,6 +68,15 @@ def fresh_vhost(broker: Broker) -> Iterator[str]:
         yield urlunsplit(parts._replace(path=f"/{name}"))
     finally:
         ask_management(broker, "DELETE", f"/api/vhosts/{name}")
+
+
+@contextmanager
+def local_rabbitmq(say: Say) -> Iterator[Broker]:
+    """Provide a broker whose process and files a test can reach, even on a machine that has Docker."""
+    with ExitStack() as stack:
+        with patch.dict(os.environ, PMP_PRIVATE_RABBITMQ=os.environ.get("PMP_PRIVATE_RABBITMQ", "")):
+            broker = stack.enter_context(private_rabbitmq(say))
+        yield broker
 
 
 def variables_of(node: Node) -> dict[str, str]:

@@ -66,7 +66,7 @@ def test_the_guide_leads_to_a_first_history(rabbitmq, amqp_url, tmp_path):
         "/etc/pmp/pmp.toml": str(tmp_path / "site.toml"),
         "/opt/pmp/current/bin/pmp": str(Path(sys.executable).with_name("pmp")),
         "/var/lib/pmp": str(data),
-        "runuser -u pmp -- ": "",
+        "user=pmp settings": "user=$(id -un) settings",
     }
     copy_with(ROOT / "deploy" / "pmp", tools / "pmp", places)
     variables = {"PATH": os.environ["PATH"], "PMP_CONSOLE_LISTEN": "", "PMP_HEALTH_LISTEN": ""}

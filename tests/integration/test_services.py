@@ -31,7 +31,7 @@ with {find}(lambda line: None) as server:
     sys.stdin.read()
 """
 ENDS = [  # test_up interrupts the parent of a broker
-    ("workers.local.rabbitmq", "private_rabbitmq", answers_amqp, signal.SIGKILL),
+    ("tests.helpers.servers", "local_rabbitmq", answers_amqp, signal.SIGKILL),
     ("tests.helpers.postgres", "postgres_server", answers_postgres, signal.SIGKILL),
     ("tests.helpers.postgres", "postgres_server", answers_postgres, signal.SIGINT),
 ]
@@ -65,7 +65,6 @@ async def test_a_private_postgres_keeps_its_data_over_a_stop_and_a_kill(say: pri
 
 
 @pytest.mark.parametrize(("module", "find", "answers", "signal_number"), ENDS)
-@pytest.mark.timeout(180)
 def test_a_server_ends_with_its_parent(
     module: str,
     find: str,

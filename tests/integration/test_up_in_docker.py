@@ -12,7 +12,6 @@ from tests.integration.test_up import END_SECONDS, SAMPLE, pmp, running
 from workers.local.private import run_private_server, write_owner_only_file
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.server
 def test_a_file_is_accepted_and_only_the_volume_stays(tmp_path, monkeypatch):
     def rabbitmq(request):

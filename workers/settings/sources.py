@@ -45,9 +45,9 @@ def settings_file() -> Path:
     """
     configured_path = os.environ.get("PMP_SETTINGS_FILE")
     file = Path(configured_path or DEFAULT_FILE)
+    read_file(file)  # This comes first, because it explains a folder that is closed to the user.
     if configured_path and not file.is_file():
         raise Misconfigured("PMP_SETTINGS_FILE points to a file that does not exist.")
-    read_file(file)
     return file
 
 

@@ -2,6 +2,8 @@
 
 import asyncio
 import shutil
+import sqlite3
+from contextlib import closing
 from datetime import timedelta
 from pathlib import Path
 
@@ -9,6 +11,7 @@ from tests.fault.load import each_once, publish, tickets
 from tests.fault.mishaps.stage import Alert, Calm, Mishap, running, settled
 from tests.helpers.journal import cut_power, declare_journal, delete_journal, journal_sizes
 from tests.helpers.servers import rabbitmqctl
+from tests.helpers.site import until
 from workers.broker.management import parse_vhost
 
 
@@ -116,7 +119,43 @@ async def _recover(stage):
     await settled(stage)
 
 
+def _copy_database(source, target):
+    with closing(sqlite3.connect(source)) as reading, closing(sqlite3.connect(target, timeout=30)) as writing:
+        reading.backup(writing)
+
+
+async def _fail_over(stage):
+    """Put the database back to an earlier state under the running processes, and let them accept another message."""
+    standby, counted = stage.site.folder / "standby.db", stage.site.counted
+    await stage.later()
+    _copy_database(stage.site.store, standby)
+    await _work(stage)
+    await until(lambda: not counted.number("SELECT count(*) FROM outbox WHERE state <> 'sent'"), "all is sent")
+    _copy_database(standby, stage.site.store)
+    await publish(stage.site.amqp_url, tickets(2)[1:])
+    await until(counted.tickets, "the site continues")
+
+
+async def _recover_lost_commits(stage):
+    assert (await stage.pmp("prove"))[0] == 1
+    code, _, errors = await stage.pmp("recover")
+    assert (code, "Stop all processes" in errors) == (78, True), errors
+    await stage.stop()
+    for command in (["recover"], ["prove"], ["outbox", "release", "--all-matching", "--state", "held", "--why", "New"]):
+        code, out, errors = await stage.pmp(*command)
+        assert code == 0, out + errors
+    await stage.start("run")
+    await each_once(stage.site, tickets(2))
+
+
 MISHAPS = (
+    Mishap(
+        "a failover loses commits",
+        _fail_over,
+        Alert("commits_lost", "run `pmp recover`"),
+        repair=_recover_lost_commits,
+        before=_with_journal,
+    ),
     Mishap(
         "the journal is deleted while nothing runs",
         _delete_and_prove,

@@ -39,3 +39,9 @@ def test_only_metrics_that_exist_are_named(file: str) -> None:
     named = {name for expression in expressions()[file] for name in NAME.findall(expression)}
     assert named
     assert named <= known_metrics()
+
+
+def test_a_table_of_the_dashboard_shows_the_present_and_not_the_whole_period():
+    panels = json.loads((ROOT / "deploy/grafana/pmp.json").read_text())["panels"]
+    targets = [target for panel in panels if panel["type"] == "table" for target in panel["targets"]]
+    assert {(target.get("instant"), target.get("format")) for target in targets} == {(True, "table")}

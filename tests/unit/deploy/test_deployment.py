@@ -94,6 +94,7 @@ def test_the_example_settings_are_accepted(monkeypatch: pytest.MonkeyPatch, tmp_
     assert sorted(made) == sorted(re.findall("@[A-Z]+_KEY@", text)) == ["@AUDIT_KEY@", "@REPORT_KEY@", "@SEALING_KEY@"]
     monkeypatch.setenv("PMP_SETTINGS_FILE", str(tmp_path / "site.toml"))
     assert load_settings().publishers
+    assert load_settings().programme.merge_same_patients
 
 
 def test_a_server_gets_the_versions_that_were_tested() -> None:

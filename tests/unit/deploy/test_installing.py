@@ -114,11 +114,13 @@ def install(tmp_path):
     write_program(tmp_path / "tools/python0", f'mkdir -p "$4/bin"; cp "{bundle}/pip" "$4/bin/python"')
     shutil.copy(ROOT / "deploy" / "install", bundle)
 
-    def run(version, *, build="first", pip_code=0):
+    def run(version, *, build="first", pip_code=0, umask=0o022):
         for name, text in {"version": version, "python": "0", "pmp.lock": build}.items():
             (bundle / name).write_text(text)
         variables = {"PATH": f"{tmp_path}/tools:{os.environ['PATH']}", "PIP_CODE": str(pip_code)}
-        return subprocess.run([bundle / "install", tmp_path / "opt"], env=variables, check=False).returncode
+        return subprocess.run(
+            [bundle / "install", tmp_path / "opt"], env=variables, umask=umask, check=False
+        ).returncode
 
     return run
 
@@ -142,3 +144,8 @@ def test_the_installer_begins_a_half_installed_version_again(install, tmp_path):
     (tmp_path / "opt/2/half").touch()
     assert install("2") == 0
     assert not (tmp_path / "opt/2/half").exists()
+
+
+def test_other_users_can_run_what_was_installed_under_a_strict_umask(install, tmp_path):
+    assert install("1", umask=0o027) == 0
+    assert {(tmp_path / folder).stat().st_mode & 0o777 for folder in ("opt", "opt/1", "opt/1/bin")} == {0o755}

@@ -1,0 +1,1 @@
+"""The operators' procedures, on a Debian server that is booted with systemd-nspawn."""

@@ -1,0 +1,211 @@
+"""Follow the procedures of the manual that came with a bundle, and check the site after each."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import zipfile
+from itertools import count
+from pathlib import Path
+
+from tests.server.image import ROOT
+from tests.server.machine import Server
+from tests.server.pages import Passage
+
+_PASSWORD = "madeUpPassword1"
+_SETTINGS = "/etc/pmp/pmp.toml"
+_DESK = "/srv/desk"
+"""A folder that everyone can read."""
+_SERVICES = ("pmp@run", "pmp@portal", "pmp@sftp")
+
+
+class Operator:
+    """The person who runs a site."""
+
+    def __init__(self, server: Server) -> None:
+        self.server = server
+        self.has_postgres = False
+        self._ticket_numbers = count(1)
+        self._tickets: list[str] = []
+        server.placeholders = {"ANOTHER-PASSWORD": _PASSWORD, "PASSWORD": _PASSWORD}
+        server.run(f"install -d -m 755 {_DESK}")
+
+    def page(self, name: str) -> Passage:
+        return Passage((self._bundle / "docs/operations" / f"{name}.md").read_text())
+
+    def unpack_and_install(self, archive: Path) -> None:
+        self.version = archive.name.removeprefix("pmp-").removesuffix(".tar.gz")
+        self._bundle = self.server.folder / "root" / f"pmp-{self.version}"
+        shutil.copy(archive, self._bundle.parent)
+        self.server.run(f"tar -xzf {archive.name}")  # The instructions are in the archive.
+        self.server.run(*self.page("install").section("Steps").step(2).lines())
+        assert self.server.run("pmp --version").strip() == self.version
+
+    def install(self, archive: Path, *, with_postgres: bool) -> None:
+        self.unpack_and_install(archive)
+        run, steps = self.server.run, self.page("install").section("Steps")
+        run(*steps.step(3).lines())
+        self.server.edit(_SETTINGS, {"CHANGE-ME": _PASSWORD})
+        if with_postgres:
+            self._use_postgres()
+        run(steps.step(4).inline("pmp settings"), *steps.step(5).lines())
+        self._serve_drug_directory()
+        run(*steps.step(6).lines())
+        self._add_pharmacy(steps.step(7))
+        self._set_up_portal()
+        self._set_up_sftp()
+
+    def _use_postgres(self) -> None:
+        self.has_postgres = True
+        commands = self.page("install").section("Use PostgreSQL").lines()
+        self.server.run(*commands, user="postgres", typed=f"{_PASSWORD}\n" * 2)
+        self.server.edit(_SETTINGS, {'"/var/lib/pmp/pmp.db"': f'"postgresql://pmp:{_PASSWORD}@127.0.0.1/pmp"'})
+
+    def _serve_drug_directory(self) -> None:
+        """Stand in for the FDA's server."""
+        archives = {"ndctext.zip": "", "ndc_unfinished.zip": "unfinished_"}
+        for name, prefix in archives.items():
+            with zipfile.ZipFile(self.server.folder / _DESK[1:] / name, "w") as archive:
+                for table in ("product", "package"):
+                    archive.write(ROOT / "tests/clinical/fda" / f"{prefix}{table}.txt", f"{prefix}{table}.txt")
+        self.server.run(f"systemd-run python3 -m http.server --bind 127.0.0.1 --directory {_DESK} 8000")
+        self.server.wait_for("curl --silent 127.0.0.1:8000")
+        self.server.edit(
+            _SETTINGS, {"\nstore = ": '\ndrug_directory_url = "http://127.0.0.1:8000/ndctext.zip"\nstore = '}
+        )
+
+    def _add_pharmacy(self, step: Passage) -> None:
+        samples = self._bundle / "messages/samples"
+        pharmacy = json.loads((samples / "dispenser.registered.json").read_text())
+        self.server.write(f"{_DESK}/pharmacy.json", json.dumps(pharmacy | {"is_new": True, "submitters": ["pmp"]}))
+        self.server.write(f"{_DESK}/first.dat", (samples / "dispensation.file_submitted.dat").read_text())
+        self.server.run(*(f"cd {_DESK}; {line}" for line in step.lines()))
+
+    def _set_up_portal(self) -> None:
+        steps = self.page("portal").section("Set it up on a server")
+        self.server.run(*steps.step(1).lines())
+        self.server.edit(_SETTINGS, {"\nportal = ": "\npmp-portal = "})
+        self._allow_portal_messages()
+        self.server.run("systemctl restart pmp@run")
+        key = self.server.run(steps.step(3).inline("pmp keys public")).strip()
+        self.server.edit("/etc/pmp-portal/portal.toml", {"CHANGE-ME": _PASSWORD, '_key = ""': f'_key = "{key}"'})
+        self.server.run(*steps.step(3).lines())
+
+    def _allow_portal_messages(self) -> None:
+        kinds = re.findall(r"\w+\.\w+", self.server.run("pmp portal --kinds"))
+        present = re.search(r"\npmp-portal = .*", self.server.run(f"cat {_SETTINGS}"))[0]
+        self.server.edit(_SETTINGS, {present: f"\npmp-portal = {json.dumps(kinds)}"})
+        self._import_permissions()
+
+    def _import_permissions(self) -> None:
+        lines = self.page("install").section("Steps").step(5).lines()
+        self.server.run(*(line for line in lines if "permissions" in line))
+
+    def _set_up_sftp(self) -> None:
+        steps = self.page("sftp").section("Set it up on a server")
+        self.server.run(*steps.step(1).lines())
+        self.server.edit(_SETTINGS, {"[publishers]\n": '[publishers]\npmp-sftp = ["dispensation.uploads_delayed"]\n'})
+        self._import_permissions()
+        self.server.run("systemctl restart pmp@run")
+        self.server.edit("/etc/pmp-sftp/sftp.toml", {"CHANGE-ME": _PASSWORD})
+        self.server.run(*steps.step(2).lines("systemctl"))
+        self.server.wait_for(*steps.step(2).lines("journalctl"))
+
+    def list_waiting_uploads(self) -> None:
+        self.server.run(*self.page("sftp").section("Files that wait").lines())
+
+    def back_up(self) -> None:
+        section = self.page("backup").section("Back up")
+        if self.has_postgres:
+            self.backup = "/var/lib/postgresql/pmp.dump"
+            self.server.run(f"{section.inline('pg_dump')} pmp >{self.backup}", user="postgres")
+            self.server.run(section.inline("pmp backup --taken"))
+        else:
+            printed = self.server.run(section.inline("pmp backup FILE").replace("FILE", "nightly.db"))
+            self.backup = re.search(r"Copied to (\S+)", printed)[1]
+
+    def restore(self) -> None:
+        """Lose the database after a ticket that the backup lacks."""
+        self.back_up()
+        self.open_ticket()
+        run, steps = self.server.run, self.page("backup").section("Restore")
+        run(steps.step(1).inline("systemctl"))
+        assert "\nactive" not in "\n" + self.server.attempt(f"systemctl is-active {' '.join(_SERVICES)}").stdout
+        if self.has_postgres:
+            create = self.page("install").section("Use PostgreSQL").lines("createdb")
+            run(
+                "dropdb pmp",
+                *create,
+                steps.step(2).inline("pg_restore").replace("BACKUP", self.backup),
+                user="postgres",
+            )
+        else:
+            run("rm /var/lib/pmp/pmp.db*", steps.step(2).inline("install").replace("BACKUP", self.backup))
+        run(steps.step(3).inline("pmp recover"), steps.step(4).inline("pmp prove"), steps.step(5).inline("systemctl"))
+        run(*steps.step(6).lines())
+
+    def upgrade(self, archive: Path) -> None:
+        self.back_up()
+        self.previous_version = self.version
+        self.unpack_and_install(archive)
+        run, steps = self.server.run, self.page("upgrade")
+        run(steps.step(1).inline("cp"), steps.step(3).inline("systemctl"))
+        run(*map(steps.step(4).inline, ("pmp migrate", "pmp topology", "pmp doctor")))
+        self._allow_portal_messages()
+        run(steps.step(6).inline("systemctl"))
+        assert self.version in run(steps.step(6).inline("pmp status"))
+        self.back_up()
+
+    def roll_back(self) -> None:
+        """Go back from a stopped site, as after an upgrade that failed."""
+        self.server.run(self.page("upgrade").step(3).inline("systemctl"))
+        commands = self.page("upgrade").section("Roll back").lines()
+        self.server.run(*(line.replace("VERSION", self.previous_version) for line in commands))
+        self.version = self.previous_version
+
+    def reboot(self) -> None:
+        self.server.power_off()
+        self.server.boot()
+
+    def monitor(self) -> None:
+        section = self.page("monitoring").section("Nagios")
+        self.server.run("useradd --system nagios")
+        assert self.server.attempt("pmp health", user="nagios").returncode == 77
+        self.server.write("/etc/sudoers.d/pmp", "\n".join([*section.lines(), ""]))
+        check = section.inline("sudo")
+        self.server.wait_for(check, user="nagios")
+        assert self.server.attempt(check.replace("health", "settings"), user="nagios").returncode == 1
+
+    def read_bounce(self) -> None:
+        """Write to a mailbox that does not exist. Postfix accepts the email, and bounces it afterward."""
+        run, section = self.server.run, self.page("mail").section("Bounces")
+        run("postconf -e 'mydestination = pmp.example.org' 'local_recipient_maps ='", "systemctl restart postfix")
+        self.server.edit(_SETTINGS, {'transport = "folder"': 'transport = "smtp"'})
+        run(
+            "systemctl restart pmp@run", *section.lines("echo"), *section.lines("newaliases"), *section.lines("install")
+        )
+        (cron_line,) = section.lines("*")
+        self.server.write("/etc/cron.d/pmp", f"{cron_line}\n")
+        self.open_ticket(requester_email="gone@pmp.example.org")
+        self.server.wait_for("pmp mail stopped | grep gone@pmp.example.org")
+
+    def open_ticket(self, **fields: str) -> None:
+        self._tickets.append(f"server-{next(self._ticket_numbers)}")
+        reply = self._publish_ticket(self._tickets[-1], **fields)
+        assert "accepted" in reply.lower(), reply
+
+    def _publish_ticket(self, ticket_id: str, **fields: str) -> str:
+        ticket = json.loads((self._bundle / "messages/samples/ticket.opened.json").read_text())
+        self.server.write(f"{_DESK}/ticket.json", json.dumps(ticket | {"ticket_id": ticket_id} | fields))
+        return self.server.attempt(f"pmp publish ticket.opened {_DESK}/ticket.json --wait").stdout
+
+    def check_site(self) -> None:
+        """Check that every service runs, that the last ticket is still there, and that a new one is accepted."""
+        run = self.server.run
+        run(*(f"systemctl is-enabled {service} && systemctl is-active {service}" for service in _SERVICES))
+        assert self.version in run("pmp status --all")
+        run("curl --fail --silent --header 'Host: pmp.example.org' 127.0.0.1:8480/privacy", "ssh-keyscan 127.0.0.1")
+        if self._tickets:
+            assert "ticket_exists" in self._publish_ticket(self._tickets[-1])
+        self.open_ticket()
