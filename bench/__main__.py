@@ -7,6 +7,7 @@ import asyncio
 import logging
 import os
 import tempfile
+import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import replace
@@ -14,15 +15,17 @@ from pathlib import Path
 
 import structlog
 
-from bench import figures
 from bench.backlog import backlog
 from bench.entrance import entrance
 from bench.figures import Row, Size
 from bench.files import files
 from bench.growth import growth
+from bench.integrity import integrity
 from bench.load import FILE_QUEUE, RECORD_QUEUE
 from bench.measures import measures
+from bench.memory import memory
 from bench.own import own
+from bench.round_trips import round_trips
 from bench.stage import Stage
 from bench.switching import switching
 from bench.throttled import throttled
@@ -33,7 +36,7 @@ from workers.local.rabbitmq import private_rabbitmq
 
 Figure = Callable[[Stage, Size], Awaitable[list[Row]]]
 PUBLISHED: Mapping[str, Figure] = {
-    "records": figures.records,
+    "records": round_trips,
     "files": files,
     "backlog": backlog,
     "waiting": waiting,
@@ -49,10 +52,13 @@ FIGURES: Mapping[str, Figure] = {
     "entrance": entrance,
     "throttled": throttled,
     "measures": measures,
+    "integrity": integrity,
+    "memory": memory,
 }
 QUICK = Size(
     rounds=1, record_rounds=1, records=2_000, files=24, seconds=4, big_file_records=5_000, growth_rows=100_000,
-    entrance_seconds=5, switching_fills=50_000, switching_accounts=1_000, quarter_fills=100_000,
+    entrance_seconds=5, switching_fills=50_000, switching_accounts=1_000, quarter_fills=100_000, past_searches=5_000,
+    memory_units=5, round_trips=1_000,
 )  # fmt: skip
 
 
@@ -62,7 +68,7 @@ def main() -> None:
     parser.add_argument("--growth-rows", type=int, help="growth: the fills in the larger store")
     parser.add_argument("--only", choices=FIGURES, action="append", help="this figure alone; may be repeated")
     parser.add_argument("--rounds", type=int, help="how often each figure is measured; the table shows medians")
-    compared = parser.add_argument_group("backlog, files, versions and waiting")
+    compared = parser.add_argument_group("backlog, files, records, versions and waiting")
     compared.add_argument("--other", type=Path, metavar="FOLDER", help="also measure the version in this checkout")
     compared.add_argument("--store", choices=Size().engines, help="this store alone")
     compared.add_argument("--files", type=int, help="the number of files in the backlog")
@@ -111,8 +117,10 @@ async def _measured(stage: Stage, names: list[str], size: Size) -> None:
     for name in names:
         for queue in (RECORD_QUEUE, FILE_QUEUE):  # an earlier figure may have left messages
             await stage.purge(queue)
+        began = time.monotonic()
         for what, figure, comparison in await FIGURES[name](stage, size):
             print(f"{what:<62} {figure:>14}  {comparison}", flush=True)
+        print(f"The benchmark {name} took {time.monotonic() - began:.0f} s.", flush=True)
 
 
 if __name__ == "__main__":

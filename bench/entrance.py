@@ -46,7 +46,7 @@ class _Sent:
 async def entrance(stage: Stage, size: Size) -> list[Row]:
     """Measure the time from each request to its answer. Count what was lost or stored twice."""
     users = [f"pharmacy-{no}" for no in range(CLIENTS)]
-    await _add_users(stage, users)
+    await add_users(stage, users)
     store, port, sent = await stage.fresh_store(), free_port(), _Sent()
     settings = {
         "PMP_PUBLISHERS": json.dumps({user: [RECORD_KIND] for user in users}), "PMP_SPEAKS_FOR": "{}",
@@ -73,7 +73,7 @@ async def entrance(stage: Stage, size: Size) -> list[Row]:
     ]
 
 
-async def _add_users(stage: Stage, users: list[str]) -> None:
+async def add_users(stage: Stage, users: list[str]) -> None:
     """Add a broker user for each pharmacy. The password is its name."""
     management = Management(stage.management_url, parse_vhost(stage.amqp_url))
     for user in users:

@@ -38,7 +38,7 @@ CORNER_PHARMACY: Final = "corner-pharmacy"
 GATEWAYS: Final = tuple(f"gateway-{number}" for number in range(8))
 _DEADLINE_SECONDS, _SAMPLE_SECONDS = 900, 0.1
 _POPULATE: Final = ("-P", str(Path(__file__).resolve().with_name("populate.py")))
-_SESSIONS: Final = """SELECT pid FROM pg_stat_activity
+SESSIONS: Final = """SELECT pid FROM pg_stat_activity
     WHERE datname = current_database() AND pid <> pg_backend_pid() AND backend_type = 'client backend'"""
 _IS_PROJECTED: Final = """SELECT passed_seq >= (SELECT max(seq) FROM submissions)
     AND NOT EXISTS (SELECT 1 FROM projection_late WHERE seq IN (SELECT seq FROM submissions))
@@ -80,7 +80,7 @@ class Installation:
 
     async def cpu_seconds(self) -> float:
         """Return the processor time of all processes, and of their sessions in PostgreSQL."""
-        sessions = await rows(self.store, _SESSIONS) if isinstance(self.store, PostgresStore) else ()
+        sessions = await rows(self.store, SESSIONS) if isinstance(self.store, PostgresStore) else ()
         pids = [process.pid for process in self.processes] + [pid for (pid,) in sessions]
         return sum(map(usage.cpu_seconds, pids))
 
@@ -113,14 +113,14 @@ class Template:
     where: str
 
     @asynccontextmanager
-    async def running(self, *commands: str) -> AsyncIterator[Installation]:
+    async def running(self, *commands: str, **settings: str) -> AsyncIterator[Installation]:
         """Run commands on a copy. The default is the layout that the installation guide prescribes."""
         commands = commands or (("worker", "relay", "scheduler") if self.server else ("run",))
         await self.stage.purge(FILE_QUEUE)  # an earlier round may have left its backlog
         async with (
             _new_store(self.stage, self.server, self.where) as where,
             open_store(load_settings(store=where)) as store,
-            self.stage.running(where, *commands, **_settings(self.stage)) as processes,
+            self.stage.running(where, *commands, **_settings(self.stage) | settings) as processes,
         ):
             yield Installation(self.stage, store, processes)
 

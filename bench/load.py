@@ -112,15 +112,29 @@ async def fill(
     in_flight: int = _IN_FLIGHT,
     pause_seconds: float = 0,
 ) -> None:
-    """Publish the bodies with confirms. With ``asks``, each message asks for an answer, which is one more row."""
+    """Publish the bodies with confirms. With ``asks``, each message asks for a reply."""
+    sender, reply_to = user(amqp_url), reply_queue(amqp_url) if asks else None
+    messages = (_message(kind, no, body, sender, reply_to) for no, body in enumerate(bodies))
+    await publish_all(amqp_url, INBOUND, kind, messages, in_flight=in_flight, pause_seconds=pause_seconds)
+
+
+async def publish_all(
+    amqp_url: str,
+    exchange_name: str,
+    routing_key: str,
+    messages: Iterable[aio_pika.Message],
+    *,
+    in_flight: int = _IN_FLIGHT,
+    pause_seconds: float = 0,
+) -> None:
+    """Publish the messages, and wait until RabbitMQ has confirmed them all."""
     connection = await aio_pika.connect(amqp_url)
     async with connection:
         channel = await connection.channel()
-        exchange = await channel.get_exchange(INBOUND, ensure=False)
+        exchange = await channel.get_exchange(exchange_name, ensure=False)
         pending: set[asyncio.Task[object]] = set()
-        for no, body in enumerate(bodies):
-            message = _message(kind, no, body, user(amqp_url), asks=asks)
-            pending.add(asyncio.create_task(exchange.publish(message, kind)))
+        for message in messages:
+            pending.add(asyncio.create_task(exchange.publish(message, routing_key)))
             await asyncio.sleep(pause_seconds)
             if len(pending) >= in_flight:
                 _, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
@@ -132,9 +146,14 @@ def user(amqp_url: str) -> str:
     return unquote(urlsplit(amqp_url).username or "guest")
 
 
-def _message(kind: str, no: int, body: bytes, sender: str, *, asks: bool) -> aio_pika.Message:
+def reply_queue(amqp_url: str) -> str:
+    """Return the name of the queue for replies. The relay refuses one that does not begin with the sender's name."""
+    return f"{user(amqp_url)}.bench"
+
+
+def _message(kind: str, no: int, body: bytes, sender: str, reply_to: str | None) -> aio_pika.Message:
     return aio_pika.Message(
         body, message_id=f"bench-{time.time_ns()}-{no}", type=kind, content_type=ASAP if kind == FILE_KIND else JSON,
         timestamp=datetime.now(UTC), app_id="bench", user_id=sender,
-        reply_to="bench.answers" if asks else None, delivery_mode=aio_pika.DeliveryMode.PERSISTENT,
+        reply_to=reply_to, delivery_mode=aio_pika.DeliveryMode.PERSISTENT,
     )  # fmt: skip

@@ -1,8 +1,9 @@
-"""Write the rows of the comparison programs: inbox, record and report, with one commit for each message."""
+"""Write the rows of the comparison programs: inbox, record and reply, with one commit for each message."""
 
 from __future__ import annotations
 
 import hashlib
+import json
 import sqlite3
 from datetime import UTC, datetime
 from pathlib import Path
@@ -22,9 +23,9 @@ _RECORD = (
     "ON CONFLICT (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill) DO UPDATE SET "
     "original = excluded.original, revision = revision + 1, seq = excluded.seq"
 )
-_REPORT = (
-    "INSERT INTO outbox (channel, name, destination, key, facts, seq, state, attempts, created_at, due_at) "
-    "VALUES ('event', 'dispensation.recorded', 'dispensation.recorded', ?, '{}', ?, 'due', 0, ?, ?)"
+_REPLY = (
+    "INSERT INTO outbox (channel, name, destination, correlation_id, facts, seq, state, attempts, created_at, due_at) "
+    "VALUES ('answer', 'pmp.answer', 'bench', ?, ?, ?, 'sent', 1, ?, ?)"
 )
 
 
@@ -38,12 +39,13 @@ def opened(path: Path) -> sqlite3.Connection:
     return connection
 
 
-def keep(connection: sqlite3.Connection, message_id: str, body: bytes) -> None:
-    """Validate a message, and store its rows in one transaction."""
+def keep(connection: sqlite3.Connection, message_id: str, body: bytes) -> bytes:
+    """Validate a message, and store its rows in one transaction. Return the body of the reply."""
     record = DispensationRecordSubmitted.model_validate_json(body)
     now = format_db_timestamp(datetime.now(UTC))
     digest = hashlib.blake2b(body, digest_size=16).hexdigest()
     patient, prescriber = record.patient, record.prescriber
+    reply = json.dumps({"status": "accepted", "message_id": message_id, "kind": record.kind, "faults": []})
     connection.execute("BEGIN IMMEDIATE")
     taken = connection.execute(_INBOX, ("app:bench", message_id, record.kind, digest, len(body), now, now))
     if taken.rowcount:
@@ -58,5 +60,6 @@ def keep(connection: sqlite3.Connection, message_id: str, body: bytes) -> None:
                 body.decode(), seq,
             ),
         )  # fmt: skip
-        connection.execute(_REPORT, (f"dispensation.recorded:{message_id}", seq, now, now))
+        connection.execute(_REPLY, (message_id, reply, seq, now, now))
     connection.execute("COMMIT")
+    return reply.encode()

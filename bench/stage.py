@@ -40,6 +40,8 @@ class Stage:
     checkout: Path = Path(__file__).resolve().parents[1]
     other: Stage | None = None
     """The version that this one is compared with."""
+    program: Sequence[str] = _PMP
+    """The arguments with which Python runs the long-running commands."""
     _logs: dict[Process, Path] = field(default_factory=dict)
 
     @property
@@ -78,7 +80,7 @@ class Stage:
 
     def pmp(self, store: Path | str, *arguments: str, **extra: str) -> AbstractContextManager[Process]:
         """Run a command of this version while the block runs."""
-        return self._python((*_PMP, *arguments), store, extra)
+        return self._python((*self.program, *arguments), store, extra)
 
     @asynccontextmanager
     async def running(self, store: Path | str, *commands: str, **extra: str) -> AsyncIterator[list[Process]]:

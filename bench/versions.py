@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
@@ -13,7 +14,7 @@ from bench.comparison import Reading, compare
 from bench.figures import Row, Size
 from bench.histories import DOCTORS
 from bench.installation import Installation, Template, templates
-from bench.load import FILE_KIND, RECORD_KIND, dea_number, file_bodies, fill, made_at, record_bodies
+from bench.load import FILE_KIND, RECORD_KIND, dea_number, file_bodies, fill, made_at, record_bodies, user
 from bench.stage import Stage
 from bench.state import person
 from messages.envelope import JSON
@@ -28,6 +29,8 @@ _MONTHS, _PATIENTS_A_FILE = 10, 10
 """Each patient has three drugs a month, which makes 30 fills."""
 _MONTHLY = (products.MORPHINE_ER_30, products.OXYCODONE_5, products.ALPRAZOLAM_HALF)
 _FILLS = _MONTHS * len(_MONTHLY)
+_PHARMACIES = 1_500
+"""A small state has this many. The files of patients come from number 1,000 on."""
 
 _Work = Callable[[Installation, int], Awaitable[int]]
 """Do one round, and return how many things were done."""
@@ -82,7 +85,17 @@ async def _rates(
         sites = [await stack.enter_async_context(template.running(*commands)) for template in prepared]
         for site in sites:
             await site.warm_up()
+            await _register_pharmacies(site)
         return await compare(f"{engine}, idle", sites, rounds, measure)
+
+
+async def _register_pharmacies(site: Installation) -> None:
+    """Register the pharmacies, because an empty register would skip the work of rule 42."""
+    url = site.stage.amqp_url
+    details = {"name": "EXAMPLE PHARMACY", "dispenser_kind": "pharmacy", "contact_email": "pharmacy@example.org"}
+    entries = [details | {"dea": dea_number(number), "submitters": [user(url)]} for number in range(_PHARMACIES)]
+    async with site.processing(len(entries)):
+        await fill(url, "dispenser.registered", [json.dumps(entry).encode() for entry in entries])
 
 
 def _split(bodies: Sequence[bytes], each: int) -> list[Sequence[bytes]]:

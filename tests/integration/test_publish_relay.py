@@ -7,6 +7,7 @@ from pathlib import Path
 
 import aio_pika
 import pytest
+from pamqp.commands import Basic
 
 from messages.envelope import Envelope
 from messages.errors import BrokerAway
@@ -27,14 +28,14 @@ async def test_a_message_that_the_broker_refuses_ends_alone(
 ) -> None:
     """RabbitMQ closes the channel. The rows are then sent one by one, until the bad one is found."""
     await site_on(rabbitmq, amqp_url, tmp_path).declared()
-    message_of = publish._message
+    build_properties = publish._build_properties
 
-    def refused(leased: LeasedMessage) -> aio_pika.Message:
-        message = message_of(leased)
-        message.user_id = "somebody" if leased.name == "bad" else None
-        return message
+    def refused(leased: LeasedMessage) -> Basic.Properties:
+        properties = build_properties(leased)
+        properties.user_id = "somebody" if leased.name == "bad" else None
+        return properties
 
-    monkeypatch.setattr(publish, "_message", refused)
+    monkeypatch.setattr(publish, "_build_properties", refused)
     names = [*["good"] * 5, "bad", *["good"] * 5]
     async with sqlite_store(tmp_path / "pmp.db") as store:
         await store.write(

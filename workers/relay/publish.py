@@ -7,25 +7,25 @@ All messages of one call are settled in one transaction. If the process is kille
 same ``message_id``, so receivers can detect the duplicates. Groups of 100 were 25 to 45% slower: the confirms arrive together,
 and each additional commit only adds waiting time.
 
-A ``SendingOutcome`` has the row's number (``no``), its new state, its attempt count, the time of its next attempt, and that
-explanation. ``BrokerAway`` means that RabbitMQ is temporarily unavailable.
+Messages are published through aiormq, the library beneath aio-pika, because aio-pika would copy each one into objects of its own.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
-import aio_pika
+import aiormq
 import structlog
-from aio_pika.abc import AbstractExchange
+from aio_pika import DeliveryMode
 from aio_pika.exceptions import AMQPError, ChannelPreconditionFailed, DeliveryError, PublishError
+from pamqp.commands import Basic
 
 from messages.envelope import JSON
 from messages.errors import BrokerAway, Misconfigured
-from store.contract import Store
+from store.contract import Store, Transaction
 from store.messaging import inbox, outbox
 from store.messaging.outbox import Channel, LeasedMessage, SendingOutcome
 from workers.broker.channel import PublishingChannel
@@ -38,6 +38,11 @@ log = structlog.get_logger("pmp.sending")
 
 _LEASED_MAX = 500
 _CONFIRM_SECONDS = 10.0
+_MESSAGES_PER_DRAIN = 8
+"""Only one of this many messages waits until the socket has accepted it, which saves CPU time. All wait for their confirms.
+
+The number is below the size of aiormq's write queue (10), because a task that waits for room there misses a lost connection.
+"""
 _DIRECT_REPLY = "amq.rabbitmq.reply-to."
 _SERVER_NAMED_PREFIX = "amq.gen-"
 _WORKER_QUEUE_PREFIX = "pmp."
@@ -83,6 +88,7 @@ class OutboxPublisher:
         self._leased_by = leased_by
         self._lease = timedelta(seconds=lease_seconds)
         self._channel = PublishingChannel(amqp_url, name="pmp publisher")
+        self._published_count = 0
         self._single_sends_left = 0
         """How many messages must still be published one by one, to find the one that made RabbitMQ close the channel."""
         self._pauses: dict[tuple[Channel, str], _Pause] = {}
@@ -108,16 +114,15 @@ class OutboxPublisher:
         except (BrokerAway, Misconfigured) as error:  # The login worked before, so the broker may be restarting.
             await self._settle([self._retry(message, "RabbitMQ is unavailable") for message in leased])
             raise BrokerAway(str(error)) from error
-        if channel == "answer":
-            exchange = amqp_channel.default_exchange
-        else:
-            exchange = await amqp_channel.get_exchange(EVENTS, ensure=False)
-        outcomes = await asyncio.gather(*(self._publish(message, exchange) for message in leased))
-        await self._settle(outcomes)
-        count_outgoing(channel, (outcome.state for outcome in outcomes))  # This updates the metrics.
-        self._pause_full_queues(leased, outcomes)
-        unconfirmed = [outcome for outcome in outcomes if _is_unconfirmed(outcome)]
-        if any(outcome.reply == _CHANNEL_CLOSED for outcome in outcomes):
+        raw_channel = cast("aiormq.Channel", await amqp_channel.get_underlay_channel())
+        failures = await self._publish_all(leased, raw_channel)
+        confirmed_numbers = [message.no for message in leased if message.no not in failures]
+        await self._settle(list(failures.values()), confirmed_numbers)
+        states = ["sent"] * len(confirmed_numbers) + [outcome.state for outcome in failures.values()]
+        count_outgoing(channel, states)  # This updates the metrics.
+        self._pause_full_queues(leased, failures)
+        unconfirmed = [outcome for outcome in failures.values() if _is_unconfirmed(outcome)]
+        if any(outcome.reply == _CHANNEL_CLOSED for outcome in unconfirmed):
             self._single_sends_left = len(unconfirmed)
         else:
             self._single_sends_left = max(self._single_sends_left - 1, 0)
@@ -145,11 +150,12 @@ class OutboxPublisher:
             )
         )
 
-    def _pause_full_queues(self, leased: Sequence[LeasedMessage], outcomes: Sequence[SendingOutcome]) -> None:
+    def _pause_full_queues(self, leased: Sequence[LeasedMessage], failures: Mapping[int, SendingOutcome]) -> None:
         """Pause each destination whose queue is full. The pause doubles for as long as the queue accepts nothing."""
         results_by_destination: dict[tuple[Channel, str], set[str]] = {}
-        for message, outcome in zip(leased, outcomes, strict=True):
-            results_by_destination.setdefault((message.channel, message.destination), set()).add(outcome.reply)
+        for message in leased:
+            result = failures[message.no].reply if message.no in failures else "confirmed"
+            results_by_destination.setdefault((message.channel, message.destination), set()).add(result)
         for destination, results in results_by_destination.items():
             previous_pause = self._pauses.pop(destination, None)
             if _REPLY_QUEUE_FULL not in results:
@@ -162,26 +168,56 @@ class OutboxPublisher:
             self._pauses[destination] = _Pause(seconds, self._clock() + timedelta(seconds=seconds))
             log.warning("queue_is_full", role="publish")
 
-    async def _settle(self, outcomes: list[SendingOutcome]) -> None:
+    async def _settle(self, failures: Sequence[SendingOutcome], confirmed_numbers: Sequence[int] = ()) -> None:
         now = self._clock()
-        await self._store.write(lambda tx: outbox.settle_all(tx, outcomes, self._leased_by, now))
 
-    async def _publish(self, leased: LeasedMessage, exchange: AbstractExchange) -> SendingOutcome:
+        async def settle(tx: Transaction) -> None:
+            await outbox.mark_confirmed(tx, confirmed_numbers, self._leased_by, now)
+            await outbox.settle_all(tx, failures, self._leased_by, now)
+
+        await self._store.write(settle)
+
+    async def _publish_all(
+        self, leased: Sequence[LeasedMessage], amqp_channel: aiormq.Channel
+    ) -> dict[int, SendingOutcome]:
+        """Publish the messages in their order. Return the outcome of each that RabbitMQ has not confirmed, by row number."""
+        tasks = [asyncio.create_task(self._publish(message, amqp_channel)) for message in leased]
+        try:
+            # One deadline for all is cheaper than a timer for each message.
+            finished, _ = await asyncio.wait(tasks, timeout=_CONFIRM_SECONDS)
+        finally:
+            for task in tasks:
+                task.cancel()
+        failures = {}
+        for message, task in zip(leased, tasks, strict=True):
+            failure = task.result() if task in finished else self._retry(message, TimeoutError.__name__)
+            if failure is not None:
+                failures[message.no] = failure
+        return failures
+
+    async def _publish(self, leased: LeasedMessage, amqp_channel: aiormq.Channel) -> SendingOutcome | None:
+        """Publish one message. Return None if RabbitMQ has confirmed it."""
         is_answer = leased.channel == "answer"
         if is_answer:
             refusal = check_reply_queue(leased.destination, leased.sender, is_legacy=self._is_legacy(leased))
             if refusal is not None:
                 return self._give_up(leased, refusal)
-        message = _message(leased)
         # A direct reply-to is not a queue. RabbitMQ would return a mandatory message although it has delivered it.
         is_mandatory = is_answer and not leased.destination.startswith(_DIRECT_REPLY)
+        self._published_count += 1
         try:
-            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with cancellation_as_broker_away():
-                await exchange.publish(message, leased.destination, mandatory=is_mandatory, timeout=_CONFIRM_SECONDS)
+                await amqp_channel.basic_publish(
+                    leased.facts_json.encode(),  # This is the JSON body of the event or reply.
+                    exchange="" if is_answer else EVENTS,
+                    routing_key=leased.destination,
+                    properties=_build_properties(leased),
+                    mandatory=is_mandatory,
+                    wait=self._published_count % _MESSAGES_PER_DRAIN == 0,
+                )
         except Exception as error:  # noqa: BLE001 - one message must not stop the others
             return self._handle_publish_error(leased, error)
-        return SendingOutcome(leased.no, "sent", leased.attempts + 1, self._clock(), "confirmed")
+        return None
 
     def _handle_publish_error(self, leased: LeasedMessage, error: Exception) -> SendingOutcome:
         if isinstance(error, PublishError):  # The receiver is gone. The reply stays in the store.
@@ -229,19 +265,21 @@ def _is_unconfirmed(outcome: SendingOutcome) -> bool:
     return outcome.state == "due" and outcome.reply not in {_REPLY_QUEUE_FULL, _SUBSCRIBER_FULL}
 
 
-def _message(leased: LeasedMessage) -> aio_pika.Message:
+def _build_properties(leased: LeasedMessage) -> Basic.Properties:
     correlation_id = leased.correlation_id
-    return aio_pika.Message(
-        leased.facts_json.encode(),  # This is the JSON body of the event or reply.
+    return Basic.Properties(
         # Row numbers are reused after a backup is restored, so the time is needed to make the id unique.
         message_id=f"pmp-{leased.no}-{int(leased.created_at.timestamp())}",
-        type=leased.name,
+        message_type=leased.name,
         content_type=JSON,
         # An escaped id may be too long here. Then only the answer's body has it, because a shortened id would be wrong.
         correlation_id=correlation_id if correlation_id is not None and _fits_short_string(correlation_id) else None,
         timestamp=leased.created_at,
         app_id="pmp",
-        delivery_mode=aio_pika.DeliveryMode.PERSISTENT,
+        delivery_mode=DeliveryMode.PERSISTENT,
+        # These two say nothing, but a receiver may rely on their presence.
+        headers={},
+        priority=0,
     )
 
 
