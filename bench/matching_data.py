@@ -1,6 +1,6 @@
 """Write the files of the matching benchmark: ``python -m bench.matching_data FOLDER``.
 
-Run it in an environment of its own, which docs/matching.md describes. The project does not depend on these packages.
+Run it in an environment of its own, which bench/README.md describes. The project does not depend on these packages.
 """
 
 from __future__ import annotations

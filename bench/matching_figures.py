@@ -1,4 +1,4 @@
-"""Choose the people of the matching benchmark, and count what became of them. docs/matching.md has the method."""
+"""Choose the people of the matching benchmark, and count what became of them. bench/README.md has the method."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""The context of a handler or a sweep (a scheduled job): the transaction, the time, the settings and outgoing messages.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The context of a handler or a sweep (a scheduled job): the transaction, the time, the settings and outgoing messages."""
 
 from __future__ import annotations
 
@@ -77,6 +74,7 @@ class Context:
     programme: Programme
     now: datetime
     seq: int | None = None
+    """The inbox sequence number of the message being handled, or None in a sweep."""
     outgoing: list[OutgoingMessage] = field(default_factory=list)
     """Emails and events. They are stored in the same transaction, and sent after the commit."""
 
@@ -139,6 +137,7 @@ class HandlerContext(Context, Generic[M, P]):
 
     message: M
     prepared: P
+    """The result of the handler's ``prepare`` function, which ran before the transaction."""
     envelope: Envelope
     seq: int
     received_at: datetime

@@ -1,7 +1,4 @@
-"""The outcome of a message. A handler returns ``Done``, or raises ``Refuse`` or ``Defer``. Neither is an error.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The outcome of a message. A handler returns ``Done``, or raises ``Refuse`` or ``Defer``. Neither is an error."""
 
 from __future__ import annotations
 

@@ -1,12 +1,4 @@
-"""Messages about the decision on a registration (an application for an account) and its prerequisites (rules 4 and 6–10).
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
-``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
-the reply's result.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Messages about the decision on a registration (an application for an account) and its prerequisites (rules 4 and 6–10)."""
 
 from __future__ import annotations
 

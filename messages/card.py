@@ -1,9 +1,4 @@
-"""Messages about medical marijuana cards. A registry user learns only whether a card is valid (rules 9, 101 in docs/rules.md).
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``returns`` is
-the type of the reply's result.
-"""
+"""Messages about medical marijuana cards. A registry user learns only whether a card is valid (rules 9, 101)."""
 
 from __future__ import annotations
 

@@ -1,6 +1,5 @@
 """Decode message bodies into pydantic models, and encode them. An invalid message is rejected with the reason.
 
-A message's kind is its type name, such as ``ticket.opened``. An ``Envelope`` holds the raw body and its AMQP properties.
 Bodies are JSON, except for pharmacies' files, which are in the ASAP format. Errors never contain values, which may be
 patient data.
 """

@@ -1,11 +1,6 @@
 """Messages about complaints of misconduct: unauthorized use, suspected misuse and policy violations (rules 25 and 64).
 
-Each complaint opens a case. Free text is stored and shown in the portal, but never sent by email (rule 27 in docs/rules.md).
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
-``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
-the reply's result.
+Each complaint opens a case. Free text is stored and shown in the portal, but never sent by email (rule 27).
 """
 
 from __future__ import annotations

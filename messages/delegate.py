@@ -1,13 +1,4 @@
-"""Messages about delegate links. A link lets a delegate, such as a nurse, act on behalf of a supervisor (rules 7 and 23).
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
-the events that it publishes.
-
-``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Messages about delegate links. A link lets a delegate, such as a nurse, act on behalf of a supervisor (rules 7 and 23)."""
 
 from __future__ import annotations
 

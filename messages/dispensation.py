@@ -6,18 +6,6 @@ apply (``messages/asap/fields.csv``). There are three differences:
 * PRE09 is omitted, because ASAP 5.0 withdrew it.
 * AIR09 to AIR11 are omitted, because ``pharmacist`` and the people in ``additional`` carry the same information.
 * Rarely used fields are nested in ``details``, so that ordinary records are processed faster.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
-the events that it publishes; ``returns`` is the type of the reply's result.
-
-A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
-An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy. ``refuses_with`` is the type of the
-result that some rejections carry. An empty ``allow()`` means that there is no acting user, and ``WHOLE`` accepts 30.0 for 30.
-
-DSP is the ASAP dispensation segment. DSP01 is field 1 of DSP.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,11 +1,4 @@
-"""Define the rarely used fields of a JSON dispensation record, and the annotation that links a field to its ASAP field.
-
-ASAP is the pharmacies' standard file format, in which PAT24 is field 24 of the patient segment. A ``Part`` is a nested
-model.
-
-ASAP segments include PHA (pharmacy), DSP (dispensation), PRE (prescriber) and AIR (additional information). PHA05 is field 5 of
-PHA.
-"""
+"""Define the rarely used fields of a JSON dispensation record, and the annotation that links a field to its ASAP field."""
 
 from __future__ import annotations
 

@@ -2,8 +2,6 @@
 
 Only standard AMQP properties are used, so a client in any language needs no special wrapper. They correspond to
 CloudEvents attributes: ``message_id`` is id, ``kind`` is type, ``sender`` is source, and ``sent_at`` is time.
-
-ASAP is the standard file format in which pharmacies report dispensations.
 """
 
 from __future__ import annotations

@@ -1,15 +1,7 @@
 """Define the columns of a table of fills (dispensation records), which ``pmp import`` reads and ``pmp export`` writes.
 
-A column is named after its JSON field, such as ``patient.last_name``. Each row is converted to ASAP 5.0, the pharmacies'
-file format, so that the same code validates tables and files. An ASAP record consists of the segments PHA (pharmacy), PAT
-(patient), DSP (dispensation), PRE (prescriber), CDI (ingredient of a compound) and AIR (additional information).
-
-An NDC (National Drug Code) identifies a drug package, and an NCPDP (National Council for Prescription Drug Programs) number a
-pharmacy.
-
-ASAP is the standard file format in which pharmacies report dispensations.
-
-Rule numbers refer to docs/rules.md.
+A column is named after its JSON field, such as ``patient.last_name``. Each row is converted to ASAP 5.0, the
+pharmacies' file format, so that the same code validates tables and files.
 """
 
 from __future__ import annotations

@@ -1,13 +1,4 @@
-"""Messages about patients: which records belong to the same person, and the alerts that users post (rule 28 in docs/rules.md).
-
-A proposal is a possible patient match, or a possible mix-up of two people, that an administrator must decide on.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``returns`` is
-the type of the reply's result.
-
-A keyword of ``codes`` defines a new error code as ``(cause, remedy)``. ``sample`` is a valid body for the documentation.
-"""
+"""Messages about patients: which records belong to the same person, and the alerts that users post (rule 28)."""
 
 from __future__ import annotations
 

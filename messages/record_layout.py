@@ -1,13 +1,7 @@
 """Convert a JSON dispensation record to ASAP 5.0 segments, so that the same checks validate files and JSON (rule 45).
 
-ASAP is the pharmacies' file format. A record's segments are PAT (patient), DSP (dispensation), PRE (prescriber), CDI (one
-for each ingredient) and AIR (additional information), and PAT07 is the seventh field of PAT. The JSON models name each
-field's ASAP counterpart in an ``Asap`` annotation. A ``Part`` is a nested model. Validation errors are translated back to
+The JSON models name each field's ASAP counterpart in an ``Asap`` annotation. Validation errors are translated back to
 JSON names.
-
-ASAP segments include TH (transaction header) and PHA (pharmacy). TH02 is field 2 of TH.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Show the structure of a message body without its values, so that an operator sees field names but no patient data.
 
 A value's shape is its text with each digit replaced by 9 and each letter by A. A body is JSON or a pharmacy's ASAP file.
-
-ASAP is the standard file format in which pharmacies report dispensations.
 """
 
 from __future__ import annotations

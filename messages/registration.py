@@ -1,16 +1,4 @@
-"""Messages from an applicant, who registers to get an account (rules 1–4, 6, 7 and 13 in docs/rules.md).
-
-A ``Sealed`` field is encrypted with the workers' public key. ``OrBlank`` makes a field optional and treats "" as missing.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
-``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes.
-
-``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
-
-In ``allow``, a keyword is a field that can name the acting user, and its value is the required role. ``never_own`` means that
-administrators may not act on their own registration.
-"""
+"""Messages from an applicant, who registers to get an account (rules 1–4, 6, 7 and 13)."""
 
 from __future__ import annotations
 

@@ -1,14 +1,4 @@
-"""Messages about reviews of patients' records, and about law enforcement cases (rules 24 and 51–56 in docs/rules.md).
-
-A review is the check of a patient's prescription history that a prescriber must make before prescribing certain drugs.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``refusals`` lists the handler's error codes; ``events`` lists
-the events that it publishes; ``returns`` is the type of the reply's result.
-
-``acted_by`` maps each field that can identify the acting user to that user's group, such as ``account_holders``.
-``refuses_with`` is the type of the result that some rejections carry.
-"""
+"""Messages about reviews of patients' records, and about law enforcement cases (rules 24 and 51–56)."""
 
 from __future__ import annotations
 

@@ -2,8 +2,6 @@
 
 The acting person is the user on whose behalf a message is sent. A standing is the role or state that this person must
 have.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

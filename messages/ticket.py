@@ -1,12 +1,7 @@
-"""Messages about help desk tickets (rules 70–75 in docs/rules.md).
+"""Messages about help desk tickets (rules 70–75).
 
 Free text may contain patient data. It is stored and shown in the portal, but never sent by email (rule 27). ``actor`` is
 the staff member who acts. The requester's messages have no actor. A ticket's ``category`` is its priority.
-
-Class attributes describe each message type (see ``Message``). ``rights`` is the role that the acting user must have;
-``about`` is the field that identifies the audited record; ``builds_on`` is the field whose record must already exist;
-``refusals`` lists the handler's error codes; ``events`` lists the events that it publishes; ``returns`` is the type of
-the reply's result.
 """
 
 from __future__ import annotations

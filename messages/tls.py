@@ -1,7 +1,4 @@
-"""Build the TLS context of every client, so that all connections and all Pythons trust the same certificates (rule 63).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Build the TLS context of every client, so that all connections and all Pythons trust the same certificates (rule 63)."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """Validate email addresses, and the sender details that the monitoring program puts into every email.
 
 Sources: RFC 5321 §4.1.2 and §4.5.3.1 (shape and lengths), RFC 6531 (letters beyond ASCII), RFC 5890 (domains).
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -4,8 +4,6 @@ Each notice has a folder ``templates/<family>/<notice>/`` with ``subject.txt``, 
 The last one has the fields of ``Template``. Its ``[facts]`` declare the shape (type) of each variable, with ``?`` if it is
 optional. Its ``[attachments]`` name a CSV file, the list variable that fills it, and when it is attached: ``always``, or only
 ``when_cut``, which means that the email itself does not show all rows.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

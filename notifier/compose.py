@@ -1,7 +1,7 @@
 """Render the templates of a notice: its subject, plain text and HTML.
 
-A notice is a type of email, and its facts are its template variables. A site can override each template file with its own.
-Templates run in Jinja's sandbox, and an undefined variable is an error.
+A site can override each template file with its own. Templates run in Jinja's sandbox, and an undefined variable is an
+error.
 """
 
 from __future__ import annotations

@@ -3,9 +3,6 @@
 ``data()`` of aiosmtplib has one time limit for everything, and has no callback before the content. So this module sends the
 commands itself. If the final reply is missing, the server has usually accepted the email, so the result is unknown, not failed
 (RFC 5321 §4.5.3.2.6).
-
-The result (``SendResult``) is one of ``Accepted``, ``Temporary`` (retry later), ``Refused`` (for good), ``Unknown`` and
-``ServerMisconfigured``. A temporary failure ``is_about_site`` if it affects all our emails, and not only this one.
 """
 
 from __future__ import annotations

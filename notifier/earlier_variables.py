@@ -1,8 +1,7 @@
 """Upgrade the template variables of emails that an earlier release left in the outbox.
 
-A notice is a type of email, and its facts are its template variables. Stored facts are a format that every later release must
-read. A new fact is optional in ``notice.toml``, and if it follows from the old facts, it is derived here. A fact that no template
-shows any more is dropped here.
+Stored facts are a format that every later release must read. A new fact is optional in ``notice.toml``, and if it
+follows from the old facts, it is derived here. A fact that no template shows any more is dropped here.
 """
 
 from __future__ import annotations

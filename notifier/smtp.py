@@ -1,9 +1,6 @@
 """Send emails over SMTP with a pool of connections that stay open. Each sends one email at a time.
 
-The result (``SendResult``) is one of ``Accepted``, ``Temporary`` (retry later), ``Refused`` (for good), ``Unknown`` and
-``ServerMisconfigured``. ``before_final`` is a callback in which the caller commits that the server is about to get the content.
-
-Rule numbers refer to docs/rules.md.
+``before_final`` is a callback in which the caller commits that the server is about to get the content.
 """
 
 from __future__ import annotations

@@ -15,8 +15,6 @@ a table    a list of objects with the fields of the table
 
 A fact called ``name``, ``…_name`` or ``supervisors``, and a pair with such a label, holds what somebody typed as a name.
 It gets a space after each dot, so that no mail program takes "St.Clair" or "example.org" for a link.
-
-``facts`` are the values of a template's variables, and a ``Fact`` declares one variable.
 """
 
 from __future__ import annotations

@@ -61,7 +61,10 @@ class Transaction(Protocol):
         """Run a change and return the number of changed rows."""
 
     async def insert_all(self, statement: str, rows: Sequence[Sequence[Value]]) -> int:
-        """Insert many rows and return how many were inserted. The values have the order of the statement's parameters."""
+        """Insert many rows and return how many were inserted. The values have the order of the statement's parameters.
+
+        Despite the name, the statement can also be an upsert or a DELETE.
+        """
 
 
 class EngineTransaction(Transaction, Protocol):

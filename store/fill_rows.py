@@ -1,7 +1,7 @@
 """Define the columns of a stored fill once, for the SQL statements and for the Python code that reads their rows.
 
-A fill is one dispensation of a prescription. A query that returns whole fills begins with ``FILL_COLUMN_NAMES``: the six
-columns of the key, the six that describe the patient, and then the prescription. All dates are text in the form YYYY-MM-DD.
+A query that returns whole fills begins with ``FILL_COLUMN_NAMES``: the six columns of the key, the six that describe
+the patient, and then the prescription. All dates are text in the form YYYY-MM-DD.
 
 Business rules read a fill by name, never by position:
 
@@ -11,11 +11,6 @@ Business rules read a fill by name, never by position:
   below, and unpacks it into named variables.
 
 The named tuples compare and hash like plain tuples with the same values, so both can be used in one dictionary.
-
-An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
-Drug Programs. An NDC is a National Drug Code.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

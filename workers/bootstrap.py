@@ -3,8 +3,6 @@
 The *worker* consumes queues and runs handlers. The *relay* sends emails, events and replies from the outbox table. The
 *scheduler* runs scheduled jobs, and *web* serves HTTP. *Bulk work* is the slow work, such as files and imports, which a worker
 normally leaves to a child process.
-
-``settings.machine`` is the name of this process, as HOST:PID.
 """
 
 from __future__ import annotations
@@ -177,7 +175,6 @@ async def _start_relay(process: Process, renderer: Renderer) -> None:
         legacy=settings.legacy_publishers,
     )
     process.stack.push_async_callback(publisher.close)
-    # ``limit`` is a context manager that ends the process if a handler takes too long.
     deferred_processor = DeferredProcessor(
         processor, lease_seconds=settings.lease_seconds, limit=process.watchdog.limit
     )

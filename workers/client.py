@@ -3,10 +3,8 @@
     async with Publisher(url, app_id="portal") as publisher:
         answer = await publisher.ask(TicketOpened(...))
 
-A message is published again with the same ``message_id`` until RabbitMQ confirms it. The workers recognize the id, so a repeated
-message has no additional effect. A message's *kind* is its type, such as ``ticket.opened``, and also its routing key.
-
-Rule numbers refer to docs/rules.md.
+A message is published again with the same ``message_id`` until RabbitMQ confirms it. The workers recognize the id, so a
+repeated message has no additional effect.
 """
 
 from __future__ import annotations
@@ -250,7 +248,6 @@ class Publisher:
 
         async def publish() -> None:
             channel = await self._channel.open()
-            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with cancellation_as_broker_away(), _translate_size_refusal(len(body)):
                 exchange = await channel.get_exchange(INBOUND, ensure=False)
                 await exchange.publish(message, kind, mandatory=True, timeout=_CONFIRM_SECONDS)

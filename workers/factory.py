@@ -1,7 +1,4 @@
-"""Build each component from the settings. Large libraries are imported on demand, so that commands start faster.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Build each component from the settings. Large libraries are imported on demand, so that commands start faster."""
 # ruff: noqa: PLC0415
 
 from __future__ import annotations

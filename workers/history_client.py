@@ -1,4 +1,4 @@
-"""Request patient reports and lists as a portal does, and decrypt the replies (rules 80–93, 108 in docs/rules.md).
+"""Request patient reports and lists as a portal does, and decrypt the replies (rules 80–93, 108).
 
 Each message carries a new public key (``answer_key``). The workers encrypt the reply to it, and only this client can decrypt it.
 """

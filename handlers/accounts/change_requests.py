@@ -1,10 +1,4 @@
-"""Open and end change requests, which are changes to an account that need an administrator's approval (rule 125).
-
-``ChangeRequest.what`` is the type of change: ``role``, ``dea_number`` (an additional one), ``address`` (a new email
-address) or ``numbers`` (a correction of identifiers). ``value`` is the requested value, or a summary of the correction.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Open and end change requests, which are changes to an account that need an administrator's approval (rule 125)."""
 
 from __future__ import annotations
 

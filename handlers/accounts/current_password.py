@@ -2,9 +2,6 @@
 
 The password is optional, because some portals verify it with their own login. Hashing is slow, so the check has three
 steps: read the stored hash, compare the password outside the transaction, and act on the result inside the transaction.
-A "sealed" password is encrypted to the workers' public key.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""Email one-time sign-in links to people who cannot sign in with a password (rule 121 in docs/rules.md).
+"""Email one-time sign-in links to people who cannot sign in with a password (rule 121).
 
 Such a link proves only that the person can read a mailbox, so its session has few permissions. Only the hash of the
-link's secret is stored. A handler's ``prepare`` function runs before the transaction, and its result is
-``context.prepared``.
+link's secret is stored.
 """
 
 from __future__ import annotations
@@ -58,7 +57,6 @@ async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> D
     has_tickets = await sessions.has_tickets(tx, address)
     is_contact = await is_submission_contact(context, address)
     if has_tickets or is_contact or is_address_listed(address, context.programme.administrators):
-        # ``link.fact`` is the link as a template variable, with its secret encrypted.
         context.notify("account.entry_link", address, {"link": link.fact, "minutes_valid": policy.reset_minutes})
     return DONE
 

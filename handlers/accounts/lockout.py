@@ -1,4 +1,4 @@
-"""Count wrong passwords and MFA codes, and lock an email address after too many (rule 37 in docs/rules.md).
+"""Count wrong passwords and MFA codes, and lock an email address after too many (rule 37).
 
 Each lock of an address lasts twice as long as the previous one, until a login succeeds or a new password is set. An
 attacker therefore gets fewer than 100 guesses before a password expires (NIST 800-63B, 5.2.2). The refusals here have

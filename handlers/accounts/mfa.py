@@ -1,12 +1,8 @@
-"""Add, check and remove an account's multi-factor authentication (MFA) (rule 122 in docs/rules.md).
+"""Add, check and remove an account's multi-factor authentication (MFA) (rule 122).
 
 A "factor" is the seed of an authenticator app (TOTP) together with a set of single-use recovery codes. The portal
 generates both and sends them sealed, which means encrypted to the workers' public key. No reply therefore contains a
 secret.
-
-In ``handles``, ``read_first`` loads the password's hash, and ``prepare`` then runs before the transaction. Its result is
-``context.prepared``. In an account's history, ``ground`` is the coded cause of a change, and "reported" means that the user made
-it.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Make sure that an NPI or a personal DEA number belongs to only one open account (rules 3, 102 in docs/rules.md).
-
-An account is open if it is active or suspended. It has the same ID as the registration that it began as. A prescriber
-has one main DEA number, on which access depends, and may have additional ones.
-"""
+"""Make sure that an NPI or a personal DEA number belongs to only one open account (rules 3, 102)."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Change a password, or reset it through an emailed link (rules 30–32, 35, 36, 38 in docs/rules.md).
+"""Change a password, or reset it through an emailed link (rules 30–32, 35, 36, 38).
 
 The "owner" of a password is an account, or the registration of an applicant who has no account yet. Hashing is slow, so
 it happens before the transaction: a ``read_first`` function supplies ``context.snapshot`` to the ``prepare`` function,
-whose result the handler finds in ``context.prepared``. Raising ``Conflict`` makes the worker retry the message.
+whose result the handler finds in ``context.prepared``.
 """
 
 from __future__ import annotations
@@ -73,7 +73,6 @@ async def request_reset(context: HandlerContext[AccountPasswordResetRequested, L
     await reset_links.insert(context.tx, address, stored_link, context.now)
     owner = account or applicant
     if owner is not None:
-        # ``link.fact`` is the link as a template variable, with its secret encrypted.
         context.notify(
             "account.password_reset",
             owner.email,
@@ -121,7 +120,6 @@ async def reset_password(context: HandlerContext[AccountPasswordReset, NewPasswo
     reset_link = await reset_links.get(context.tx, context.message.reset_id)
     if reset_link is None or not reset_link.is_open(context.now):
         raise _LINK_NOT_VALID
-    # A link's ``account_id`` is the ID of its owner. An account has the same ID as the registration that it began as.
     applicant = await applicants.get_for_update(context.tx, reset_link.account_id)
     account = await accounts.get_for_update(context.tx, reset_link.account_id)
     owner = account if account is not None and account.state in ("active", "suspended") else applicant
@@ -189,7 +187,6 @@ async def set_password(context: HandlerContext[AccountPasswordSet, PasswordChang
 
 
 def _check_unchanged(owner: Account | Registration, new_password: NewPassword) -> None:
-    # ``compared_with`` is the hash of the current password as it was read before the transaction.
     if owner.password_hash != new_password.compared_with:
         raise Conflict("The password was changed by another request while the new password was being saved.")
 

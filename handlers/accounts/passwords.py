@@ -1,4 +1,4 @@
-"""Decrypt, validate, hash and compare passwords before the transaction begins (rules 30–33 and 36–38 in docs/rules.md).
+"""Decrypt, validate, hash and compare passwords before the transaction begins (rules 30–33 and 36–38).
 
 A portal sends each password "sealed": encrypted to the workers' public key, together with the sender, the message ID
 and the time. The vault holds the private keys and computes the hashes.

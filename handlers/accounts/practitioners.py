@@ -1,9 +1,8 @@
-"""Find a practitioner's account from all the identifiers that an EHR system has for that person (rule 94 in docs/rules.md).
+"""Find a practitioner's account from all the identifiers that an EHR system has for that person (rule 94).
 
 An identifier is an account ID, an NPI, a DEA number or a state license number. Each identifier yields a set of
 candidate accounts, and exactly one account must be in all the sets. For example, if a license matches the accounts A
-and B, and the NPI matches only A, the result is A. A "holder" is an account or pending registration that has a given
-number.
+and B, and the NPI matches only A, the result is A.
 """
 
 from __future__ import annotations

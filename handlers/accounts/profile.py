@@ -1,11 +1,8 @@
-"""Handle the changes that a user reports: name, workplace, employment and email address (rule 22 in docs/rules.md).
+"""Handle the changes that a user reports: name, workplace, employment and email address (rule 22).
 
 "Address" always means email address. A new address takes effect when its owner opens the link that was sent to it. If
 an administrator starts the change for a user, it is a change request, which a second administrator must also approve
-(rule 125). A handler's ``prepare`` function runs before the transaction, and its result is ``context.prepared``.
-
-A ``read_first`` function loads what ``prepare`` needs, and its result is ``context.snapshot``. In an account's history,
-``ground`` is the coded cause of a change, and "reported" means that the user made it.
+(rule 125).
 """
 
 from __future__ import annotations
@@ -221,7 +218,6 @@ def _compute_link_expiry(context: Context) -> datetime:
 
 def _send_link(context: Context, link: Link, address: str) -> None:
     expiry_text = format_local_datetime(_compute_link_expiry(context), context.policy)
-    # ``link.fact`` is the link as a template variable: its path and its encrypted secret.
     context.notify("account.email_change_confirm", address, {"link": link.fact, "expires_at_text": expiry_text})
 
 

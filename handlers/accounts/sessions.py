@@ -1,8 +1,6 @@
-"""Start, check and end portal sessions (rule 120 in docs/rules.md).
+"""Start, check and end portal sessions (rule 120).
 
-The portal picks a random secret for each session, and the workers know only its hash. A session's ``holder`` is its
-type: ``account``, ``applicant``, ``link`` (opened with a one-time link), ``launch`` (opened from an EHR for one patient
-request) or ``code`` (the password was correct, and the MFA code is still missing).
+The portal picks a random secret for each session, and the workers know only its hash.
 
 Code that changes an account's state, password or address, or decides a registration, must end all of its sessions.
 """
@@ -87,7 +85,6 @@ async def check_session_still_active(context: AnyContext, _: object) -> None:
 async def check_session(context: HandlerContext[SessionChecked]) -> Done:
     """Return the user of a session, and record the activity (rule 120)."""
     session = await load_session_for_request(context, context.message.session, context.message.request_id)
-    # ``seen_at`` is the last recorded use of the session.
     should_record_activity = context.now - session.seen_at >= _ACTIVITY_WRITE_INTERVAL
     if should_record_activity:
         session = replace(session, seen_at=context.now)

@@ -1,4 +1,4 @@
-"""The states of an account, and the words for reasons and credentials in emails (rules 20, 21 in docs/rules.md)."""
+"""The states of an account, and the words for reasons and credentials in emails (rules 20, 21)."""
 
 from __future__ import annotations
 

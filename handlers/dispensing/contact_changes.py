@@ -1,4 +1,4 @@
-"""Guard and announce changes of a dispenser's contacts, who can add and void its records (rule 61 in docs/rules.md)."""
+"""Guard and announce changes of a dispenser's contacts, who can add and void its records (rule 61)."""
 
 from __future__ import annotations
 

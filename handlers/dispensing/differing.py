@@ -1,11 +1,7 @@
 """Find new records that are dropped as duplicates although their content differs (check R34, rule 48).
 
-A new record is a duplicate if an active record has the same key: dispenser, prescription number, fill date, fill number,
-quantity and partial fill. The finding names the first ASAP field that differs. ``said_at`` is when a record was created.
-
-ASAP is the standard file format in which pharmacies report dispensations.
-
-Rule numbers refer to docs/rules.md.
+A new record is a duplicate if an active record has the same key: dispenser, prescription number, fill date, fill
+number, quantity and partial fill. The finding names the first ASAP field that differs.
 """
 
 from __future__ import annotations
@@ -30,7 +26,6 @@ async def find_differing_duplicates(tx: Transaction, contents: Sequence[Content]
     findings = {}
     for start in range(0, len(contents), _SLICE_ROWS):
         batch = contents[start : start + _SLICE_ROWS]
-        # A ``Content`` is the values of one record, and its ``identity`` is its key.
         keys = [content.identity for content in batch]
         stored_by_key = await repeats.load_unrevised(tx, set(keys))
         for key, content in zip(keys, batch, strict=True):

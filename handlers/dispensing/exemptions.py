@@ -1,4 +1,4 @@
-"""Find exempt records by the record itself or by the registration of its dispenser (rule 43 in docs/rules.md).
+"""Find exempt records by the record itself or by the registration of its dispenser (rule 43).
 
 - ``inpatient`` (43a): PAT21 is one of INPATIENT, from an institutional pharmacy or a licensed facility.
 - ``treatment`` (43b): DSP24 is 02 (opioid dependency treatment), from a licensed treatment programme.
@@ -8,9 +8,6 @@
 The type of a dispenser is in its registration, or in PHA14 of ASAP 5.0. Assisted living (PAT21 = 05, 06) and hospice at home
 (PAT21 = 01) are never exempt. Long-term care (04) may be either, so it is reportable. An exempt record that is reported anyway is
 stored and marked ``exempt:<exemption>``.
-
-ASAP is the standard file format in which pharmacies report dispensations. Its segments include PHA (pharmacy) and DSP
-(dispensation).
 """
 
 from __future__ import annotations

@@ -1,10 +1,4 @@
-"""Export a stored fill as a row of ``messages.fill_columns``, so that importing the row gives the same history.
-
-A fill's ``original`` is the record as it was sent, and its ``marks`` are flags such as late or exempt. A registrant holds
-the pharmacy's current name and contact details.
-
-ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment.
-"""
+"""Export a stored fill as a row of ``messages.fill_columns``, so that importing the row gives the same history."""
 
 from __future__ import annotations
 

@@ -1,10 +1,6 @@
-"""Make a file that a portal generated from a form take effect completely or not at all (rule 49 in docs/rules.md).
+"""Make a file that a portal generated from a form take effect completely or not at all (rule 49).
 
 A correction may consist of a void and a new record. Either one alone would lose the fill or double it.
-A finding names a failed check, and the ledger collects findings as the errors and warnings of the status report.
-
-ASAP is the standard file format in which pharmacies report dispensations. DSP is its dispensation segment. DSP02 is field 2 of
-DSP.
 """
 
 from __future__ import annotations
@@ -47,7 +43,6 @@ async def refuse_unless_all_apply(context: AnyContext, read: ParsedSubmission, *
     register_checks, sources = await load_checks_and_registrations(context, read.pharmacies, products)
     dry_run = CheckedSubmission(failed, register_checks, sources)
     has_rejected_records = any(counts.with_errors for counts in dry_run.report.pharmacies)
-    # ``ledger.failed`` means that a finding rejects the whole file.
     if read.runs and not ledger.failed and not has_rejected_records:
         return
 

@@ -1,13 +1,7 @@
 """Check dispensation records that are sent as JSON, with the same checks and report as an ASAP file (rules 45, 46).
 
-As for a file (``messages.asap.records``), a quick test first proves that a record is valid, and most records pass it. The
-others are converted to ASAP segments and get the full checks. The segments are PHA (pharmacy), PAT (patient), DSP
-(dispensing), PRE (prescriber), CDI (compound ingredient) and AIR (additional information). ``pat[20]`` is the field PAT20.
-A finding names a failed check. The ledger turns it into a fault, which is an error or a warning.
-
-ASAP is the standard file format in which pharmacies report dispensations.
-
-Rule numbers refer to docs/rules.md.
+As for a file (``messages.asap.records``), a quick test first proves that a record is valid, and most records pass it.
+The others are converted to ASAP segments and get the full checks.
 """
 
 from __future__ import annotations

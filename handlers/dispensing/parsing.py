@@ -1,10 +1,6 @@
-"""Parse and validate an ASAP file before its database transaction begins (rules 45, 46 in docs/rules.md).
+"""Parse and validate an ASAP file before its database transaction begins (rules 45, 46).
 
-ASAP is the format in which pharmacies report. Its segments include PAT (patient), DSP (dispensing) and PRE (prescriber),
-and ``pat[7]`` is the field PAT07. A fault is a validation error or warning. A run is a series of consecutive valid records
-with the same pharmacy and status. An open error stands for a rejected record until its correction arrives.
-
-PHA is the ASAP pharmacy segment. PHA01 is field 1 of PHA.
+A run is a series of consecutive valid records with the same pharmacy and status.
 """
 
 from __future__ import annotations
@@ -147,7 +143,6 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
         content_digest=reader.content_digest,
         rules=rules,
         pharmacies=tuple(reader.pharmacies),
-        # A zero report states that a pharmacy dispensed nothing. A report's ``form`` is the type of submission.
         zero_reports=tuple(zero for zero in reader.zero_reports if zero.is_valid and report.form != "test"),
         runs=tuple(collector.runs),
         errors=tuple(errors),

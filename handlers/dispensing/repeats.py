@@ -1,11 +1,8 @@
-"""Decide what remains to be done when a submission is sent again (rules 48, 49 in docs/rules.md).
+"""Decide what remains to be done when a submission is sent again (rules 48, 49).
 
 A pharmacy is "barred" if the first attempt stored nothing for it because of the register of dispensers (check R21).
 Barred pharmacies are processed again, with the timestamp of the first attempt. All other pharmacies are "settled": they
-only appear in the status report. A fault is an error or a warning in that report. ``read`` is the parsed submission, and each
-of its ``runs`` is a series of valid records with one pharmacy and status.
-
-``seq`` is a message's sequence number in the inbox.
+only appear in the status report.
 """
 
 from __future__ import annotations
@@ -98,7 +95,6 @@ class SettledPharmacies:
                 with_warnings=earlier_counts["with_warnings"],
                 with_errors=earlier_counts["with_errors"],
             )
-        # A ``label`` is the text by which faults name a pharmacy.
         labels = {read.pharmacies[index].label for index in self.places}
         listed = {(fault.check, fault.line) for fault in report.faults}
         # A fault's ``ending`` is the closing sentence of its message. A stored message already includes it, so it stays empty.

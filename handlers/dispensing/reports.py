@@ -1,11 +1,6 @@
-"""Build the status report of a submission, both for the reply to its sender and for emails (rules 46, 47 in docs/rules.md).
+"""Build the status report of a submission, both for the reply to its sender and for emails (rules 46, 47).
 
-A fault is a validation error or warning. A zero report states that a pharmacy dispensed nothing in a period. A report's
-``form`` is the type of submission: records, zero_report, void (of a whole transaction), test or failed. One submission can
-cover several pharmacies, and a pharmacy's contact may only see the part about their own. A pharmacy is identified by its DEA
-number, its NPI, or its number from the National Council for Prescription Drug Programs (NCPDP).
-
-ASAP is the standard file format in which pharmacies report dispensations. PHA is its pharmacy segment.
+One submission can cover several pharmacies, and a pharmacy's contact may only see the part about their own.
 """
 
 from __future__ import annotations

@@ -1,11 +1,6 @@
 """Warn a pharmacy when a revision leaves two records of one fill active (check R32, rule 49).
 
 The quantity is part of a record's key, so a revision with another quantity is stored beside the record that it corrects.
-
-ASAP is the standard file format in which pharmacies report dispensations. DSP is its dispensation segment. DSP09 is field 9 of
-DSP.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

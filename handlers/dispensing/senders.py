@@ -1,8 +1,4 @@
-"""Decide which sender may report for a dispenser, and who gets a sender's status reports (rules 47, 61 in docs/rules.md).
-
-A sender, also called a publisher, is a broker user that is either configured in the settings or added later as a login.
-The senders that may report for a dispenser are its submitters.
-"""
+"""Decide which sender may report for a dispenser, and who gets a sender's status reports (rules 47, 61)."""
 
 from __future__ import annotations
 

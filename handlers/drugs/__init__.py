@@ -1,4 +1,1 @@
-"""The table of monitored drugs: substances, strengths, daily doses and morphine milligram equivalents (rules 29, 44).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The table of monitored drugs: substances, strengths, daily doses and morphine milligram equivalents (rules 29, 44)."""

@@ -1,4 +1,4 @@
-"""Work out and store the changes that loading files makes to the drug table (rule 44 in docs/rules.md).
+"""Work out and store the changes that loading files makes to the drug table (rule 44).
 
 The table is keyed by NDC (National Drug Code). A full NDC is a package, and without its last ``PACKAGE_DIGITS`` digits it is
 a product. Each entry has a source:

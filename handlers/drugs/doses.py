@@ -1,7 +1,6 @@
 """Work out the daily dose of a fill: morphine milligram equivalents (MME), and each ingredient's amount (rules 29, 93).
 
-A fill is one dispensing of a prescription. MME put all opioids on one scale: the milligrams of oral morphine that have the
-same effect. Each opioid has a conversion factor in ``mme.toml``.
+Each opioid has a conversion factor in ``mme.toml``.
 
 For tablets, capsules and liquids::
 
@@ -19,8 +18,6 @@ all 3 days, so the dose is 25 * 1 * 7.2 / 3 = 60 MME/day.
 
 Buprenorphine counts as 0 MME, and is given in milligrams a day instead. A dose is never guessed. It is unknown for an
 injection, a product with two opioids, a quantity in the wrong unit, or a result so large that the input must be wrong.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,10 +1,7 @@
 """Parse and normalize a drug's ingredients, and look up its morphine milligram equivalents (MME) per unit (rule 29).
 
 A composition is a drug's ingredients, strength and dosage form as text: ``hydrocodone/acetaminophen``, ``10/325 mg``,
-``tablet``. Ingredients are named without their salt, so hydrocodone bitartrate is hydrocodone. MME put all opioids on one
-scale: the milligrams of oral morphine that have the same effect.
-
-Rule numbers refer to docs/rules.md.
+``tablet``. Ingredients are named without their salt, so hydrocodone bitartrate is hydrocodone.
 """
 
 from __future__ import annotations

@@ -3,8 +3,6 @@
 A product is monitored, not monitored, or unknown. A monitored one gets a schedule (the DEA's level of control, II to V), a
 class (such as opioid), a route and a strength. ``derived_fields.py`` derives these from its substances. Each difference
 from what the source (the FDA or the operator) says becomes a ``ProductNote`` for the operator who loads the file.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -107,7 +105,6 @@ def _classify_by_substances(
 ) -> Classification | None:
     """Classify a row that may be monitored. Return None if it has neither a usable substance nor a schedule."""
     units = row.get("ACTIVE_INGRED_UNIT") or ""
-    # ``find_substances`` returns only the substances in a text that are or were monitored.
     listed_substances = find_substances(substance_text)
     name_substances = find_substances(generic_name) or find_substances(brand_name)
     if listed_substances:

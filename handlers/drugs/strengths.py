@@ -1,8 +1,4 @@
-"""Read the strengths of opioids from a CSV, and apply them to the monitored drugs (rule 29 in docs/rules.md).
-
-An NDC (National Drug Code) identifies a package. Without its last ``PACKAGE_DIGITS`` digits it identifies the product, and a
-row may give either. A composition is a drug's ingredient, strength and dosage form, as text.
-"""
+"""Read the strengths of opioids from a CSV, and apply them to the monitored drugs (rule 29)."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Read the monitored drugs from the FDA's NDC directory, its list of unfinished drugs, or a plain CSV (rule 44 in docs/rules.md).
+"""Read the monitored drugs from the FDA's NDC directory, its list of unfinished drugs, or a plain CSV (rule 44).
 
-An NDC (National Drug Code) has three groups of digits: the labeler (the company), the product and the package. The directory
-consists of ``product.txt`` and ``package.txt``. A CSV holds an operator's corrections, which override the directory, or the
-labelers of devices (diabetes supplies). Nothing is stored here: the results are collected in ``DrugFiles``.
+The directory consists of ``product.txt`` and ``package.txt``. A CSV holds an operator's corrections, which override the
+directory, or the labelers of devices (diabetes supplies). Nothing is stored here: the results are collected in
+``DrugFiles``.
 """
 
 from __future__ import annotations

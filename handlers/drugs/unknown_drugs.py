@@ -1,7 +1,4 @@
-"""Count the fills whose drug is not in the drug table (rule 44 in docs/rules.md). Patient reports cannot assess them.
-
-A fill is one dispensing of a prescription. It names one product by its NDC (National Drug Code), or several if it is a compound.
-"""
+"""Count the fills whose drug is not in the drug table (rule 44). Patient reports cannot assess them."""
 
 from __future__ import annotations
 

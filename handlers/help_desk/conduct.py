@@ -1,10 +1,7 @@
-"""Handle misconduct cases, from the complaint to the outcome (rules 25, 64 in docs/rules.md).
+"""Handle misconduct cases, from the complaint to the outcome (rules 25, 64).
 
 A case is opened by a complaint that someone misused the system. Each later action is stored as a step: a note, a
-referral to an outside agency, or the outcome that closes the case. People know a case by its ``reference`` number. An
-email's ``occasion`` is its deduplication key.
-
-``context.seq`` is the inbox sequence number of the message being handled.
+referral to an outside agency, or the outcome that closes the case. People know a case by its ``reference`` number.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Define the state machines of help desk tickets and misconduct cases (rules 25, 64, 73 to 75 in docs/rules.md).
+"""Define the state machines of help desk tickets and misconduct cases (rules 25, 64, 73 to 75).
 
 Each table maps a state and an action (``Act``) to the next state, or to the refusal that explains why the action is not
 allowed.

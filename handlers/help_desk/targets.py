@@ -1,4 +1,4 @@
-"""Compute a ticket's targets: the deadlines for the first response and for the resolution (rules 71, 72 in docs/rules.md).
+"""Compute a ticket's targets: the deadlines for the first response and for the resolution (rules 71, 72).
 
 Only business hours count: Monday to Friday, 8:00 to 17:00, except holidays. One business day equals the opening hours
 of one day, so two business days from Monday 15:00 end on Wednesday 15:00. For critical tickets, the clock never stops.

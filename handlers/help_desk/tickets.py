@@ -1,13 +1,11 @@
-"""Handle help desk tickets, from opening to closing (rules 70 to 75 in docs/rules.md).
+"""Handle help desk tickets, from opening to closing (rules 70 to 75).
 
 Each action on a ticket is stored as a step. A ticket's category is its priority, and its targets are the deadlines for
 the first response and for the resolution. The targets restart, as a new ``period``, when the ticket is reopened or
 recategorized.
 
-The requester gets an email about each step, except an assignment and the requester's own replies. The email never contains what
-people wrote, because that may name a patient (rule 27). An email's ``occasion`` is its deduplication key.
-
-``context.seq`` is the inbox sequence number of the message being handled.
+The requester gets an email about each step, except an assignment and the requester's own replies. The email never
+contains what people wrote, because that may name a patient (rule 27).
 """
 
 from __future__ import annotations

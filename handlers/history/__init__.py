@@ -1,1 +1,1 @@
-"""Answer with a patient's prescription history (rules 80 to 119 in docs/rules.md)."""
+"""Answer with a patient's prescription history (rules 80 to 119)."""

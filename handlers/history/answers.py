@@ -1,9 +1,7 @@
-"""Build the encrypted reply to a request, and store an exact copy of it (rules 108–112 in docs/rules.md).
+"""Build the encrypted reply to a request, and store an exact copy of it (rules 108–112).
 
 A handler stores the reply as a copy, which is encrypted with the site's report keys. After the commit, that copy is sealed:
 encrypted to the public key in the request (its ``answer_key``), so that only the client that asked can read it.
-
-``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations
@@ -48,7 +46,6 @@ async def store_reply(
 
     ``record`` tells the audit trail whose data the reply contains. ``content`` has additional fields of ``HistoryAnswer``.
     """
-    # ``own_id`` is the ID that the sender gave the message.
     reply = HistoryAnswer(message_id=context.envelope.own_id, request_id=request_id, outcome=outcome, **content)
     return await _store_copy(context, request_id, reply.model_dump_json(exclude_none=True), record)
 

@@ -1,8 +1,8 @@
-"""Describe the searches in an audit, with names in place of IDs (rule 124 in docs/rules.md).
+"""Describe the searches in an audit, with names in place of IDs (rule 124).
 
-A search's ``act`` says what happened: a "request" for a patient report, a report that was "released", a "refused" attempt, a
-"query" that stores only a patient ID, or an audit. For a clinician's search, the audit also says whether the patient has fills
-(dispensations) under the clinician's own DEA number, National Provider Identifier (NPI) or pharmacy.
+A search's ``act`` says what happened: a "request" for a patient report, a report that was "released", a "refused"
+attempt, a "query" that stores only a patient ID, or an audit. For a clinician's search, the audit also says whether the
+patient has fills under the clinician's own DEA number, NPI or pharmacy.
 """
 
 from __future__ import annotations
@@ -50,7 +50,6 @@ async def audited_searches(
     patients = await load_patients_with_unprojected(unprojected, patient_keys)
     clinician_ids = {_get_clinician_id(search) for search in patients_by_search}
     numbers_by_clinician = {user_id: await numbers_in_fills(tx, user_id) for user_id in sorted(clinician_ids)}
-    # ``complete_to`` is set only if some of the newest records could not be searched.
     has_all_records = not has_backlog and unprojected.complete_to is None
 
     own_fills = {}

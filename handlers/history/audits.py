@@ -1,9 +1,7 @@
-"""Show an administrator the searches by one user, or the searches for one patient (rule 124 in docs/rules.md).
+"""Show an administrator the searches by one user, or the searches for one patient (rule 124).
 
 Each audit is itself recorded in the audit trail. The searches come in pages, newest first. A page's cursor has the time of its
 last search, in microseconds since 1970, and the sequence number of that search's message.
-
-``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations
@@ -76,7 +74,6 @@ async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Don
     selected = selection or []
     persons = []
     for list_number, match in enumerate(candidates, start=1):
-        # ``shown`` returns the details that a user sees in a list of candidates.
         details = match.shown(list_number).model_dump()
         persons.append(AuditedPerson(**details, patient_id=match.patient_id, is_included=match in selected))
     patient_ids = [match.patient_id for match in selected]

@@ -1,4 +1,4 @@
-"""Load medical marijuana cards, and tell the registry whether a card is valid (rules 9, 101 in docs/rules.md).
+"""Load medical marijuana cards, and tell the registry whether a card is valid (rules 9, 101).
 
 A roster is a list of cards that the registry sends; an administrator can also load a list. A long list arrives as several
 messages, or batches, that have the same ``as_of`` time. Only hashes of the number and the birth date are stored.

@@ -1,8 +1,4 @@
-"""Write a report's cautions, which warn the reader that its data may be incomplete or wrong (rule 93 in docs/rules.md).
-
-A fill is one dispensation, and cautions refer to it by its line number in the report, ``no``. Its ``marks`` are its flags, and
-``same_as`` is the line that may be the same fill. MME is the opioid dose in morphine milligram equivalents.
-"""
+"""Write a report's cautions, which warn the reader that its data may be incomplete or wrong (rule 93)."""
 
 from __future__ import annotations
 
@@ -52,7 +48,6 @@ _TEXT_BY_FLAG: Final = {
 def about_fills(fills: Sequence[Fill], *, is_pending: bool) -> tuple[Caution, ...]:
     """Return the cautions that every reader gets. ``is_pending`` says that the newest records may be missing."""
     cautions = []
-    # ``is_unknown`` means that the drug table lacks the drug or one of its ingredients.
     unknown_lines = tuple(fill.no for fill in fills if fill.is_unknown)
     if unknown_lines:
         text = (
@@ -129,7 +124,6 @@ def about_missing(read: PatientFills, similar: Sequence[Similar]) -> list[Cautio
     # The likeness says how sure it is that this is the same patient: "weak", "probable" or "same".
     if any(person.likeness != "weak" for person in similar):
         cautions.append(_SIMILAR)
-    # ``complete_to`` is set if the newest records may be missing.
     if read.complete_to is not None:
         cautions.append(_PENDING)
     # The fills from before the period are None if there were too many to read.

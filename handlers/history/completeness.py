@@ -1,7 +1,4 @@
-"""Determine up to when a reply includes all submitted records, and whether the reader must be warned (rule 90).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Determine up to when a reply includes all submitted records, and whether the reader must be warned (rule 90)."""
 
 from __future__ import annotations
 

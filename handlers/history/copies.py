@@ -1,4 +1,4 @@
-"""Keep each answer exactly as it was, packed and encrypted (rule 112 in docs/rules.md). Only the workers have the keys."""
+"""Keep each answer exactly as it was, packed and encrypted (rule 112). Only the workers have the keys."""
 
 from __future__ import annotations
 

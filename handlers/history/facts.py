@@ -1,8 +1,7 @@
-"""Find the clinical facts that a reader should know although no risk indicator covers them (rule 92 in docs/rules.md).
+"""Find the clinical facts that a reader should know although no risk indicator covers them (rule 92).
 
-A fact is a sentence in the patient report. It is not an alert and sends no email. The facts follow recommendations 4, 8 and 11
-of the CDC's 2022 opioid guideline. A fill is one dispensation, the span is the report's period up to today, and MME is the
-opioid dose in morphine milligram equivalents.
+A fact is a sentence in the patient report. It is not an alert and sends no email. The facts follow recommendations 4, 8
+and 11 of the CDC's 2022 opioid guideline.
 """
 
 from __future__ import annotations
@@ -63,7 +62,6 @@ def find_drug_combinations(found: Sequence[Dispensed], fills: Sequence[Fill], sp
         last_use = _find_last_combined_use(relevant_fills, span, describe)
         if last_use:
             day, description = last_use
-            # A fill's ``no`` is its line in the report, and its supply lasts from ``starts_on`` through ``ends_on``.
             line_numbers = tuple(fill.no for fill, _ in relevant_fills if fill.starts_on <= day <= fill.ends_on)
             facts.append(Fact(code=code, text=f"{_format_day(day, span)}: {description}.", fills=line_numbers))
     return facts

@@ -1,10 +1,4 @@
-"""Build the line of a report that describes one fill, which is one dispensation of a prescription (rule 88 in docs/rules.md).
-
-A fill's supply is the span of days that it covers, with its daily dose. MME is the opioid dose in morphine milligram
-equivalents. ``original(code)`` returns a field of the submitted record by its code in ASAP, the reporting format.
-
-DSP is the ASAP dispensation segment. DSP03 is field 3 of DSP.
-"""
+"""Build the line of a report that describes one fill, which is one dispensation of a prescription (rule 88)."""
 
 from __future__ import annotations
 
@@ -141,7 +135,6 @@ def _calculate_daily_doses(product: Drug, quantity: str, quantity_unit: str, day
 
 def _collect_flags(fill: Dispensed) -> tuple[str, ...]:
     """Return the stored flags of a fill, without their details, and a flag for each missing or questionable value."""
-    # ``RETURNED`` is an internal flag on a person's record that an earlier release stored as an animal's.
     flags = [flag.partition(":")[0] for flag in fill.row["marks"].split() if flag != RETURNED]
     if IMPORTED in flags and not iso_date(fill.original(_DATE_WRITTEN)):
         flags.append("written_on_unknown")

@@ -1,7 +1,7 @@
-"""Turn a patient's risk assessment into the indicators of a report (rules 92, 93 in docs/rules.md).
+"""Turn a patient's risk assessment into the indicators of a report (rules 92, 93).
 
-An assessment (``RuleAssessment``) is the result of one risk rule. An indicator is a run of days on which the rule's threshold was
-reached. MME is the opioid dose in morphine milligram equivalents.
+An assessment (``RuleAssessment``) is the result of one risk rule. An indicator is a run of days on which the rule's
+threshold was reached.
 """
 
 from __future__ import annotations

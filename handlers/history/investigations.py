@@ -1,7 +1,4 @@
-"""Requests of investigators: an administrator decides, then the investigator collects the report (rules 96, 97).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Requests of investigators: an administrator decides, then the investigator collects the report (rules 96, 97)."""
 
 from __future__ import annotations
 
@@ -51,7 +48,6 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
         "request_id": request.request_id,
         "asked_at_text": format_local_datetime(request.asked_at, context.policy),
     }
-    # This sends an email after the commit. ``occasion`` is its deduplication key.
     context.notify("history.decided", investigator.email, template_context, occasion=request.request_id)
     return DONE
 

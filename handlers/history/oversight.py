@@ -1,11 +1,6 @@
 """Collect who accessed a patient's records, and the alerts that users posted about the patient (rules 28, 104, 124).
 
-Only administrators and, for accesses, the patient see these. A patient key is a hash of the patient's identifying details.
-A patient ID is that key, followed by a suffix if several persons share the key.
-
-``seq`` is a message's sequence number in the inbox.
-
-Rule numbers refer to docs/rules.md.
+Only administrators and, for accesses, the patient see these.
 """
 
 from __future__ import annotations

@@ -1,13 +1,4 @@
-"""Describe the patient, the prescribers and the pharmacies of a report, using their newest records.
-
-A fill is one dispensation, and an identity is one way in which pharmacies wrote the patient's name, birth date and ZIP code.
-``fill.original(code)`` returns a field of the submitted record by its code in ASAP, the format in which pharmacies report.
-DEA, NPI and NCPDP numbers are the national identifiers of prescribers and pharmacies.
-
-ASAP segments include PAT (patient) and PRE (prescriber). PAT09 is field 9 of PAT.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Describe the patient, the prescribers and the pharmacies of a report, using their newest records."""
 
 from __future__ import annotations
 

@@ -1,10 +1,7 @@
-"""Show administrators possible patient matches, and let users report a possible patient mix-up (rules 117, 118 in docs/rules.md).
+"""Show administrators possible patient matches, and let users report a possible patient mix-up (rules 117, 118).
 
-Both are stored as proposals. A match proposes to merge two patients. A mix-up (``is_mix``) proposes to split the records of one
-patient that may be two people's. A patient ID is a key, which is a hash of the patient's identifying details, followed by a
-suffix (``hash_id_suffix``) if several persons share the key. A fill is one dispensation.
-
-PAT is the ASAP patient segment. PAT17 is field 17 of PAT.
+Both are stored as proposals. A match proposes to merge two patients. A mix-up (``is_mix``) proposes to split the
+records of one patient that may be two people's.
 """
 
 from __future__ import annotations

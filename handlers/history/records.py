@@ -1,10 +1,4 @@
-"""List earlier requests for patient reports, and reopen their stored replies (rules 112, 114 in docs/rules.md).
-
-A delegate is a user who searches on behalf of a supervisor. A launch is a session that was started from an electronic health
-record. A release is the stored evidence that a user got a patient's fills (dispensations).
-
-``context.seq`` is the inbox sequence number of the message being handled.
-"""
+"""List earlier requests for patient reports, and reopen their stored replies (rules 112, 114)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Encrypt answers with patient data to the public key that came with the request (rule 108 in docs/rules.md).
+"""Encrypt answers with patient data to the public key that came with the request (rule 108).
 
 An answer is a JWE in compact form: ``ECDH-ES`` on P-256 with ``A256GCM``. Every common language has a library that opens it.
 The asking program makes a new key pair for each message, and deletes the private key after opening the answer.

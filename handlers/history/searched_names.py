@@ -1,4 +1,4 @@
-"""Count a search as a review of the names under which it found no fills (rule 106 in docs/rules.md)."""
+"""Count a search as a review of the names under which it found no fills (rule 106)."""
 
 from __future__ import annotations
 

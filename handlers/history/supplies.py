@@ -1,8 +1,6 @@
-"""Load a patient's fills, each with its drugs and the days that it covers (rules 88 to 90 in docs/rules.md).
+"""Load a patient's fills, each with its drugs and the days that it covers (rules 88 to 90).
 
-A fill is one dispensation of a prescription, and its supply is the span of days for which the patient has the drug. The
-projection is the table that indexes stored records by patient. It lags behind intake, so the records that await projection
-are searched separately, by birth date.
+The projection lags behind intake, so the records that await projection are searched separately, by birth date.
 """
 
 from __future__ import annotations
@@ -101,8 +99,6 @@ async def load_patient_fills(
     """
     first_day = from_on.isoformat()
     last_day = to_on.isoformat()
-    # ``LOOKBACK_DAYS`` is the longest that a supply can last. The alert window is the period over which prescribers and
-    # pharmacies are counted.
     lookback_days = max(LOOKBACK_DAYS, policy.alert_window_days) if with_earlier else 0
     lookback_start = add_days(first_day, -lookback_days)
 

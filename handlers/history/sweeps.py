@@ -1,4 +1,4 @@
-"""Expire approved law enforcement requests whose reports were never retrieved (rule 97 in docs/rules.md)."""
+"""Expire approved law enforcement requests whose reports were never retrieved (rule 97)."""
 
 from __future__ import annotations
 

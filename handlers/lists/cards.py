@@ -1,4 +1,4 @@
-"""The list that tells administrators which medical marijuana cards are loaded (rule 101 in docs/rules.md)."""
+"""The list that tells administrators which medical marijuana cards are loaded (rule 101)."""
 
 from __future__ import annotations
 

@@ -1,12 +1,4 @@
-"""Define the list of account change requests that are waiting for an administrator's decision (rule 125 in docs/rules.md).
-
-A list is a paged, read-only query that a portal requests by name. A change request asks for a new role, an additional
-DEA number, a new email address or a correction of numbers. ``what`` is its type, and ``started_by`` is set if an
-administrator started it instead of the user. In that case a second administrator must approve it.
-
-In the decorator, ``owners.administrator`` limits the list to administrators, and ``query`` names the SQL statement that loads
-``rows``. With ``is_slow``, the list is read after the commit, so that no writer waits for it.
-"""
+"""Define the list of account change requests that are waiting for an administrator's decision (rule 125)."""
 
 from __future__ import annotations
 

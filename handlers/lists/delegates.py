@@ -1,9 +1,4 @@
-"""Define the lists of links between delegates and supervisors (rules 7, 23 in docs/rules.md).
-
-A list is a paged, read-only query that a portal requests by name, and ``reader`` is the requesting account. A link lets
-a delegate look up patients on behalf of a supervisor. A supervisor must periodically confirm their roster of approved
-delegates.
-"""
+"""Define the lists of links between delegates and supervisors (rules 7, 23)."""
 
 from __future__ import annotations
 

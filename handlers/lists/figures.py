@@ -1,7 +1,4 @@
-"""Define the administrators' list of quarterly statistics. It only reads what a scheduled job has stored (rule 128).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Define the administrators' list of quarterly statistics. It only reads what a scheduled job has stored (rule 128)."""
 
 from __future__ import annotations
 

@@ -1,12 +1,4 @@
-"""Define the lists of help desk tickets and misconduct cases (rules 25, 64, 70 to 75 in docs/rules.md).
-
-A list is a paged, read-only query that a portal requests by name. In a request, ``only`` selects one item, and
-``state`` and ``search`` filter. A step is one stored action (``act``) on a ticket or case. The column ``no`` is its
-internal row number.
-
-``@newest_first`` and ``@oldest_first`` register a list. They take the function that decides who may read it, the page size, and
-the name of its SQL statement (or a function that chooses one). The decorated function converts one page of rows.
-"""
+"""Define the lists of help desk tickets and misconduct cases (rules 25, 64, 70 to 75)."""
 
 from __future__ import annotations
 

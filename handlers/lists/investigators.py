@@ -1,11 +1,4 @@
-"""Define the lists for law enforcement: cases, and the agencies with their staff and training (rules 8, 24 in docs/rules.md).
-
-A list is a paged, read-only query that a portal requests by name, and ``only`` selects one item. Each agency sends in a
-list of the people (members) who may register.
-
-In the decorators, the first argument checks who may read the list and whose rows they get. ``page`` is the page size, ``states``
-are the states by which a reader may filter, and ``query`` names the SQL statement that loads ``rows``.
-"""
+"""Define the lists for law enforcement: cases, and the agencies with their staff and training (rules 8, 24)."""
 
 from __future__ import annotations
 

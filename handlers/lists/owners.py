@@ -1,12 +1,9 @@
-"""Decide who may read a list, and which rows belong to the reader (rules 7, 23, 47, 61 in docs/rules.md).
+"""Decide who may read a list, and which rows belong to the reader (rules 7, 23, 47, 61).
 
-A list is a paged, read-only query. Each list names one of the functions in this module. The function refuses a reader
-of the wrong type, and returns the reader's "owner keys", such as an account ID or DEA numbers. The list's query then
-runs once for each key. Lists whose rows have no owner use the single key ``""``. An ``OtherOwner`` is a key of another
-type (``sort``), for which the list has a separate query.
-
-A sender is the broker user that delivers a pharmacy's submissions. A contact is a person who is responsible for a
-pharmacy.
+Each list names one of the functions in this module. The function refuses a reader of the wrong type, and returns the
+reader's "owner keys", such as an account ID or DEA numbers. The list's query then runs once for each key. Lists whose
+rows have no owner use the single key ``""``. An ``OtherOwner`` is a key of another type (``sort``), for which the list
+has a separate query.
 """
 
 from __future__ import annotations

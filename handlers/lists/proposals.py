@@ -1,8 +1,4 @@
-"""Define the administrators' lists of proposals to merge or separate patients. They contain no names (rule 117 in docs/rules.md).
-
-A proposal is either a possible match (two patients who may be one person) or a possible mix-up (one patient who may be
-two).
-"""
+"""Define the administrators' lists of proposals to merge or separate patients. They contain no names (rule 117)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The list of the terms of use, which everybody may read (rule 26 in docs/rules.md)."""
+"""The list of the terms of use, which everybody may read (rule 26)."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""The quarter's figures for funders and prescribers (rule 126 in docs/rules.md)."""
+"""The quarter's figures for funders and prescribers (rule 126)."""

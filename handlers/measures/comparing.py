@@ -1,7 +1,6 @@
-"""Compare each prescriber's quarterly statistics with the medians of their peers, for an email (rule 128 in docs/rules.md).
+"""Compare each prescriber's quarterly statistics with the medians of their peers, for an email (rule 128).
 
-Peers have the same role and specialty. A review is a prescriber's required check of a patient's prescription history. MME are
-morphine milligram equivalents. A fill is "not assessed" if its drug, dose or days' supply is unknown.
+Peers have the same role and specialty. A fill is "not assessed" if its drug, dose or days' supply is unknown.
 """
 
 from __future__ import annotations

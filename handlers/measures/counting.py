@@ -1,8 +1,7 @@
-"""Compute a quarter's statistics in one pass over the patients (rule 126 in docs/rules.md). Only the sums stay in memory.
+"""Compute a quarter's statistics in one pass over the patients (rule 126). Only the sums stay in memory.
 
-The result has a cell for each measure and column: ``all`` fills, or those that ``medicaid`` paid for. A review is a prescriber's
-required check of a patient's prescription history, and a fill's ``duty`` says whether it needed one. A month is written as a
-number, such as 202607.
+The result has a cell for each measure and column: ``all`` fills, or those that ``medicaid`` paid for. A month is
+written as a number, such as 202607.
 """
 
 from __future__ import annotations

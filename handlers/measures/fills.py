@@ -1,10 +1,6 @@
-"""Turn a patient's dispensation records into the fills that the quarterly measures count (rule 126 in docs/rules.md).
+"""Turn a patient's dispensation records into the fills that the quarterly measures count (rule 126).
 
-A fill's supply starts on the day it was filled, even if an earlier supply has not run out. A ``Supply`` is a record with its
-drugs and days' supply looked up. An ``Original`` is the record as the pharmacy sent it: call it with the code of a field in the
-ASAP reporting format to get that field. A review is a prescriber's required check of the patient's prescription history.
-
-PAT is the ASAP patient segment. PAT15 is field 15 of PAT.
+A fill's supply starts on the day it was filled, even if an earlier supply has not run out.
 """
 
 from __future__ import annotations
@@ -110,7 +106,6 @@ def _build_fill(
     stored: QuarterRecord, original: Original, supply: Supply, duty: ReviewDuty | None, quarter: Quarter, state: str
 ) -> Fill:
     first_day = (supply.filled_on - quarter.first_on).days
-    # ``supply.days`` is the days' supply that is believed, and ``supply.days_supply`` the one that was reported, or 0.
     days = max(supply.days, 1)
     has_opioid, has_long_acting, has_buprenorphine = _classify_drugs(supply.drugs)
     # Methadone that an opioid treatment program dispenses for addiction is not counted as an opioid.
@@ -118,7 +113,6 @@ def _build_fill(
     is_benzodiazepine = supply.holds("benzodiazepine")
     mme = daily_mme(supply) if is_opioid else Decimal(0)
 
-    # ``has_days`` is false if the days' supply is missing or implausibly long.
     lacks_days_supply = (is_opioid or is_benzodiazepine) and not supply.has_days
     is_drug_unknown = supply.is_unknown
     is_incomplete = is_drug_unknown or mme is None or lacks_days_supply

@@ -1,12 +1,7 @@
 """Read a quarter's data a page of patients at a time: their records, their drugs, and the reviews that they needed.
 
-Records are sorted by patient key. A key is usually one patient, but staff can merge several keys into one patient, or split a
-key among several. A ``PatientLookup`` says which patient a record belongs to. A review is a prescriber's required check of the
-patient's prescription history. A month is written as a number, such as 202607.
-
-A patient key is a hash of the names, birth date and sex in a record, so a patient ID has several after a merge.
-
-Rule numbers refer to docs/rules.md.
+Records are sorted by patient key. A key is usually one patient, but staff can merge several keys into one patient, or
+split a key among several. A month is written as a number, such as 202607.
 """
 
 from __future__ import annotations
@@ -60,7 +55,6 @@ class Page:
 
 def compute_earliest_fill_date(quarter: Quarter) -> date:
     """Return the earliest fill date that is read for a quarter."""
-    # ``LOOKBACK_DAYS`` is the longest time after its fill date for which a supply can still be running.
     return quarter.first_on - DAY * LOOKBACK_DAYS
 
 

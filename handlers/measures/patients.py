@@ -1,4 +1,4 @@
-"""Work out what one patient contributes to each quarterly measure (rule 126 in docs/rules.md).
+"""Work out what one patient contributes to each quarterly measure (rule 126).
 
 Days are numbered from the quarter's first day, which is 0, so earlier days are negative. A fill (one dispensing) lasts
 ``days`` days from ``first_day``, and ``covered`` is the range of those that lie in the quarter. Its ``mme`` is the daily dose in

@@ -1,13 +1,11 @@
-"""Add up the quarterly statistics of each prescriber, whose several numbers count as one (rules 102, 107, 126 in docs/rules.md).
+"""Add up the quarterly statistics of each prescriber, whose several numbers count as one (rules 102, 107, 126).
 
-A number is the identifier under which a pharmacy reports a prescriber, usually a DEA number. A user's account may list several.
-A review is a prescriber's required check of a patient's prescription history, and a fill's ``duty`` says whether it needed one.
+A number is the identifier under which a pharmacy reports a prescriber, usually a DEA number. A user's account may list
+several.
 
 Whether a number really belongs to an account is known only at the end, when all fills have been compared with the account's
 name. So each number is counted separately, and an account keeps only what its numbers have counted twice. For example, a
 patient with opioids under both of an account's numbers counts once for each, and one is subtracted at the end.
-
-PRE is the ASAP prescriber segment. PRE05 is field 5 of PRE.
 """
 
 from __future__ import annotations

@@ -1,10 +1,4 @@
-"""Turn a quarter's exact statistics into those that the portal publishes. No hidden value gets past here (rule 128).
-
-A cell is one measure in one column: ``all`` patients, or ``medicaid`` fills only. A small cell could reveal something about a
-few people, so it is published as ``HIDDEN``. A review is a prescriber's required check of a patient's prescription history.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Turn a quarter's exact statistics into those that the portal publishes. No hidden value gets past here (rule 128)."""
 
 from __future__ import annotations
 

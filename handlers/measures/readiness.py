@@ -1,4 +1,4 @@
-"""Refuse to compute a quarter's statistics while they would be too low because data is still missing (rule 126 in docs/rules.md).
+"""Refuse to compute a quarter's statistics while they would be too low because data is still missing (rule 126).
 
 The statistics are read from the projection: a copy of the fills, sorted by patient, that the scheduler keeps up to date.
 """

@@ -1,8 +1,4 @@
-"""Define the quarterly measures, and the types that hold a quarter's statistics (rule 126 in docs/rules.md).
-
-A fill is one dispensing of a prescription. A review is a prescriber's required check of a patient's prescription history. MME
-are morphine milligram equivalents, the common scale of opioid doses.
-"""
+"""Define the quarterly measures, and the types that hold a quarter's statistics (rule 126)."""
 
 from __future__ import annotations
 

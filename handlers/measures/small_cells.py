@@ -3,8 +3,6 @@
 A cell is one measure in one column (``all`` or ``medicaid``). It is small, and must not be published, if 1 to 10 people are
 behind it, or behind its difference from a parent cell: one that counts the same and more. For example, if 500 patients have
 an opioid and 495 of them have Medicaid, the 495 is hidden, because a reader could subtract it and learn about 5 people.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

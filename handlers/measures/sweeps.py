@@ -1,13 +1,4 @@
-"""Scheduled jobs (sweeps) that compute the quarterly statistics for administrators, and email prescribers theirs (rule 128).
-
-A job is an async generator that yields after each piece of work. It reads through ``context.tx``, and ``change`` runs a
-function in a write transaction.
-
-A job that ``is_for_staff`` serves the program's staff, who get its emails even before the program goes live. One that
-``waits_for_reports`` is due only after the pharmacy submissions that arrived before its time have been processed.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Scheduled jobs (sweeps) that compute the quarterly statistics for administrators, and email prescribers theirs (rule 128)."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Write a quarter's statistics as CSV. Text is escaped so that a spreadsheet does not take it for a formula.
-
-A cell is one measure in one column (``all`` or ``medicaid``). A small cell could reveal something about a few people, so it is
-hidden in files that may be published.
-"""
+"""Write a quarter's statistics as CSV. Text is escaped so that a spreadsheet does not take it for a formula."""
 
 from __future__ import annotations
 

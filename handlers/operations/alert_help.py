@@ -1,7 +1,6 @@
 """Load the help text of each operator alert from the TOML files in ``help/``.
 
-An operator alert is a problem that a person must deal with, such as a full disk. Each TOML table is named after one
-alert.
+Each TOML table is named after one alert.
 """
 
 from __future__ import annotations

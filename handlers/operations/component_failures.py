@@ -2,9 +2,6 @@
 
 Only the process that stored a failure can end it. So a failure counts only while that process runs, unless the processes that
 replace it keep failing too (a crash loop).
-
-A ``Failure`` is a run of consecutive errors of one component: ``failures`` errors from ``since_at`` to ``last_at``. Its ``part``
-is the text of its ``AlertKey``. A ``Process`` is the last heartbeat of one process, and ``machine`` is its ``HOST:PID``.
 """
 
 from __future__ import annotations

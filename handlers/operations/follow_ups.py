@@ -1,4 +1,4 @@
-"""Complete the tasks that an administrator does outside the system, such as a phone call (rule 11 in docs/rules.md).
+"""Complete the tasks that an administrator does outside the system, such as a phone call (rule 11).
 
 These tasks are rows in the follow-up sections of the administrators' digest. The key of a task about an account begins
 with the account's ID, followed by a space if there is more.

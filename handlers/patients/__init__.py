@@ -1,4 +1,4 @@
-"""Patient matching: which records belong to one person, and whom a search means (rules 28, 82 to 87, 117, 118 in docs/rules.md).
+"""Patient matching: which records belong to one person, and whom a search means (rules 28, 82 to 87, 117, 118).
 
 Read these modules in this order:
 

@@ -1,8 +1,8 @@
-"""Determine whose records count together for emailed alerts (rule 29 in docs/rules.md).
+"""Determine whose records count together for emailed alerts (rule 29).
 
-A proposal is a possible match between two patients that awaits an administrator's decision. People under two different patient
-keys are compared only if an open proposal names them. So a typical patient costs one index lookup, and people whom an
-administrator separated or declined to merge stay separate. The search for duplicates flags both patients when it proposes them.
+People under two different patient keys are compared only if an open proposal names them. So a typical patient costs one
+index lookup, and people whom an administrator separated or declined to merge stay separate. The search for duplicates
+flags both patients when it proposes them.
 
 For example, if A and B are the same by the matching model, they form one certain group. If B is also the same as C, but A is not,
 then each of the three counts alone, and there are two uncertain groups: A with B, and B with C.

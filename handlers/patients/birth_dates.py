@@ -1,10 +1,4 @@
-"""Find a person under another birth date, by the names together with a ZIP code, identity number or phone (rule 85).
-
-An ``Identity`` is an entry in the search index, and a ``ParsedRecord`` is a parsed record. A blocking key is a stored
-hash of a birth date with a phone or identity number, and its holder is the patient key of a record that had it.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Find a person under another birth date, by the names together with a ZIP code, identity number or phone (rule 85)."""
 
 from __future__ import annotations
 
@@ -34,9 +28,7 @@ async def keys_to_compare(tx: Transaction, own: Sequence[ParsedRecord], unread: 
     """
     # This keeps one record for each distinct set of patient details, as they were submitted.
     distinct_entries = select_distinct_records(own)
-    # ``traits.numbers`` are a record's identity numbers, such as that of a driver's license.
     entries_with_numbers = [entry for entry in distinct_entries if entry.traits.numbers or read_phone(entry)]
-    # A record's ``key`` is its patient key, a hash of the names, birth date and sex.
     own_identities = {read_identity(entry.row, entry.key) for entry in distinct_entries}
     same_name: set[Identity] = set()
     for identity in own_identities:

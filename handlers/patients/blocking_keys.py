@@ -1,15 +1,11 @@
 """Find one person's records under different names, and different people's records under one name (rules 82, 85, 117).
 
-A blocking key (``BlockingKey``) is a keyed hash of a birth date together with an identity number or a phone number. It is stored
-with its holder, which is the patient key (the hash of names, birth date and sex) of a record that had it. Two holders of one
-blocking key are worth comparing: for example, a woman who changed her last name but kept her phone number.
+A blocking key (``BlockingKey``) is a keyed hash of a birth date together with an identity number or a phone number. It
+is stored with its holder, which is the patient key of a record that had it. Two holders of one blocking key are worth
+comparing: for example, a woman who changed her last name but kept her phone number.
 
 The same table also detects namesakes. There the patient key serves as the blocking key, and its holders are the IDs made from
 each set of traits (middle name, suffix and identity numbers) under that key.
-
-ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT17 is field 17 of PAT.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -102,7 +98,6 @@ async def scan_for_blocking_keys(tx: Transaction, span: Span) -> BlockingKeyScan
         # be several people's.
         namesakes=[(patient.decided_id, patient.evidence) for patient in patients if patient.evidence],
         earlier_pairs=_pair_holders(seen - new, holders_by_hash),
-        # A record's ``form`` is its name variant, which has the names, street and phone.
         uncounted=await find_uncounted_values(tx, (entry.form for entry in human_entries)),
     )
 

@@ -1,8 +1,6 @@
 """Load and cache the patients whom one search must compare.
 
-The search index has an ``Identity`` for each spelling and ZIP code of a patient, along with the patient key (a hash of the names,
-birth date and sex) under which the records are stored. The projection is the background job that fills this index. Records that
-it has not reached yet are called unread, and are looked up separately.
+Records that the projection has not reached yet are called unread, and are looked up separately.
 """
 
 from __future__ import annotations
@@ -62,7 +60,6 @@ class Candidates:
             zip_code=zip_code,
             is_animal=animals,
         )
-        # ``of_day`` returns the unread records with this birth date.
         unindexed = [read_identity(row) for row in self.unread.of_day(born_on)]
         for identity in similar_sounding:
             if identities.has_similar_birth_or_zip(identity, born_on=born_on, zip_code=zip_code):

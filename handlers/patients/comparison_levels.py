@@ -1,4 +1,4 @@
-"""Compare two spellings of a name or two birth dates, and return their comparison level (rule 29 in docs/rules.md).
+"""Compare two spellings of a name or two birth dates, and return their comparison level (rule 29).
 
 A level says how close the values are: "equal", "word" (one word of a double name is shared), "nickname", "slip" (one typing
 error), "similar", "initial", or "other" (different). The empty level means that there is no evidence either way. For example,

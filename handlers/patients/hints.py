@@ -1,13 +1,8 @@
-"""Find other patients who may be the same person as a patient whom a search found (rule 85 in docs/rules.md).
+"""Find other patients who may be the same person as a patient whom a search found (rule 85).
 
-These hints come from comparing the patients' records, not from what the user typed. A name variant is one way in
-which records describe a patient, a ``ParsedRecord`` is a parsed record, and an ``Identity`` is an entry in the search index. The
-likeness of two patients is "none", "weak", "probable" or "same". A proposal is a possible match for an administrator to decide.
+These hints come from comparing the patients' records, not from what the user typed.
 
-A patient's ``decided_id`` is their ID by administrators' decisions alone. Every ID begins with the patient key, a hash of the
-names, birth date and sex.
-
-``select_distinct_records`` keeps one record for each distinct set of patient details, as they were submitted.
+A patient's ``decided_id`` is their ID by administrators' decisions alone.
 """
 
 from __future__ import annotations
@@ -47,8 +42,6 @@ class Hints:
         candidates = self._candidates
         await candidates.unread.read(born_on)  # This loads the records that are not indexed yet.
         await candidates.read(patient_id[:KEY_DIGITS] for patient_id in people)
-        # Entries are parsed records. An entry's ``record`` is the key of its fill, its ``key`` is the patient key, and its
-        # ``form`` is its name variant.
         own_entries = select_patient_records(people, [*candidates.known.values()])
         if not own_entries:
             return []
@@ -63,7 +56,6 @@ class Hints:
             candidates.tx, {patient.decided_id for patient in own_patients}
         )
         await candidates.read(patient_id[:KEY_DIGITS] for patient_id in proposed_ids)
-        # ``animal`` is None for a person. For an animal it is the name, which may be empty.
         if any(entry.traits.animal is not None for entry in own_entries):
             return await self._find_similar_animals(own_entries)
 
@@ -214,7 +206,6 @@ class Hints:
             for variant in reduced_variants:
                 verdict = compare(variant, other_variant, candidates.counts)
                 if may_reach(verdict, "weak"):
-                    # ``stranger`` is the score for one person rather than two strangers.
                     scored.append((False, verdict.stranger, identity))  # False means that it is not an exact match.
         linked_keys = await self._find_linked_patient_keys(own_entries)
         similar_keys = [identity.patient_key for _, _, identity in best_first(scored)]

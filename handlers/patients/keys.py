@@ -1,4 +1,4 @@
-"""Make patient keys, using the database's secret (rule 113 in docs/rules.md).
+"""Make patient keys, using the database's secret (rule 113).
 
 A patient key is a hash of both names, the birth date, and the sex or ZIP code. Case, accents, punctuation, spaces, suffixes
 such as Jr. and initials do not change it. Neither does the order of first and last name. Another spelling, a second first name or

@@ -1,9 +1,9 @@
 """Find the patient that a message names, and the patient of each record, according to administrators' decisions.
 
-A patient key is a hash of the names, birth date and sex. Administrators merge the keys of one person (``patient.merged``), and
-can undo that (``patient.split``). They also separate people who share a key (``patient.told_apart``): by ZIP code, and within
-one ZIP code by middle name and identity number. The ID of each is then the key followed by a suffix, which is called its part.
-Someone who has moved then has two IDs, which an administrator should merge.
+Administrators merge the patient keys of one person (``patient.merged``), and can undo that (``patient.split``). They
+also separate people who share a key (``patient.told_apart``): by ZIP code, and within one ZIP code by middle name and
+identity number. The ID of each is then the key followed by a suffix, which is called its part. Someone who has moved
+then has two IDs, which an administrator should merge.
 """
 
 from __future__ import annotations
@@ -215,7 +215,6 @@ class _SeparatedPeople:
             if await _has_namesakes(tx, zip_id, entries):
                 self._separate_namesakes(entries)
             for entry in entries:
-                # An entry's ``record`` is the key of its fill, and its ``key`` is the patient key.
                 patient_id = self.within_zip.get(entry.record, zip_id)
                 patient_ids.add(patient_id)
                 # These are all IDs that the record's patient may have been given.

@@ -1,10 +1,4 @@
-"""Describe a patient whom a search found.
-
-An ``Identity`` is one spelling of a patient in the search index. Details that the index lacks come from the records as they were
-submitted, where fields have ASAP codes such as PAT09.
-
-ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT09 is field 9 of PAT.
-"""
+"""Describe a patient whom a search found."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Decide which search index entries match a query exactly, and score animals by points (rules 82, 83 in docs/rules.md).
+"""Decide which search index entries match a query exactly, and score animals by points (rules 82, 83).
 
-An ``Identity`` is one spelling of a patient in the search index. People are scored by the statistical model in ``model.py``. An
-animal's record may mix the owner's details with its own, so animals get simple points instead. For example, an equal last name
-(12), a different first name (-6) and an equal birth date (15) give 21 points, which is enough to be listed.
+People are scored by the statistical model in ``model.py``. An animal's record may mix the owner's details with its own,
+so animals get simple points instead. For example, an equal last name (12), a different first name (-6) and an equal
+birth date (15) give 21 points, which is enough to be listed.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Decide whether two records describe the same patient, by the Fellegi-Sunter method (rules 29, 82, 85, 117 in docs/rules.md).
+"""Decide whether two records describe the same patient, by the Fellegi-Sunter method (rules 29, 82, 85, 117).
 
-A name variant is one way in which a patient's name, birth date and other details were written. A patient key is a
-hash of the names, birth date and sex, which several people may share. Two variants are compared in three steps:
+A name variant is one way in which a patient's name, birth date and other details were written. Two variants are
+compared in three steps:
 
 1. Each field gets a comparison level, such as "equal", "slip" (one typing error) or "other" (different).
 2. Each level adds or subtracts a weight in bits, where one bit doubles the odds of a match. Rare names and addresses add more
@@ -24,9 +24,9 @@ For example, in an empty database, two records of Maria Garcia have the same bir
 
 Her twin Lucia has a different first name, which weighs -6 in both columns. That gives 18.3 and -1, so the result is "weak".
 
-The model never merges patients. Records under different keys remain two patients until an administrator merges them, and an
-administrator's decision overrides the model. Until then, a likely match only adds a caution to a report, and lets clinical
-alerts add up the two patients' fills (``alert_groups.py``). ``docs/matching.md`` has the full table of weights.
+The model never merges patients. Records under different keys remain two patients until an administrator merges them, or
+``automatic_merges.py`` does. An administrator's decision overrides the model. Until then, a likely match only adds a caution to a
+report, and lets clinical alerts add up the two patients' fills (``alert_groups.py``). ``docs/matching.md`` has the error rates.
 """
 
 from __future__ import annotations

@@ -1,16 +1,13 @@
-"""Separate the patients who share a patient key: namesakes, and the animals of one owner (rule 82 in docs/rules.md).
+"""Separate the patients who share a patient key: namesakes, and the animals of one owner (rule 82).
 
-A patient key is a hash of the names, birth date and sex. Namesakes are different people with the same key. Traits are the
-details that can separate them: middle name, suffix, identity numbers and an animal's name. A name variant holds
-everything that the matching model compares.
+Namesakes are different people with the same patient key. Traits are the details that can separate them: middle name,
+suffix, identity numbers and an animal's name. A name variant holds everything that the matching model compares.
 
 Traits are only in the text of a record as it was submitted, where fields have ASAP codes such as PAT09. That text is parsed on
 demand, so storing a record costs nothing extra.
 
 For example, three records of John Smith share a key. One has the middle name Paul, one has Peter, and one has the initial P.
 If nothing else links them, Paul and Peter are two people. The third record fits both, so it joins neither and is "unclear".
-
-ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT09 is field 9 of PAT.
 """
 
 from __future__ import annotations

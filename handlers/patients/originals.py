@@ -1,11 +1,8 @@
-"""Read fields from a record's original text, such as addresses, phone numbers and the date sold (rule 50 in docs/rules.md).
+"""Read fields from a record's original text, such as addresses, phone numbers and the date sold (rule 50).
 
 The database has columns only for the most important fields, and also keeps each record exactly as it was sent. That text is
 either JSON or a run of ASAP segments, such as ``PAT*…*DOE*JANE~DSP*00*12345*…~PRE*…``. A segment has a three-letter name and
 numbered fields, so ``PAT12`` is field 12 of the patient segment. Callers use these ASAP field IDs for both formats.
-
-ASAP is the format in which pharmacies report. Its segments are PAT (patient), DSP (dispensing), PRE (prescriber), CDI (an
-ingredient of a compound) and AIR (additional information).
 """
 
 from __future__ import annotations

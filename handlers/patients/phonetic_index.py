@@ -1,7 +1,4 @@
-"""Group the patients of a submission by the sound of their names, so that a search finds them immediately (rule 90).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Group the patients of a submission by the sound of their names, so that a search finds them immediately (rule 90)."""
 
 from __future__ import annotations
 

@@ -1,16 +1,8 @@
 """Give the records of earlier releases their current patient keys. The projection does this once, before all other work.
 
-A patient key is a hash of the names, birth date, sex and species. The projection is the background job that indexes records by
-that key. A span is a range of records in the order of their messages.
-
 Few records change. Release 0.1.0 made a different key for a garbled name, or for one with a space in place of an apostrophe. That
 key is merged with the new one, so its reviews, alerts, merges and released reports stay valid. Releases up to 0.4.0 mistook some
 people for animals, and some animals for their owners. Such a record moves alone, because the others under its key may be right.
-
-``seq`` is a message's sequence number in the inbox. ASAP is the standard file format in which pharmacies report dispensations.
-PAT is its patient segment. PAT20 is field 20 of PAT.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -130,7 +122,6 @@ async def _merge_keys(tx: Transaction, old_key: str, new_key: str, person: Perso
         for key in (old_key, new_key):
             if not await patients.merged_keys(tx, key):
                 await patients.split_key(tx, key, decision)
-    # ``resolve`` returns whether the key is separated, and the current ID of the person in this ZIP code.
     _, old_id = await patients.resolve(tx, old_key, hash_id_suffix(old_key, person.zip))
     _, new_id = await patients.resolve(tx, new_key, hash_id_suffix(new_key, person.zip))
     if old_id == new_id:

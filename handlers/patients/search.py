@@ -1,7 +1,4 @@
-"""Find the patients whom a user's search may mean (rules 82–87 in docs/rules.md). A search never creates or merges patients.
-
-A patient key is a hash of the names, birth date and sex. The search index has an ``Identity`` for each spelling and ZIP code
-under a key. A name variant holds the details that the matching model compares, and the model's scores are in bits.
+"""Find the patients whom a user's search may mean (rules 82–87). A search never creates or merges patients.
 
 A search for a person has four steps:
 
@@ -119,7 +116,6 @@ class Search:
             # The level "other" means a completely different name. Most candidates have one, which saves the slower exact test.
             last_name_level = verdict.levels[0]
             exact = last_name_level != "other" and is_exact_match(query, identity)
-            # ``stranger`` is the score for one person rather than two strangers.
             scored.append((exact, verdict.stranger, identity))
         return scored
 
@@ -191,7 +187,6 @@ class Search:
         for first_name in first_names:
             for born_on in birth_dates:
                 queries.append(PatientQuery(Names.written(owner.last_name, first_name), born_on))
-                # ``around`` returns the index entries with this birth date, or with similar-sounding names and a related date.
                 identities |= await self._candidates.around(owner.last_name, first_name, born_on, animals=True)
 
         scored: list[_ScoredIdentity] = []

@@ -1,9 +1,8 @@
-"""Load, for one request, the records of some patients that still await projection (rule 90 in docs/rules.md).
+"""Load, for one request, the records of some patients that still await projection (rule 90).
 
-The projection is the background job that indexes records by patient key, a hash of the names, birth date and sex. Records that
-it has not reached are called unread, and can only be found by birth date. A key has one birth date, but does not reveal it.
-No index leads from a key to its birth date: every new patient would pay for it, and only the search for a merged key without
-fills would use it.
+Records that the projection has not reached are called unread, and can only be found by birth date. A key has one birth
+date, but does not reveal it. No index leads from a key to its birth date: every new patient would pay for it, and only
+the search for a merged key without fills would use it.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""Count how common names, streets and phones are, and load these counts for the matching model (rule 82 in docs/rules.md).
+"""Count how common names, streets and phones are, and load these counts for the matching model (rule 82).
 
-A count is the number of patient keys that have a value, and is stored under a hash of the value. A name variant is one
-version of a patient's details. Only the search for duplicates counts, so storing a record costs nothing extra. A count
-never decreases.
+A count is the number of patient keys that have a value, and is stored under a hash of the value. Only the search for
+duplicates counts, so storing a record costs nothing extra. A count never decreases.
 """
 
 from __future__ import annotations

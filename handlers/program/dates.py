@@ -1,7 +1,4 @@
-"""Compute business days and help desk hours, and format dates, durations and counts for people (rules 40, 72).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Compute business days and help desk hours, and format dates, durations and counts for people (rules 40, 72)."""
 
 from __future__ import annotations
 

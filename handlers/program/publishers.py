@@ -1,7 +1,7 @@
-"""Check which messages a broker user may send, and on behalf of which groups of people (rule 61 in docs/rules.md).
+"""Check which messages a broker user may send, and on behalf of which groups of people (rule 61).
 
-A "kind" is a message type, such as ``registration.submitted``. Two settings hold the permissions: ``PMP_PUBLISHERS``
-lists the kinds for each broker user, and ``PMP_SPEAKS_FOR`` lists the groups, such as applicants or administrators.
+Two settings hold the permissions: ``PMP_PUBLISHERS`` lists the kinds for each broker user, and ``PMP_SPEAKS_FOR`` lists
+the groups, such as applicants or administrators.
 
 The first setting also becomes the broker's topic permissions, so RabbitMQ stops a forbidden message right away. A
 message can still arrive through an older permission or a replay, and is then refused here.

@@ -2,8 +2,6 @@
 
 The file has two tables. ``profile`` defines sets of values, and ``role`` maps each role's name to its profile, so that
 similar roles share one. A site can override values and add roles in a file of its own.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

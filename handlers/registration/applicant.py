@@ -1,18 +1,7 @@
 """Handle an applicant's steps: register, verify the email address, send documents and answer questions (rules 1–4, 7, 13).
 
-A registration is an application for an account, and its ``applicant`` is the completed form. A delegate, who will look
-up patients on behalf of others, must name supervisors and be approved by one of them.
-
 With ``hides_accounts``, replies must not reveal who has an account (rule 127). All checks against other accounts then
-wait until the address is verified, and until then the registration is "unproven". ``notices`` sends the emails.
-
-A handler's ``prepare`` function runs in a thread before the transaction, and ``context.prepared`` is its result. With
-``ReplyPolicy.read_only``, the reply is not stored, and a duplicate runs the handler again. ``load_for_step`` returns the
-registration if the step is possible in its state, and ``save_registration`` recomputes that state.
-
-``context.seq`` is the inbox sequence number of the message being handled.
-
-Rule numbers refer to docs/rules.md.
+wait until the address is verified, and until then the registration is "unproven".
 """
 
 from __future__ import annotations

@@ -1,10 +1,6 @@
-"""Handle the decisions of supervisors and administrators on a registration and its documents (rules 4, 6, 7 in docs/rules.md).
+"""Handle the decisions of supervisors and administrators on a registration and its documents (rules 4, 6, 7).
 
-A registration is an application for an account, and its ``applicant`` is the completed form. Approval opens an account
-with the same ID. A delegate has a link to each supervisor they named, and the link is open while it is requested or
-approved. ``has_new_request`` says that the applicant was just asked for something, which restarts the time until the
-registration expires. ``notices`` sends the emails. ``load_for_step`` returns the registration, or refuses the message if the
-registration's state does not allow that step.
+Approval opens an account with the same ID.
 """
 
 from __future__ import annotations

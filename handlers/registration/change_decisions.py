@@ -1,4 +1,4 @@
-"""Handle an administrator's decision on a request to change an account (rule 125 in docs/rules.md).
+"""Handle an administrator's decision on a request to change an account (rule 125).
 
 A request's ``what`` is its type: ``role`` (with a new registration ``form``), ``dea_number`` (an additional one),
 ``address`` (a new email address) or ``numbers`` (a ``correction``). ``value`` is the requested value. Users make the
@@ -240,7 +240,6 @@ async def _end_incompatible_links(context: _DecisionContext, account: Account, r
     """End the links to supervisors or delegates that the new role cannot have, and tell the delegates (rule 23)."""
     if not role.is_delegate:  # This ends the links to the user's own supervisors.
         await delegates.end_all(context.tx, account.account_id, now=context.now)
-    # ``role.delegates`` says whether the role may supervise delegates.
     links = () if role.delegates else await delegates.list_open_links(context.tx, account.account_id)
     supervised = [link for link in links if link.supervisor_id == account.account_id]
     for link in supervised:

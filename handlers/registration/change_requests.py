@@ -1,9 +1,6 @@
-"""Handle a user's request for a new role or an additional DEA number (rule 125 in docs/rules.md).
+"""Handle a user's request for a new role or an additional DEA number (rule 125).
 
-Such a change request needs an administrator's approval, and goes through the same checks as a new registration. Its
-``what`` is its type, and ``value`` is the requested role or number. Administrators can also start requests, for a new
-email address or for a correction of numbers, and are then named in ``started_by``. An ``Applicant`` is a completed
-registration form.
+Such a change request needs an administrator's approval, and goes through the same checks as a new registration.
 """
 
 from __future__ import annotations

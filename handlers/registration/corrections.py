@@ -1,14 +1,8 @@
-"""Let an administrator correct the name or the numbers of an account (rule 125 in docs/rules.md).
+"""Let an administrator correct the name or the numbers of an account (rule 125).
 
 The values are stored on the account's approved registration form (``applicant``). The numbers of credentials, such as
-the DEA number, are also stored separately, because the licensing system can replace them. A prescriber has one main DEA
-number and may have additional ones. A name is corrected right away, but numbers need the approval of a second
-administrator.
-
-``numbers_confirmed`` means that the administrator vouches for an NPI or DEA number that someone else's closed account
-once had.
-
-In an account's history, ``ground`` is the coded cause of a change, and ``reason`` is free text.
+the DEA number, are also stored separately, because the licensing system can replace them. A name is corrected right
+away, but numbers need the approval of a second administrator.
 """
 
 from __future__ import annotations

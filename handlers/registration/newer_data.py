@@ -2,10 +2,7 @@
 
 A request for a new role contains a whole registration form, and may wait for days. In that time the user can change
 their profile, and the licensing system can replace the number of a credential (a DEA registration, for example). Both
-leave an entry in the account's history. An entry's ``what`` is its type, ``ground`` is a reason code, and ``reason``
-holds the details.
-
-Rule numbers refer to docs/rules.md.
+leave an entry in the account's history.
 """
 
 from __future__ import annotations

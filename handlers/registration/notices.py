@@ -1,8 +1,7 @@
-"""Send the emails about a registration to the applicant and to supervisors (rules 7, 13, 14 in docs/rules.md).
+"""Send the emails about a registration to the applicant and to supervisors (rules 7, 13, 14).
 
-``context.notify`` takes the email type, the recipient and the template variables. Its ``occasion`` is a deduplication
-key: each type is sent only once for each occasion and recipient. A registration's ``verified_name`` is None until the
-address is verified, so that text written by one person is never emailed to a stranger.
+A registration's ``verified_name`` is None until the address is verified, so that text written by one person is never
+emailed to a stranger.
 """
 
 from __future__ import annotations

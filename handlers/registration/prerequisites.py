@@ -3,10 +3,6 @@
 A law enforcement agency sends in a list of its staff who may register, and they need in-person training for full
 access. A new administrator needs the authorization of the program manager. Saving a registration recomputes its state
 from these facts.
-
-``context.seq`` is the inbox sequence number of the message being handled.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

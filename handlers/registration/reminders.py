@@ -1,4 +1,4 @@
-"""Check the reminder about an incomplete registration just before it is sent (rule 12 in docs/rules.md)."""
+"""Check the reminder about an incomplete registration just before it is sent (rule 12)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Define the states of a registration, which is an application for an account (rules 4–13 in docs/rules.md).
+"""Define the states of a registration, which is an application for an account (rules 4–13).
 
 A handler never sets the state of a pending registration. It changes a fact, such as "the supervisor has approved", and
 the state is then computed from all facts: it names the first requirement that is still unmet. Documents, approvals and
@@ -129,7 +129,6 @@ class Requirement:
 
 def compute_registration_expiry(state_since: datetime, policy: Policy) -> date:
     """Return the day on which a registration expires if its state stays the same (rule 12)."""
-    # ``first_day`` is the cutover from a previous system. No deadline runs before it.
     return max(policy.local_date(state_since), policy.first_day) + timedelta(days=policy.registration_expiry_days)
 
 

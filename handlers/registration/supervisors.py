@@ -1,8 +1,6 @@
 """Decide and end links between delegates and supervisors, and update the registrations that depend on them (rules 7, 23).
 
 A delegate may still be an applicant, whose registration is waiting for a supervisor's approval.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

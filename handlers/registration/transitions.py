@@ -1,10 +1,8 @@
 """Move a registration from state to state: load it, change a fact, and store it with its new state.
 
-A registration is an application for an account. Its state is computed from facts, such as whether the email address is
-verified or a supervisor has approved, and names the first unmet requirement. A step is something that happens to it,
-such as ``document_received``. A table gives a verdict for each step and state: ``possible``, or the code of a refusal.
-
-Rule numbers refer to docs/rules.md.
+A registration's state is computed from facts, such as whether the email address is verified or a supervisor has
+approved, and names the first unmet requirement. A step is something that happens to it, such as ``document_received``.
+A table gives a verdict for each step and state: ``possible``, or the code of a refusal.
 """
 
 from __future__ import annotations

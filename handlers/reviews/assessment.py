@@ -1,15 +1,9 @@
 """Assess a patient against one risk threshold: it is reached, not reached, or unable to be determined (rules 92, 93).
 
 The three rules concern the number of prescribers and pharmacies, an opioid overlapping a benzodiazepine, and the daily
-opioid dose in morphine milligram equivalents (MME). A supply is a fill with the days that it covers. A level is a rule's value
-over consecutive days, and a run is a series of levels that reach the threshold.
+opioid dose in MME.
 
 Incomplete data can prove that a threshold was reached. To say that it was not reached, every supply must be known.
-
-A supply's ``may_end_on`` is the last day on which it may still be in use. That is later than ``ends_on`` if its days' supply is
-unknown or questionable. ``supply.holds`` says whether it contains a drug of a class.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -192,7 +186,6 @@ def _find_causes_of_additional_periods(
     for supply in as_separate_fills:
         if counted_period := find_counted_period(rule, supply, policy):
             period_by_key[supply.key] = counted_period
-    # ``same_as`` is the key of another record that may report the same fill.
     duplicates = [supply for supply in supplies if supply.same_as and supply.key in period_by_key]
     cause_keys: set[RecordKey | None] = set()
     for supply in duplicates:
@@ -269,7 +262,6 @@ def _find_overlaps_if_deferred(supplies: Sequence[Supply], span: Span) -> list[S
 
 def _find_overlaps_if_longer(supplies: Sequence[Supply], span: Span) -> list[Supply]:
     """Return the opioids and benzodiazepines of unknown or questionable duration that may overlap the other class."""
-    # ``has_days`` is false if the days' supply is missing or implausible, and ``is_unknown`` means that the drug is unknown.
     open_ended = [supply for supply in supplies if not supply.has_days and not supply.is_unknown and span.meets(supply)]
     if not open_ended:
         return []

@@ -1,4 +1,4 @@
-"""Decide which account a record belongs to (rule 21 in docs/rules.md).
+"""Decide which account a record belongs to (rule 21).
 
 1. If an open account has the record's DEA number, the record is that account's, whatever its NPI and name are.
 2. Otherwise it is the account's that has the record's NPI, if the last name matches too.
@@ -6,12 +6,6 @@
    missing NPI does not take one fill out of a treatment.
 
 Any other record stays under the number that was reported. ``shared_numbers.py`` tells apart the people who share such a number.
-
-DEA numbers and National Provider Identifiers (NPI) identify prescribers. An ``AccountMatch`` links a reported DEA number and
-NPI to an account, and its ``counts_as`` is that account's main number. The projection is the background job that indexes
-records.
-
-PRE is the ASAP prescriber segment. PRE01 is field 1 of PRE.
 """
 
 from __future__ import annotations

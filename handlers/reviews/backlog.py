@@ -1,8 +1,7 @@
 """Buffer the records and reviews that await projection, and hand them out in the order of the tables' keys.
 
-The projection keeps the tables of patients and treatments up to date with the stored records. In a large database, each
-record changes different pages of those tables. Sorted records share pages, so fewer pages are written. A name variant is one
-spelling of a patient's name, birth date, sex and ZIP code.
+In a large database, each record changes different pages of the projection's tables. Sorted records share pages, so
+fewer pages are written.
 """
 
 from __future__ import annotations

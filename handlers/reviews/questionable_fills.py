@@ -1,8 +1,8 @@
-"""Find the opioid fills whose records may hide a higher dose, and calculate that dose (rule 29 in docs/rules.md).
+"""Find the opioid fills whose records may hide a higher dose, and calculate that dose (rule 29).
 
-A supply is a fill with its daily dose and the days that it covers. It is questionable if its days' supply is implausibly long,
-or if it was taken for a duplicate report but may be a second fill. A patient report says "unable to determine" for such fills.
-A prescriber who opens no report gets an alert that gives the reason.
+A supply is questionable if its days' supply is implausibly long, or if it was taken for a duplicate report but may be a
+second fill. A patient report says "unable to determine" for such fills. A prescriber who opens no report gets an alert
+that gives the reason.
 """
 
 from __future__ import annotations
@@ -25,7 +25,6 @@ _CORRECTED_DAYS_MAX: Final = 3
 def find_worst_case_supplies(supplies: Collection[Supply]) -> dict[RecordKey, Supply]:
     """Return each questionable opioid supply in its worst case, under its original key."""
     opioids = sorted((supply for supply in supplies if supply.holds("opioid")), key=attrgetter("received_on"))
-    # ``flag_repeats`` returns the same supplies with the suspected duplicates flagged.
     flagged_by_key = {supply.key: supply for supply in flag_repeats(opioids)}
     worst_cases = {}
     for supply in opioids:

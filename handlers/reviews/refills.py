@@ -1,8 +1,5 @@
 """Decide on which days a patient uses each supply, so that an early refill does not look like a double dose (rule 93).
 
-A supply is one fill together with the days that it covers. Its ``days_supply`` is the duration that the pharmacy reported, or
-0 if unknown. Its ``days`` is the duration that is believed, before any cut: the same, or 30 if that is implausibly long.
-
 A fill that arrives while an earlier supply of the same medicine is still running is treated in one of three ways:
 
 1. An ordinary refill has the same prescriber and strength, and arrives in the last quarter of the earlier supply. It is
@@ -12,8 +9,8 @@ A fill that arrives while an earlier supply of the same medicine is still runnin
    ends the earlier supply.
 3. Any other fill overlaps the earlier supply. It starts on the day received, and the two daily doses add up.
 
-For example, a 30-day supply of 30 MME (morphine milligram equivalents) per day is received on March 1 and lasts through
-March 30. A second fill of the same product and quantity then counts as follows:
+For example, a 30-day supply of 30 MME per day is received on March 1 and lasts through March 30. A second fill of the
+same product and quantity then counts as follows:
 
     received    prescriber    days left    starts on    MME on March 30
     March 26    same           5           March 31     30  (ordinary refill)
@@ -22,8 +19,6 @@ March 30. A second fill of the same product and quantity then counts as follows:
     March 16    same          15           March 16     60  (overlap)
 
 The projection runs this code for every fill when alerts are on, so keys are unpacked instead of converted to ``FillKey``.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Find the fills that may have been reported twice, and count each of them once (rule 93 in docs/rules.md).
+"""Find the fills that may have been reported twice, and count each of them once (rule 93).
 
-If a pharmacy corrects the date or the quantity of a record, or gets a new DEA number, the record gets another key (rule 48),
-so both versions stay stored. The pharmacy may have corrected the strength too. Of the records that look like one fill, the one
-with the highest dose counts, and the others are called repeats. A supply is a record with the days that it covers.
+If a pharmacy corrects the date or the quantity of a record, or gets a new DEA number, the record gets another key (rule
+48), so both versions stay stored. The pharmacy may have corrected the strength too. Of the records that look like one
+fill, the one with the highest dose counts, and the others are called repeats.
 
 This code runs for every fill of a patient, so keys are unpacked instead of converted to ``FillKey``.
 """
@@ -74,7 +74,6 @@ def _group_alike(
         newest = newest_by_key.get(supply.key, supply)
         _, prescription_number, _, fill_number, _, partial_fill = newest.key
         if not partial_fill:
-            # ``medicine_key`` is the ingredient, form and release.
             groups[prescription_number, fill_number, newest.prescriber, newest.medicine_key].append(index)
         elif supply.key in newest_by_key:
             groups[newest.key].append(index)

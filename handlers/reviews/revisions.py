@@ -1,4 +1,4 @@
-"""Find the records that a revision with another quantity supersedes (rules 49, 93 in docs/rules.md).
+"""Find the records that a revision with another quantity supersedes (rules 49, 93).
 
 The quantity is part of a record's key, so both records stay active until the pharmacy voids one.
 """

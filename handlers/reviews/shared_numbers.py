@@ -1,9 +1,7 @@
 """Tell apart the prescribers who write under one DEA number without a suffix, as a hospital's residents do (rule 21).
 
-Two records are by different prescribers only if both the NPI and the name differ. A number that an account has is never split.
-The NPI is the National Provider Identifier, which belongs to one person.
-
-Rule numbers refer to docs/rules.md.
+Two records are by different prescribers only if both the NPI and the name differ. A number that an account has is never
+split.
 """
 
 from __future__ import annotations

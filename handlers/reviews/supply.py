@@ -5,14 +5,10 @@ CDC's factor for the opioid. For example, 60 tablets of oxycodone 10 mg for 30 d
 the dose is 30 MME per day. If they are filled on March 1 and picked up on March 3, they cover March 3 through April 1.
 ``refills.py`` may then move those days, if an earlier supply is still running.
 
-A days' supply is questionable ("doubted" in field names) if it is implausibly long, such as 300 days of an opioid. Such a
-supply counts for 30 days. Codes such as DSP07 and CDI04 are fields of ASAP, the format in which pharmacies report.
+A days' supply is questionable ("doubted" in field names) if it is implausibly long, such as 300 days of an opioid. Such
+a supply counts for 30 days.
 
 This code runs for every fill of a patient, so keys are unpacked instead of converted to ``FillKey``.
-
-ASAP segments include DSP (dispensation) and CDI (compound ingredient). DSP01 is field 1 of DSP.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

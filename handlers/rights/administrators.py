@@ -1,4 +1,4 @@
-"""Determine who is currently an administrator, and therefore who gets the administrators' emails (rules 10, 20 in docs/rules.md).
+"""Determine who is currently an administrator, and therefore who gets the administrators' emails (rules 10, 20).
 
 People are identified by email address. An administrator either has an active account with the Admin role, or is named
 in the settings. The state of an account overrides the settings: a named person whose account is suspended or closed has

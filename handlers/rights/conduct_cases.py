@@ -1,7 +1,4 @@
-"""Open the misconduct cases that the system itself reports, and announce new cases (rules 24, 25 in docs/rules.md).
-
-``context.seq`` is the inbox sequence number of the message being handled.
-"""
+"""Open the misconduct cases that the system itself reports, and announce new cases (rules 24, 25)."""
 
 from __future__ import annotations
 

@@ -2,10 +2,7 @@
 
 A role's ``queries`` says whether it may look up patients: ``yes``, only ``for_supervisor`` (a delegate), or only
 ``with_case`` (law enforcement). Its ``history`` says which kind of patient report it may see. ``examiner`` is a medical
-examiner, and ``cards`` may only verify medical marijuana cards. In each check, ``field`` is the message field that a
-refusal points to.
-
-Rule numbers refer to docs/rules.md.
+examiner, and ``cards`` may only verify medical marijuana cards.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Record refused queries for patient data, and open a misconduct case if they are repeated (rules 24, 116 in docs/rules.md).
-
-``context.seq`` is the inbox sequence number of the message being handled.
-"""
+"""Record refused queries for patient data, and open a misconduct case if they are repeated (rules 24, 116)."""
 
 from __future__ import annotations
 

@@ -2,8 +2,6 @@
 
 A duplicate normally gets the stored first reply again, because that only says what happened then. But the user may have
 lost access since, so these replies need a new permission check.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Check that two administrators are really two people (rule 125 in docs/rules.md).
+"""Check that two administrators are really two people (rule 125).
 
 Someone who both authorized and approved an Admin account could also be its user. Each administrator therefore stands
 for everyone who could control the account, and two are independent if nobody could control both. For example, if Ann

@@ -1,4 +1,4 @@
-"""Check the permissions of administrators, support staff and the program manager (rules 6, 10, 20, 73 in docs/rules.md).
+"""Check the permissions of administrators, support staff and the program manager (rules 6, 10, 20, 73).
 
 They are identified by an email address, which the settings may name. The state of their account overrides the settings.
 """

@@ -1,10 +1,4 @@
-"""Make sure that nobody decides on their own account, registration, misconduct case or patient request (rules 6, 20, 97).
-
-The decision maker is identified by ``address``, their email address. ``field`` is the message field that a refusal
-points to.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Make sure that nobody decides on their own account, registration, misconduct case or patient request (rules 6, 20, 97)."""
 
 from __future__ import annotations
 

@@ -1,9 +1,4 @@
-"""Check the permissions of applicants and account holders, and find on whose behalf they act (rules 7, 20, 23 in docs/rules.md).
-
-A delegate, such as a nurse, acts on behalf of a supervisor who has approved a link between them. An account is open if
-it is active or suspended, and has the same ID as the registration that it began as. In each check, ``field`` is the
-message field that a refusal points to. Raising ``Defer`` makes the message wait until the missing account exists.
-"""
+"""Check the permissions of applicants and account holders, and find on whose behalf they act (rules 7, 20, 23)."""
 
 from __future__ import annotations
 

@@ -8,8 +8,6 @@ The secret is valid only in that message.
 In the legacy format ("old sealing"), a box contains the ``message_id``, a zero byte and the secret. Anyone who records
 such a box can replay it as another broker user, in another kind of message and at any time. It is therefore opened only
 where the caller allows it.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

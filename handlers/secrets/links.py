@@ -2,8 +2,6 @@
 
 The email contains the secret itself. Until the email is written, the outbox keeps the secret encrypted with the workers' key.
 The portal sends the secret back encrypted, like a password.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""The codes of authenticator apps (TOTP, RFC 6238), and recovery codes (rule 122). Portals can use this module, too.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The codes of authenticator apps (TOTP, RFC 6238), and recovery codes (rule 122). Portals can use this module, too."""
 
 from __future__ import annotations
 

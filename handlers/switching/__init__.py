@@ -1,4 +1,1 @@
-"""Import data from a state's previous system, and export it again (rule 130). An imported row causes no email or event.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Import data from a state's previous system, and export it again (rule 130). An imported row causes no email or event."""

@@ -1,14 +1,11 @@
-"""Import the fills of a state's previous system (rules 49 and 130 in docs/rules.md).
+"""Import the fills of a state's previous system (rules 49 and 130).
 
 They come from an extract, a file that is sent in batches. Each row of a batch is written in ASAP, the format in which
-pharmacies report. It has the segments PHA (pharmacy), PAT (patient) and DSP (the fill), and may have PRE (prescriber), CDI
-(ingredients of a compound) and AIR (additional information). A code such as DSP05 names a field of a segment.
+pharmacies report.
 
 Nobody can correct an old fill, so a row is rejected only if it cannot be identified or shown, or if it conflicts with an
 earlier row of its extract. All other problems are warnings. An imported fill is never late, opens no error, does not count
 as the pharmacy's report for a day, and causes no notification.
-
-``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations
@@ -140,7 +137,6 @@ class _RowReader:
         self._escapes = Escapes(message.separator, message.terminator)
         self._required_prefixes = [f"{name}{message.separator}" for name in ("PHA", "PAT", "DSP")]
         self.pharmacies: list[Pharmacy] = []
-        # A ``Memo`` is a dictionary that computes missing values, so each distinct PHA segment is parsed once.
         self._pharmacy_by_segment = Memo(partial(_read_pharmacy, self._reader, self._ledger, self.pharmacies))
         self.refused: list[RefusedRow] = []
 
@@ -251,7 +247,6 @@ def prepare_fills(message: ImportFills, context: PrepareContext) -> ParsedFills:
     return read_fills(message, context.received_at, context.programme.policy)
 
 
-# With ``bulk``, the handler gets several messages at once. The result of ``prepare`` is each one's ``context.prepared``.
 @handles(ImportFills, bulk=True, prepare=prepare_fills)
 async def import_fills(contexts: Sequence[HandlerContext[ImportFills, ParsedFills]]) -> list[Outcome]:
     """Store the fills of each batch, and how to reach their pharmacies."""

@@ -1,8 +1,6 @@
-"""Keep the rows of one extract from silently replacing each other when they have the same record key (rule 130 in docs/rules.md).
+"""Keep the rows of one extract from silently replacing each other when they have the same record key (rule 130).
 
-An extract is a file of fills from the state's previous system, which is imported in batches. A record's key is the
-pharmacy, prescription number, date filled, fill number, quantity and partial fill. All rows of an extract have the same
-time, ``said_at``. A ``MessageStamp`` is such a time (``at``) together with the sequence number of a batch (``seq``).
+An extract is a file of fills from the state's previous system, which is imported in batches.
 """
 
 from __future__ import annotations

@@ -1,9 +1,6 @@
 """Find the names behind patient IDs, for exports.
 
-A patient ID is a keyed hash of the name, birth date and sex (the patient key), with a suffix if two people share that key.
-A hash cannot be reversed, so the names come from the patient's fills (rule 113 in docs/rules.md).
-
-ASAP is the standard file format in which pharmacies report dispensations.
+A patient ID is a hash that cannot be reversed, so the names come from the patient's fills (rule 113).
 """
 
 from __future__ import annotations

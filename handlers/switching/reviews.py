@@ -1,11 +1,4 @@
-"""Import past reviews from a state's previous system (rules 51, 56 and 130 in docs/rules.md).
-
-A review is a check of a patient's prescription history, made by a prescriber or by a delegate on the prescriber's behalf. A
-patient key is a hash of the name, birth date and sex. If two people share a key, ``part`` is the suffix that says which is
-meant.
-
-``context.seq`` is the inbox sequence number of the message being handled.
-"""
+"""Import past reviews from a state's previous system (rules 51, 56 and 130)."""
 
 from __future__ import annotations
 

@@ -1,9 +1,7 @@
-"""Compare an extract of fills with earlier ones, and void the fills that it no longer contains (rule 130 in docs/rules.md).
+"""Compare an extract of fills with earlier ones, and void the fills that it no longer contains (rule 130).
 
 An extract is a file of fills exported from the state's previous system. It may be imported several times before the
 cutover.
-
-``context.seq`` is the inbox sequence number of the message being handled.
 """
 
 from __future__ import annotations

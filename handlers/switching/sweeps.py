@@ -1,9 +1,4 @@
-"""The scheduled job that sends each day's invitations to users who were imported from the state's previous system.
-
-``change`` runs a function in a write transaction of its own. The job yields wherever the scheduler may pause it.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The scheduled job that sends each day's invitations to users who were imported from the state's previous system."""
 
 from __future__ import annotations
 

@@ -2,10 +2,6 @@
 
 An import from the state's previous system is sent in batches, one message each. A row is stored, repeats what is already
 stored, or is rejected. A rejected row does not affect the rest of its batch.
-
-``context.seq`` is the inbox sequence number of the message being handled.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

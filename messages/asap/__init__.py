@@ -13,6 +13,4 @@ terminator (here ``~``) ends it. PAT07 is the seventh field of a PAT segment. Th
 
 Start with ``reader.py``. ``fields.csv`` defines every field, and ``checks.csv`` every check, such as R17, with its
 messages.
-
-Rule numbers refer to docs/rules.md.
 """

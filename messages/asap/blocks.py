@@ -1,20 +1,7 @@
 """Read the pharmacies, records and zero reports of an ASAP file. This is the second pass, after the structure was checked.
 
-A block is one pharmacy's section of the file, from its PHA segment to its TP trailer. A record is a DSP (dispensation)
-segment with the PAT (patient) before it and the PRE (prescriber), CDI (ingredient) and AIR (additional information)
-segments after it. A zero report states that a pharmacy dispensed nothing in a period. It is written as a record for the
-patient "REPORT ZERO".
-
-A ``Finding`` names a failed check of ``checks.csv``. The ``ErrorCollector`` collects findings for the file status report.
-Throughout, ``line`` is the number of a segment in the file.
-
-A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
-An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
-
-ASAP is the standard file format in which pharmacies report dispensations. Its segments include IS (information source) and TT
-(transaction trailer). IS03 is field 3 of IS.
-
-Rule numbers refer to docs/rules.md.
+A block is one pharmacy's section of the file, from its PHA segment to its TP trailer. A zero report is written as a
+record for the patient "REPORT ZERO".
 """
 
 from __future__ import annotations

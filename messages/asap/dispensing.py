@@ -1,14 +1,6 @@
 """Validate the DSP (dispensation) segment of an ASAP record: checks R01, R02, R05 to R12, and the field pairs of R24.
 
-A ``Finding`` holds the ID of a failed check in ``checks.csv``, the field, and the values for the check's message. Values
-that might identify a patient are described ("8 digits") instead of shown. A compound is a drug that the pharmacy mixes,
-with one CDI segment for each ingredient. A void withdraws a record that was reported earlier.
-
-An NDC (National Drug Code) identifies a drug package. ``show_code_or_describe`` shows a value only if it is a short code.
-
-ASAP is the standard file format in which pharmacies report dispensations. PAT is its patient segment. PAT18 is field 18 of PAT.
-
-Rule numbers refer to docs/rules.md.
+Values that might identify a patient are described ("8 digits") instead of shown.
 """
 
 from __future__ import annotations

@@ -3,10 +3,6 @@
 The delimiters are the field separator and the segment terminator. Each escaped delimiter is first replaced by a
 placeholder, so that all other code can simply split on delimiters. A placeholder begins with NUL, which no file may
 contain (check F01) and which the pattern of a valid segment never matches.
-
-ASAP is the standard file format in which pharmacies report dispensations.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,16 +1,6 @@
 """Validate the fields of an ASAP segment one by one. This is the slow path, for segments that fail the quick pattern match.
 
-The segments are PHA (pharmacy), PAT (patient), DSP (dispensation), PRE (prescriber) and AIR (additional information). A
-``Finding`` holds the ID of a failed check in ``checks.csv``, the field, and the values for the check's message. Values
-that might identify a patient are described ("8 digits") instead of shown.
-
-A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
-An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
-
-ASAP is the standard file format in which pharmacies report dispensations. Its segments include TH (transaction header) and CDI
-(compound ingredient). TH03 is field 3 of TH.
-
-Rule numbers refer to docs/rules.md.
+Values that might identify a patient are described ("8 digits") instead of shown.
 """
 
 from __future__ import annotations

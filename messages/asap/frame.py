@@ -2,11 +2,6 @@
 
 The first segment, TH, defines both delimiters. In ``TH*4.2*1*01**20260131*1200*P**~~``, the character after TH is the
 field separator, and the value of the ninth field (TH09) is the segment terminator.
-
-A ``Finding`` names a failed check of ``checks.csv``. The ``ErrorCollector`` collects findings for the file status report.
-
-ASAP is the standard file format in which pharmacies report dispensations. TH is its transaction header segment. TH09 is field 9
-of TH.
 """
 
 from __future__ import annotations

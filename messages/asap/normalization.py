@@ -3,13 +3,6 @@
 For example, ``(860) 555-0123`` becomes ``8605550123``, and the code ``1`` becomes ``01``. ASAP files, JSON records and
 stored originals all go through this. Only unambiguous variants are changed. Anything else is left for validation to
 reject.
-
-A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
-An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
-
-ASAP is the standard file format in which pharmacies report dispensations. Its segments include IS (information source), PHA
-(pharmacy), PAT (patient), DSP (dispensation), PRE (prescriber), CDI (compound ingredient) and AIR (additional information).
-PAT20 is field 20 of PAT.
 """
 
 from __future__ import annotations

@@ -2,8 +2,6 @@
 
 A segment is split into a list whose item 0 is the segment's ID, so a field's number is also its index. For example, the date
 filled is DSP05, and ``dsp[DSP_DATE_FILLED]`` is its value. The positions are the same in every supported version.
-
-ASAP is the standard file format in which pharmacies report dispensations.
 """
 
 from typing import Final

@@ -1,12 +1,4 @@
-"""Read a pharmacy's ASAP file in two passes: check its structure, and then read its records in chunks (rules 45, 46).
-
-A ``Finding`` names a failed check of ``checks.csv``. The ``ErrorCollector`` turns findings into validation errors (``Fault``) for
-the file status report. A zero report states that a pharmacy dispensed nothing in a period.
-
-ASAP is the standard file format in which pharmacies report dispensations.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Read a pharmacy's ASAP file in two passes: check its structure, and then read its records in chunks (rules 45, 46)."""
 
 from __future__ import annotations
 

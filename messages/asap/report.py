@@ -1,9 +1,6 @@
-"""Build the file status report, which tells a pharmacy what was accepted from its file (rule 47 in docs/rules.md).
+"""Build the file status report, which tells a pharmacy what was accepted from its file (rule 47).
 
-A ``Fault`` is one validation error or warning. A zero report states that a pharmacy dispensed nothing in a period. A void
-withdraws records that were reported earlier. Senders parse the report's JSON form, so it must stay stable.
-
-ASAP is the standard file format in which pharmacies report dispensations.
+Senders parse the report's JSON form, so it must stay stable.
 """
 
 from __future__ import annotations

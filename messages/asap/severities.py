@@ -1,10 +1,6 @@
 """Load the validation checks for files and records, and apply the severities that the state program has configured (rule 46).
 
 A check whose ID begins with F applies to a whole file, and one that begins with R to a single record.
-
-ASAP is the standard file format in which pharmacies report dispensations.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

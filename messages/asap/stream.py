@@ -1,13 +1,7 @@
 """Split ASAP files of any size into records, for a data import. One stream may contain many transactions (TH to TT).
 
-A record consists of the segments PHA (pharmacy), PAT (patient), DSP (dispensation), and then PRE (prescriber), CDI
-(ingredients) and AIR (additional information). IS names the sender, and TP ends a pharmacy's section.
-
 Unlike ``reader.py``, this cannot scan the whole file first. It therefore does not verify the trailers' counts, and a
 misplaced segment rejects only the record that it affects.
-
-ASAP is the standard file format in which pharmacies report dispensations. Its segments include TH (transaction header), IS
-(information source), TP (pharmacy trailer) and TT (transaction trailer). TH09 is field 9 of TH.
 """
 
 from __future__ import annotations

@@ -1,20 +1,10 @@
 """Check that an ASAP file is complete and that its segments are in order (checks F03 to F10, F13, F15; rule 46).
 
-This is the first of two passes over a file. The header TH and the trailer TT enclose the file. IS names the sender. Each
-pharmacy's block runs from PHA to the trailer TP, and contains patients (PAT) and their dispensations (DSP, PRE, CDI,
-AIR). Both trailers state a segment count.
-
-A ``Finding`` holds the ID of a failed check in ``checks.csv``, the field, and the found and expected values. The
-``ErrorCollector`` collects findings for the file status report, and ``ledger.failed`` says whether one of them rejects the whole
-file.
+This is the first of two passes over a file.
 
 The checks are: F03 (unknown terminator), F04 (missing terminator), F05 (incomplete file), F06 (unknown segment), F07 (wrong
 order), F08 (control number), F09 and F10 (segment counts), F13 (data after TT), F15 (size limits) and R16 (too many fields).
 ``fails=True`` rejects the file whatever severity is configured.
-
-ASAP segments include IS (information source), PRE (prescriber), CDI (compound ingredient) and AIR (additional information).
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations
@@ -159,7 +149,6 @@ class StructureChecker:
                     if lost_before in FOLLOWERS[candidate]:
                         return True
                     continue
-                # ``title`` is the field's name in the ASAP standard, such as "Last Name".
                 is_name = position < len(fields) and "Name" in fields[position].title
                 # An ID at the start of a line is a segment, even in a name field.
                 behind_line_end = value[: -len(candidate)].rstrip(" ").endswith(("\r", "\n"))

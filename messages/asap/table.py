@@ -1,9 +1,6 @@
 """Load the field definitions of every ASAP version from ``fields.csv``, and build regular expressions for valid segments.
 
-A segment is one entry of a file, such as PAT for a patient. PAT07 is its seventh field. IDs such as R08 refer to
-``checks.csv``.
-
-ASAP segments include DSP (dispensation) and PRE (prescriber). DSP04 is field 4 of DSP.
+IDs such as R08 refer to ``checks.csv``.
 """
 
 from __future__ import annotations

@@ -1,15 +1,4 @@
-"""Define what is read from an ASAP file: its header, pharmacies, records and zero reports. Most values remain strings.
-
-A file consists of segments, such as TH (header), PHA (pharmacy) and DSP (dispensation). TH05 is the fifth field of TH. A
-``Fault`` is a validation error or warning, and ``line`` is the number of a segment in the file.
-
-A DEA (Drug Enforcement Administration) number or an NPI (National Provider Identifier) identifies a prescriber or a pharmacy.
-An NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
-
-ASAP is the standard file format in which pharmacies report dispensations.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Define what is read from an ASAP file: its header, pharmacies, records and zero reports. Most values remain strings."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Compress a pharmacy's file for sending. The CLI and the SFTP server share this, so both derive the same message ID.
-
-ASAP is the standard file format in which pharmacies report dispensations.
-"""
+"""Compress a pharmacy's file for sending. The CLI and the SFTP server share this, so both derive the same message ID."""
 
 from __future__ import annotations
 

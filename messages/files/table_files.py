@@ -1,8 +1,4 @@
-"""Find the tables in a file: delimited text in any common encoding or an Excel workbook, possibly in a ZIP or gzip archive.
-
-A ``Part`` is one file of an archive or one sheet of a workbook. A ``Layout`` lists the columns that a kind of table must
-have.
-"""
+"""Find the tables in a file: delimited text in any common encoding or an Excel workbook, possibly in a ZIP or gzip archive."""
 
 from __future__ import annotations
 

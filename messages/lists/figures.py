@@ -1,7 +1,4 @@
-"""The row of the list ``figures``, which has the program's quarterly statistics.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The row of the list ``figures``, which has the program's quarterly statistics."""
 
 from __future__ import annotations
 

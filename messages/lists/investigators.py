@@ -1,7 +1,4 @@
-"""The rows of the lists ``cases`` and ``agencies``.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The rows of the lists ``cases`` and ``agencies``."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""The rows of the administrators' lists of possible patient matches and of marijuana cards. They identify no patient.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The rows of the administrators' lists of possible patient matches and of marijuana cards. They identify no patient."""
 
 from __future__ import annotations
 

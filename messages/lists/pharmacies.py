@@ -1,7 +1,4 @@
-"""The rows of the lists ``pharmacies`` and ``drugs``, and the fill of a row in ``submissions``.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The rows of the lists ``pharmacies`` and ``drugs``, and the fill of a row in ``submissions``."""
 
 from __future__ import annotations
 

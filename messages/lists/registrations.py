@@ -1,7 +1,4 @@
-"""Parts of the rows of the lists ``registration`` and ``registrations``.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Parts of the rows of the lists ``registration`` and ``registrations``."""
 
 from __future__ import annotations
 
@@ -24,7 +21,8 @@ class FormWarning(Shown):
     """A warning for the administrator about a value on the form (rule 3).
 
     ``other_id`` is the account or registration that has or had the same identifier. ``open_account`` blocks the approval,
-    and ``closed_account`` requires ``numbers_confirmed``.
+    and ``closed_account`` requires ``numbers_confirmed``. ``not_valid`` is an impossible value, or one that differs from the
+    state's license list (rule 6).
     """
 
     field: str

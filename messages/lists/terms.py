@@ -1,7 +1,4 @@
-"""The rows of the list ``terms``.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""The rows of the list ``terms``."""
 
 from __future__ import annotations
 

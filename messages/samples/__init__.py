@@ -1,7 +1,4 @@
-"""Provide a valid sample body for each message type, for the documentation, the tests and the API guide.
-
-ASAP is the standard file format in which pharmacies report dispensations.
-"""
+"""Provide a valid sample body for each message type, for the documentation, the tests and the API guide."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Read the state registry's list of medical marijuana cards from a CSV file or a workbook (rule 101 in docs/rules.md)."""
+"""Read the state registry's list of medical marijuana cards from a CSV file or a workbook (rule 101)."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Read a column map: the TOML file that says how another vendor's export names columns and writes dates and values.
-
-A ``Sheet`` defines our own columns for one importable table. A ``Layout`` tells the table reader which headers to look
-for.
-"""
+"""Read a column map: the TOML file that says how another vendor's export names columns and writes dates and values."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Explain why an import accepted a row without one of its cells (rule 130 in docs/rules.md)."""
+"""Explain why an import accepted a row without one of its cells (rule 130)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """Derive the columns of an import or export spreadsheet from the pydantic model of its rows, and read such rows.
 
-A nested model becomes dotted columns, such as ``patient.zip``. A ``FieldFault`` is a validation error or warning for one
-cell. A ``LenientRow`` is a model that drops certain invalid cells with a warning, instead of rejecting the row.
+A nested model becomes dotted columns, such as ``patient.zip``.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Define the gaps that do not end a clinical alert (rule 29). Emails and the report page bridge the same ones.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Define the gaps that do not end a clinical alert (rule 29). Emails and the report page bridge the same ones."""
 
 from __future__ import annotations
 

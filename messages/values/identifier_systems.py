@@ -1,4 +1,4 @@
-"""Name the FHIR identifier systems with which an EHR can identify a practitioner (rule 94 in docs/rules.md)."""
+"""Name the FHIR identifier systems with which an EHR can identify a practitioner (rule 94)."""
 
 from typing import Final
 

@@ -1,8 +1,5 @@
 """Parse values as people and spreadsheets write them: DEA numbers, NPIs, NCPDP numbers, phone numbers, ZIP codes and dates.
 
-DEA numbers and NPIs identify prescribers and pharmacies, and NCPDP numbers identify pharmacies. ASAP is the pharmacies'
-file format.
-
 The ``read_…`` functions return the canonical form or raise ``ValueError``. The error's text follows the field's name,
 shows an example, and never repeats the value. The other functions only normalize, and return unreadable input unchanged.
 """

@@ -1,7 +1,4 @@
-"""Find the accounts that have or once had an email address, including closed accounts.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Find the accounts that have or once had an email address, including closed accounts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Find pending registrations for sign-in, and change their passwords (rules 34 and 36 in docs/rules.md).
+"""Find pending registrations for sign-in, and change their passwords (rules 34 and 36).
 
 An applicant is someone whose registration has not been decided yet. Applicants have no account, but can sign in to
 follow their registration.

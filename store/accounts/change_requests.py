@@ -1,4 +1,4 @@
-"""Store the account changes that require an administrator's approval (rule 125 in docs/rules.md).
+"""Store the account changes that require an administrator's approval (rule 125).
 
 Lock the account before you call a function that writes.
 """

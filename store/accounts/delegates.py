@@ -1,9 +1,4 @@
-"""Store the links between delegates and supervisors (rules 7 and 23 in docs/rules.md).
-
-A delegate, such as a nurse, requests patient reports on behalf of a supervisor, who is a prescriber or pharmacist. The
-delegate requests a link, and the supervisor approves or refuses it. A roster is a supervisor's list of delegates, which
-the supervisor must confirm periodically.
-"""
+"""Store the links between delegates and supervisors (rules 7 and 23)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Store the one-time email links that let people without an account into the portal (rule 121 in docs/rules.md).
+"""Store the one-time email links that let people without an account into the portal (rule 121).
 
 Only the hash of a link's secret is stored (rule 38).
 """

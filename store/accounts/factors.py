@@ -1,4 +1,4 @@
-"""Store each account's second factor for multi-factor authentication (rule 122 in docs/rules.md).
+"""Store each account's second factor for multi-factor authentication (rule 122).
 
 A factor is the seed of an authenticator app (TOTP), with single-use recovery codes. The seed is encrypted with one of
 the site's sealing keys. Lock the account with ``accounts.get_for_update`` before you change its factor.

@@ -1,4 +1,4 @@
-"""Store launches (rule 123 in docs/rules.md). A launch opens a patient report directly from the patient's chart in an EHR."""
+"""Store launches (rule 123). A launch opens a patient report directly from the patient's chart in an EHR."""
 
 from __future__ import annotations
 

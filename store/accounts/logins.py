@@ -1,4 +1,4 @@
-"""Count failed sign-ins for each email address, and lock addresses that have too many (rule 37 in docs/rules.md).
+"""Count failed sign-ins for each email address, and lock addresses that have too many (rule 37).
 
 Unknown addresses are counted too, so that nobody can learn who has an account (rule 36).
 """

@@ -1,8 +1,6 @@
-"""Find who has or had an NPI or a personal DEA number. Such a number identifies its holder (rules 3 and 102 in docs/rules.md).
+"""Find who has or had an NPI or a personal DEA number. Such a number identifies its holder (rules 3 and 102).
 
-An NPI is a National Provider Identifier. Someone who prescribes under an institution's DEA number is identified by that
-number plus a personal suffix. The form is the registration form (``Applicant``). An account's numbers can change after
-approval, so both the form and the account are checked.
+An account's numbers can change after approval, so both the form and the account are checked.
 """
 
 from __future__ import annotations

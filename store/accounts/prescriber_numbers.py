@@ -1,14 +1,11 @@
-"""Store which account each reported pair of DEA number and NPI identifies (rule 21 in docs/rules.md).
+"""Store which account each reported pair of DEA number and NPI identifies (rule 21).
 
-A dispensation record names its prescriber by DEA number and National Provider Identifier (NPI). The projection, which processes
-new records in the background, adds the pairs. Whatever opens or closes an account, or changes its numbers or its approved name,
-must call ``rematch_account``. So the projection needs only one query for a whole batch of records, which usually returns nothing.
+The projection adds the pairs of DEA number and NPI that it finds in new records. Whatever opens or closes an account,
+or changes its numbers or its approved name, must call ``rematch_account``. So the projection needs only one query for a
+whole batch of records, which usually returns nothing.
 
 A prescriber can have several DEA numbers, and their records are all counted under one main number. When that assignment changes
 for a DEA number, ``additional_dea_numbers.recount`` marks the affected patients to be counted again.
-
-A name such as "prescriber_numbers.put" refers to an SQL statement in ``store/sql/prescriber_numbers.sql``. ``insert_all`` runs a
-statement for each row. Despite the name, the statement can be an upsert.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
-"""Store the emailed links that reset a password (rule 36 in docs/rules.md) or confirm a new address (rule 22).
+"""Store the emailed links that reset a password (rule 36) or confirm a new address (rule 22).
 
 Only the hash of a link's secret is stored (rule 38).
-
-A name such as "resets.asked_since" refers to an SQL statement in ``store/sql/resets.sql``.
 """
 
 from __future__ import annotations

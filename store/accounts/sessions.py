@@ -1,4 +1,4 @@
-"""Store portal sessions (rule 120 in docs/rules.md). Only the hash of a session's secret is stored (rule 38)."""
+"""Store portal sessions (rule 120). Only the hash of a session's secret is stored (rule 38)."""
 
 from __future__ import annotations
 

@@ -3,10 +3,6 @@
 An account can be suspended for several causes at once: by an administrator, or because a credential has lapsed (``csp``
 is the state's controlled substance registration). When a user reports a change that may end their eligibility for an
 account, an administrator must check it.
-
-A name such as "standing.begin" refers to an SQL statement in ``store/sql/standing.sql``.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Store the versions of the terms of use, and who accepted them (rules 1 and 26 in docs/rules.md)."""
+"""Store the versions of the terms of use, and who accepted them (rules 1 and 26)."""
 
 from __future__ import annotations
 

@@ -1,11 +1,4 @@
-"""Store the history of each dispenser's contacts (rule 61 in docs/rules.md).
-
-A dispenser is usually a pharmacy. Its contacts are the email addresses that get its emails and may report for it. Its key
-is the DEA, NPI or NCPDP number under which it was first registered.
-
-An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
-Drug Programs.
-"""
+"""Store the history of each dispenser's contacts (rule 61)."""
 
 from __future__ import annotations
 

@@ -7,10 +7,6 @@ record and then the void, so the record stays void.
 
 An ``identity`` is the record's key, as a mapping from column name to value. ``by_seq`` is the message that is recorded as
 having superseded a version.
-
-A name such as "dispensations.log" refers to an SQL statement in ``store/sql/dispensations.sql``.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,15 +1,11 @@
-"""Store the drug table, which says which drugs are monitored and how. The program's staff loads it (rule 44 in docs/rules.md).
+"""Store the drug table, which says which drugs are monitored and how. The program's staff loads it (rule 44).
 
-Drugs are identified by their National Drug Code (NDC). In 00406-0123-01, the labeler (the company) is 00406, the product is
-00406-0123, and the last two digits are the package. NDCs are stored without dashes, and an entry can be for any of the
-three levels. Most entries come from the FDA's NDC directory. A correction is an operator's entry that overrides one of
-those.
+In the NDC 00406-0123-01, the labeler (the company) is 00406, the product is 00406-0123, and the last two digits are the
+package. NDCs are stored without dashes, and an entry can be for any of the three levels. Most entries come from the
+FDA's NDC directory. A correction is an operator's entry that overrides one of those.
 
 A device is a diabetes supply, such as test strips. The directory does not list devices, so they are recognized by their
 labeler.
-
-A name such as "drugs.put_unmonitored" refers to an SQL statement in ``store/sql/drugs.sql``. ``insert_all`` runs a statement for
-each row. Despite the name, the statement can be an upsert or a DELETE.
 """
 
 from __future__ import annotations

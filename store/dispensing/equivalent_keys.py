@@ -2,10 +2,6 @@
 
 A pharmacy may identify itself by another of its registered numbers, and its software may pad the prescription number with
 leading zeros or drop them. The stored record keeps its key.
-
-A name such as "dispensations.said" refers to an SQL statement in ``store/sql/dispensations.sql``.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

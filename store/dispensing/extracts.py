@@ -1,4 +1,4 @@
-"""Give imported fills a time that sorts before everything that pharmacies send (rule 49 in docs/rules.md).
+"""Give imported fills a time that sorts before everything that pharmacies send (rule 49).
 
 An extract is a file of fills exported from the state's previous system. Each version of a record has a time, ``said_at``,
 which decides which version wins. Whatever a pharmacy sends here is newer than every extract, and a later extract is newer

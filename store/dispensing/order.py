@@ -1,4 +1,4 @@
-"""Decide in which order the messages about one dispensation record take effect (rule 49 in docs/rules.md).
+"""Decide in which order the messages about one dispensation record take effect (rule 49).
 
 Messages are ordered by the time at which the sender created the transaction. A sender's clock can be wrong, so that time is
 capped at the time of receipt, which is never allowed to run backward. Ties are decided by the order of receipt.

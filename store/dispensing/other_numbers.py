@@ -1,17 +1,8 @@
 """Keep only one copy of an imported fill, although a pharmacy has a DEA, an NPI and an NCPDP number (rules 48 and 130).
 
-A record's key contains only one of these numbers, and an extract (a file of fills from the state's previous system) may use
-a different one than the pharmacy does. The same record under another of the pharmacy's registered numbers is called its
-twin. Nearly always, nothing is stored under the other numbers, which a single query shows.
-
-A ``MessageStamp`` identifies a message by ``at``, the time of its transaction, and ``seq``, its sequence number.
-
-An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
-Drug Programs. ``Content`` is one record, and its ``identity`` is its key. A ``LastVersion`` says whether a stored record is
-active, and has the stamp (``said``) of the last message that contained it. ``is_imported`` recognizes the time of an
-extract.
-
-Rule numbers refer to docs/rules.md.
+A record's key contains only one of these numbers, and an extract may use a different one than the pharmacy does. The
+same record under another of the pharmacy's registered numbers is called its twin. Nearly always, nothing is stored
+under the other numbers, which a single query shows.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
-"""Store the publishers that an operator has added, and the dispensers for which they report (rule 61 in docs/rules.md).
+"""Store the publishers that an operator has added, and the dispensers for which they report (rule 61).
 
 A publisher is a RabbitMQ user that sends dispensation data, and ``name`` is its user name. A dispenser is usually a
 pharmacy, and its submitters are the users that may report for it.
-
-A name such as "dispensers.forget_submitters" refers to an SQL statement in ``store/sql/dispensers.sql``.
 """
 
 from __future__ import annotations

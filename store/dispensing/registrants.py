@@ -1,20 +1,7 @@
 """Store the name, phone number and address of each reporting pharmacy, as its newest file or record gave them.
 
-Each version has a time, ``said_at``, at which its sender created the transaction. Data imported from the state's previous
-system has a time that sorts before all others.
-
 Only pharmacies have such a table, because a file gives their details once. A patient report reads the details of prescribers and
 patients from the records as they were sent, so storing a record costs nothing extra.
-
-An NPI is a National Provider Identifier, and an NCPDP number is a pharmacy's ID from the National Council for Prescription
-Drug Programs. ASAP is the file format in which pharmacies report.
-
-``seq`` is a message's sequence number in the inbox.
-
-A name such as "registrants.put" refers to an SQL statement in ``store/sql/registrants.sql``. ``insert_all`` runs a statement for
-each row. Despite the name, the statement can be an upsert.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,11 +1,4 @@
-"""Read the stored files and records that a pharmacy may be sending for a second time (rule 48 in docs/rules.md).
-
-A record describes one fill. Its key, also called its identity, is the pharmacy, prescription number, date filled, fill
-number, quantity and partial fill. A transaction is one submitted file, and ``seq`` is the sequence number of a received
-message.
-
-An NDC is a National Drug Code.
-"""
+"""Read the stored files and records that a pharmacy may be sending for a second time (rule 48)."""
 
 from __future__ import annotations
 

@@ -1,18 +1,10 @@
 """Index the patients of a message by the sound of their names, until the projection has read the message (rule 90).
 
-The projection is the background job that builds the patient index from new records. Until it catches up, a search finds new
-patients in this table. A sound is a number computed from the pronunciation of a name, and ``seq`` is the sequence number of
-a message.
+Until the projection catches up, a search finds new patients in this table.
 
 Many patients share a row, because one row for each would make storing a file much slower. A row is a JSON object from sound
 to patients, and is stored under its greatest sound. A message's last row has a fixed, maximal sound instead. As long as
 that row exists, the message counts as awaiting projection.
-
-A name such as "unread.add" refers to an SQL statement in ``store/sql/unread.sql``.
-
-``insert_all`` runs a statement for each row. Despite the name, the statement can be a DELETE.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -3,11 +3,6 @@
 Several workers write at the same time. Keys are unique in the database, and a transaction that loses a race runs again. Many rows
 are inserted with COPY. A statement with ON CONFLICT needs a staging table for that, and thus the TEMPORARY
 privilege (``may_stage``).
-
-A unit is an async function that runs in one transaction. Driver errors are translated into ours: ``StoreAway`` means that the
-database is temporarily unavailable, and ``Conflict`` that a constraint was violated. ``PMP_STORE`` is the database's address.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Check that a database meets our requirements. Otherwise a process exits with the reason, before it takes any message.
 
-``PMP_STORE`` is the setting with the database's address. Operators write it for libpq, but our driver is asyncpg.
+Operators write ``PMP_STORE`` for libpq, but our driver is asyncpg.
 """
 
 from __future__ import annotations

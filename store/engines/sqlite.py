@@ -3,9 +3,6 @@
 A transaction awaits nothing but the store, and the store's methods never pause here. So the writer thread can run the whole
 transaction in one piece. This needs one change of threads for each transaction instead of one for each statement. A canceled
 task can never leave a transaction open.
-
-A unit is an async function that runs in one transaction. SQLite's errors are translated into ours: ``StoreAway`` means that the
-database is temporarily unavailable, and ``Conflict`` that a constraint was violated.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""Store complaints about misuse of the program, and every step taken on them (rules 25 and 64 in docs/rules.md).
+"""Store complaints about misuse of the program, and every step taken on them (rules 25 and 64).
 
-A complaint comes from a person or is raised by the system. Storing it opens a case. ``seq`` is the inbox
-number of the message that caused a step.
+A complaint comes from a person or is raised by the system. Storing it opens a case.
 """
 
 from __future__ import annotations

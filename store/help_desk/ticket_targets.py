@@ -3,8 +3,6 @@
 Administrators are notified twice about a target: shortly before it is due, and when it is missed. The column
 ``speaks_at`` holds the time of the next notification, or NULL after the last one. A ticket gets new targets when it is
 reopened or its category changes.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

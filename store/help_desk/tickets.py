@@ -1,7 +1,4 @@
-"""Store help desk tickets and every step taken on them (rules 70–75 in docs/rules.md).
-
-``seq`` is the inbox number of the message that caused a step.
-"""
+"""Store help desk tickets and every step taken on them (rules 70–75)."""
 
 from __future__ import annotations
 

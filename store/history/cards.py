@@ -1,9 +1,6 @@
-"""Store medical marijuana cards, without their numbers and the names of their holders (rule 101 in docs/rules.md).
+"""Store medical marijuana cards, without their numbers and the names of their holders (rule 101).
 
 The state sends complete lists of the valid cards. A long list may arrive in several messages.
-
-A name such as "cards.put" refers to an SQL statement in ``store/sql/cards.sql``. ``insert_all`` runs a statement for each row.
-Despite the name, the statement can be an upsert.
 """
 
 from __future__ import annotations

@@ -1,17 +1,14 @@
-"""Read the fills of a patient, a prescriber or a pharmacy, including the very newest ones (rules 88 to 90 in docs/rules.md).
+"""Read the fills of a patient, a prescriber or a pharmacy, including the very newest ones (rules 88 to 90).
 
-The projection is a background job that indexes records by patient key (a hash of the name, birth date and sex) and by
-prescriber. It reads messages in the order of their sequence numbers (``seq``). Messages and records that it has not reached
-are called unread, and must be searched in other ways:
+The projection reads messages in the order of their sequence numbers (``seq``). Messages and records that it has not
+reached are called unread, and must be searched in other ways:
 
 * Files, lists and imports have a temporary index of their patients by the sound of the name (``unprojected_patients``).
 * All other unread messages are scanned by ranges of sequence numbers, called spans.
 
 A late message is one that stored its records after the projection had passed its number. It counts as unread too.
 
-An NPI is a National Provider Identifier. A month is a number such as 202612.
-
-A name such as "stream.page_end" refers to an SQL statement in ``store/sql/stream.sql``.
+A month is a number such as 202612.
 """
 
 from __future__ import annotations

@@ -1,9 +1,4 @@
-"""Log each release of a patient's fills: who received them, when and why (rules 104 and 112 in docs/rules.md).
-
-A patient ID begins with the patient key, which is a hash of the name, birth date and sex.
-
-A name such as "releases.add" refers to an SQL statement in ``store/sql/releases.sql``.
-"""
+"""Log each release of a patient's fills: who received them, when and why (rules 104 and 112)."""
 
 from __future__ import annotations
 

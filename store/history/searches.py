@@ -1,9 +1,7 @@
 """Read the search history for audits: what one user asked about patients, or who asked about one patient (rule 124).
 
-The history is combined from several logs: requests for patient reports, releases of fills, refusals, other queries about a
-patient, and audits themselves. A patient key is a hash of the name, birth date and sex.
-
-Rule numbers refer to docs/rules.md.
+The history is combined from several logs: requests for patient reports, releases of fills, refusals, other queries
+about a patient, and audits themselves.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Store the published statistics of each quarter, and track whether their emails have been queued (rule 128 in docs/rules.md)."""
+"""Store the published statistics of each quarter, and track whether their emails have been queued (rule 128)."""
 
 from __future__ import annotations
 

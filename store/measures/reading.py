@@ -1,11 +1,6 @@
 """Read the dispensation records for the quarterly statistics, in the order of their patient keys.
 
-A patient key is a hexadecimal hash of the name, birth date and sex. The projection is the background job that lists records
-by month and patient key. Each page can be read in a transaction of its own.
-
-An NPI is a National Provider Identifier.
-
-A name such as "measures.page_end" refers to an SQL statement in ``store/sql/measures.sql``.
+Each page can be read in a transaction of its own.
 """
 
 from __future__ import annotations

@@ -3,11 +3,6 @@
 A worker leases a turn, which is a batch of one sender's oldest messages. Meanwhile nobody takes that sender's later
 ones. A message gets its inbox number only when it is processed, because readers of the inbox never go back to lower
 numbers. Bodies are stored in compressed chunks (the column ``part``).
-
-An ``Envelope`` is a message's raw body with its AMQP properties. Its ``key`` is the sender and the message ID, and its
-``digest`` is a hash of its content.
-
-A name such as "receipts.place" refers to an SQL statement in ``store/sql/receipts.sql``.
 """
 
 from __future__ import annotations

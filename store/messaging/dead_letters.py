@@ -2,8 +2,6 @@
 
 Each dead letter has its own row number (the column ``no``), and the inbox number of its message (``seq``). Its cause is
 a short hash that is the same for all messages that failed for the same reason.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Store deferred messages: those that wait for a retry or for a prerequisite. They never wait in the broker.
-
-A prerequisite is something that another message must create first, such as an account. ``seq`` is a message's inbox
-number.
-"""
+"""Store deferred messages: those that wait for a retry or for a prerequisite. They never wait in the broker."""
 
 from __future__ import annotations
 

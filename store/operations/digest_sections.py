@@ -1,8 +1,6 @@
 """Cache the results of the slow sections of the administrators' daily digest, so that a page can show them quickly.
 
 A section is identified by its position in the digest.
-
-A name such as "sweeps.keep_section" refers to an SQL statement in ``store/sql/sweeps.sql``.
 """
 
 from __future__ import annotations

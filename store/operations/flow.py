@@ -1,8 +1,4 @@
-"""Store the heartbeats of processes, and message counts in five-minute slots. Each process writes both every 30 seconds.
-
-A name such as "flow.add" refers to an SQL statement in ``store/sql/flow.sql``. ``insert_all`` runs a statement for each row.
-Despite the name, the statement can be an upsert.
-"""
+"""Store the heartbeats of processes, and message counts in five-minute slots. Each process writes both every 30 seconds."""
 
 from __future__ import annotations
 

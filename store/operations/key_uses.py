@@ -1,7 +1,4 @@
-"""Find the stored data that still depends on each encryption or audit key, so that no key is retired too early.
-
-Sealed means encrypted with one of the site's sealing keys.
-"""
+"""Find the stored data that still depends on each encryption or audit key, so that no key is retired too early."""
 
 from __future__ import annotations
 

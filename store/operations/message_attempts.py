@@ -2,9 +2,6 @@
 
 They come from three tables: the attempt log (attempts that left it unfinished), its dead letters (permanent failures),
 and its row in the inbox (the final outcome). In the inbox, ``settled_at`` is NULL if the outcome was stored on receipt.
-
-``seq`` is a message's sequence number in the inbox. A name such as "attempt_log.of_message" refers to an SQL statement in
-``store/sql/attempt_log.sql``.
 """
 
 from __future__ import annotations

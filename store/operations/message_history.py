@@ -1,9 +1,7 @@
 """Show operators what happened to a message.
 
 The history combines its row in the inbox, its dead letters (permanent failures), its wait for a retry, the outgoing
-messages that it caused, and what operators did about them. ``seq`` is a message's inbox number.
-
-A name such as "dead_letters.of_message" refers to an SQL statement in ``store/sql/dead_letters.sql``.
+messages that it caused, and what operators did about them.
 """
 
 from __future__ import annotations

@@ -1,12 +1,8 @@
-"""Delete old data of the message system, and erase old stored reports (rules 50, 60, 62 and 112 in docs/rules.md).
+"""Delete old data of the message system, and erase old stored reports (rules 50, 60, 62 and 112).
 
 All other tables keep their rows. ``tests/house/test_nothing_kept_is_deleted.py`` checks this for every statement.
 
 Each function handles at most ``page`` rows from before the time ``before``. Call it until it returns 0.
-
-``seq`` is a message's sequence number in the inbox.
-
-A name such as "retention.keep_origin" refers to an SQL statement in ``store/sql/retention.sql``.
 """
 
 from __future__ import annotations

@@ -2,8 +2,6 @@
 
 A long run commits its work in several steps. ``by`` is the name of the machine, and notices are the notifications that
 a run has queued.
-
-A name such as "sweeps.last_before" refers to an SQL statement in ``store/sql/sweeps.sql``.
 """
 
 from __future__ import annotations

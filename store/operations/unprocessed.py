@@ -2,8 +2,6 @@
 
 They are either in the backlog, a table in which they are queued by sender, or still in the broker. For the broker, each
 queue has a watermark (``read_to``): everything that reached the queue before that time has been taken from it.
-
-A name such as "backlog.senders" refers to an SQL statement in ``store/sql/backlog.sql``.
 """
 
 from __future__ import annotations

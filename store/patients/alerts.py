@@ -1,19 +1,8 @@
 """Store the alerts that users post about patients (rule 28), and the clinical alerts that the records cause (rule 29).
 
 A clinical alert is also called a crossing, because the patient's fills crossed a threshold, such as a high daily opioid
-dose. Its ``NotificationState`` is the stored state of the email to the prescriber. A series is all clinical alerts of one
-patient, rule and prescriber, where ``rule`` is the type of alert. A ``Risk`` is the period and the dose of an alert, as just
-calculated. An alert is raised on the day of the crossing, and noticed on the day on which we first found it.
-
-A patient key is a hash of the patient's identifying details. If two people share a key, ``part`` is the suffix that says
-which of them is meant.
-
-``seq`` is a message's sequence number in the inbox.
-
-A name such as "alerts.put_clinical" refers to an SQL statement in ``store/sql/alerts.sql``. ``insert_all`` runs a statement for
-each row. Despite the name, the statement can be an upsert.
-
-Rule numbers refer to docs/rules.md.
+dose. A series is all clinical alerts of one patient, rule and prescriber, where ``rule`` is the type of alert. An alert
+is raised on the day of the crossing, and noticed on the day on which we first found it.
 """
 
 from __future__ import annotations

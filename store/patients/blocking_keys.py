@@ -1,9 +1,7 @@
-"""Store the blocking keys by which records of possibly the same patient are found (rules 85 and 117 in docs/rules.md).
+"""Store the blocking keys by which records of possibly the same patient are found (rules 85 and 117).
 
 A blocking key (a "clue" in the schema) is a keyed hash of a value such as an ID number or a phone number. Patients who
-share one are compared with each other. A patient key is a hash of the patient's name, birth date and sex.
-
-A name such as "clues.records" refers to an SQL statement in ``store/sql/clues.sql``.
+share one are compared with each other.
 """
 
 from __future__ import annotations

@@ -1,12 +1,8 @@
 """Store the patient search index, which finds a patient by birth date or by the sound of the names (rules 82–85).
 
-The index has one ``Identity`` for each name variant: a spelling of the patient, with a ZIP code, as some record has it. The
-patient key is a hash of the name, birth date and sex. ``sounds`` is the phonetic code of both names, and ``last_sound``
-that of the last name. A background job compares each new variant with the others, to find possible patient matches.
-
-A name such as "identities.add" refers to an SQL statement in ``store/sql/identities.sql``.
-
-Rule numbers refer to docs/rules.md.
+The index has one ``Identity`` for each name variant: a spelling of the patient, with a ZIP code, as some record has it.
+``sounds`` is the phonetic code of both names, and ``last_sound`` that of the last name. A background job compares each
+new variant with the others, to find possible patient matches.
 """
 
 from __future__ import annotations

@@ -1,11 +1,8 @@
 """Give the records of earlier releases their current patient keys, and store how far that job has come.
 
-A patient key is a hash of the patient's name, birth date and sex. Earlier releases normalized names and species
-differently, so after an upgrade a background job reads the records in the order of their messages. It moves them in the
-projection, the derived table that lists records by patient key and month. In the functions below, ``was`` and ``becomes``
-are the old and the new patient key.
-
-``seq`` is a message's sequence number in the inbox.
+Earlier releases normalized names and species differently, so after an upgrade a background job reads the records in the
+order of their messages. It moves them in the projection, the derived table that lists records by patient key and month.
+In the functions below, ``was`` and ``becomes`` are the old and the new patient key.
 """
 
 from __future__ import annotations

@@ -1,10 +1,6 @@
-"""Count how many patients have each name, street or phone number (rule 82 in docs/rules.md).
+"""Count how many patients have each name, street or phone number (rule 82).
 
-Patient matching gives a rare value more weight than a common one. Values are stored only as keyed hashes. Patients are
-counted by patient key, which is a hash of the name, birth date and sex.
-
-A name such as "value_counts.note_counted" refers to an SQL statement in ``store/sql/value_counts.sql``. ``insert_all`` runs a
-statement for each row. Despite the name, the statement can be an upsert.
+Patient matching gives a rare value more weight than a common one. Values are stored only as keyed hashes.
 """
 
 from __future__ import annotations

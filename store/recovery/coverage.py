@@ -1,10 +1,7 @@
 """Store whether the last backup and the journal together are enough to recover everything.
 
-The journal is a RabbitMQ stream with a numbered change record (a note) for each commit. A format is a schema version,
-counted in migrations: change records apply only to a backup of the same format. Format 0 means that no changes are
-being captured.
-
-A name such as "age.has_table" refers to an SQL statement in ``store/sql/age.sql``.
+A format is a schema version, counted in migrations: change records apply only to a backup of the same format. Format 0
+means that no changes are being captured.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Store the ID that ties a database (a store) to its RabbitMQ virtual host. ``get`` works on the schema of every release.
-
-A name such as "age.has_table" refers to an SQL statement in ``store/sql/age.sql``.
-"""
+"""Store the ID that ties a database (a store) to its RabbitMQ virtual host. ``get`` works on the schema of every release."""
 
 from __future__ import annotations
 

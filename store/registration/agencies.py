@@ -1,10 +1,7 @@
-"""Store the lists of authorized staff that agencies send, and completed trainings (rules 8 and 9 in docs/rules.md).
+"""Store the lists of authorized staff that agencies send, and completed trainings (rules 8 and 9).
 
 Some roles, such as law enforcement, require the person to be on their agency's current list. A person who was on an
 earlier list but not on the current one is dropped, and an administrator then reviews their account.
-
-A name such as "agencies.list_person" refers to an SQL statement in ``store/sql/agencies.sql``. ``insert_all`` runs a statement
-for each row. Despite the name, the statement can be an upsert.
 """
 
 from __future__ import annotations

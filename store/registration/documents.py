@@ -1,8 +1,6 @@
 """Store references to the documents that applicants upload, and the administrators' decisions about them.
 
-They are never deleted (rules 4 and 62 in docs/rules.md).
-
-``seq`` is a message's sequence number in the inbox.
+They are never deleted (rules 4 and 62).
 """
 
 from __future__ import annotations

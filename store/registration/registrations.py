@@ -1,11 +1,4 @@
-"""Store registrations (applications for an account), their states, and the decisions about them.
-
-The form is the applicant's answers (``Applicant``), stored as JSON. ``run_with_attribute_parameters`` fills a statement's
-parameters from its keywords, and the rest from the attributes of the objects that it is given. ``seq`` is the inbox number of a
-message.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Store registrations (applications for an account), their states, and the decisions about them."""
 
 from __future__ import annotations
 

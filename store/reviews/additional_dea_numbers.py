@@ -2,10 +2,6 @@
 
 Each additional number "counts as" its account's main number. The table holds numbers without punctuation (``number_key``).
 Dispensation records have a dash before the suffix that identifies a prescriber within an institution: AB1234563-X12.
-
-A name such as "further_numbers.add" refers to an SQL statement in ``store/sql/further_numbers.sql``.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,20 +1,16 @@
 """Store how far the projection has read the dispensation records and reviews.
 
-The projection is the background job that derives treatments and clinical alerts from them. A review is a prescriber's check
-of a patient's prescription history. The job reads in the order of the messages' sequence numbers (``seq``). A record has
-the number of the message that brought it, and an earlier version has the number of the message that replaced it, so both
-are found by ranges of numbers. This sequence of changes is the "stream" in the names of the SQL statements.
+The projection reads in the order of the messages' sequence numbers (``seq``). A record has the number of the message
+that brought it, and an earlier version has the number of the message that replaced it, so both are found by ranges of
+numbers. This sequence of changes is the "stream" in the names of the SQL statements.
 
 Two cases need care.
 
-PostgreSQL may commit a smaller number after a greater one. So the job takes the newest number together with the
-transactions that are running at that time (``Horizon``), and reads up to this number only when those transactions have
-ended.
+PostgreSQL may commit a smaller number after a greater one. So the projection takes the newest number together with
+the transactions that are running at that time (``Horizon``), and reads up to this number only when those have ended.
 
 A message may take effect long after it was received, because it was deferred or replayed. Such a message is called late.
 Its number is stored, and it is read when it has an outcome.
-
-A name such as "stream.progress" refers to an SQL statement in ``store/sql/stream.sql``.
 """
 
 from __future__ import annotations

@@ -1,11 +1,6 @@
-"""Store reviews of patients' histories, law enforcement cases, and the log of queries (rules 24, 51–56 and 60 in docs/rules.md).
+"""Store reviews of patients' histories, law enforcement cases, and the log of queries (rules 24, 51–56 and 60).
 
-A review is the check of a patient's prescription history that a prescriber must make before prescribing certain drugs. A
-query is any request for a patient's record. A patient key is a hash of the patient's name, birth date and sex. If two
-people share a key, ``part`` is the suffix that says which of them is meant. ``seq`` is the sequence number of the message
-being handled.
-
-An NPI is a National Provider Identifier.
+A query is any request for a patient's record.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Read dispensation records as the pharmacy sent them (rule 50 in docs/rules.md).
+"""Read dispensation records as the pharmacy sent them (rule 50).
 
 The derived tables that list records by patient lack some fields, such as the date sold, the unit and the drug schedule.
 """

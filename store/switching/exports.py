@@ -1,7 +1,4 @@
-"""Read whole tables for ``pmp export``. Each page can have a transaction of its own, so none lasts for hours.
-
-``seq`` is a message's sequence number in the inbox.
-"""
+"""Read whole tables for ``pmp export``. Each page can have a transaction of its own, so none lasts for hours."""
 
 from __future__ import annotations
 

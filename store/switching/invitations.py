@@ -2,8 +2,6 @@
 
 Accounts from the state's previous system have no password. The invitation is an email that explains how to set one. Only a
 limited number are sent each day.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

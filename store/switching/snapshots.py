@@ -1,8 +1,8 @@
-"""Find and void the imported fills that are missing from a later extract (rule 130 in docs/rules.md).
+"""Find and void the imported fills that are missing from a later extract (rule 130).
 
-An extract is a file of fills exported from the state's previous system. It is imported in batches, each of which is a
-message with a sequence number (``seq``). A fill carries the time and the message (a ``MessageStamp``) of the last extract that
-contained it, so the database knows what an extract lacks, however many runs it took to import.
+An extract is imported in batches, each of which is a message with a sequence number (``seq``). A fill carries the time
+and the message (a ``MessageStamp``) of the last extract that contained it, so the database knows what an extract lacks,
+however many runs it took to import.
 
 Fills are read in pages of whole messages, which keeps each transaction short.
 

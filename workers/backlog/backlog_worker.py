@@ -1,9 +1,4 @@
-"""Process the backlog of one queue until the process stops.
-
-The *backlog* is a table of received but unprocessed submissions. A *turn* is a leased batch of one sender's messages from it.
-
-A ``FailureTracker`` logs failures and stores them in the database, where they become operator alerts.
-"""
+"""Process the backlog of one queue until the process stops."""
 
 from __future__ import annotations
 

@@ -6,10 +6,7 @@ a queue is emptied much faster than its files are processed.
 A message that waited in the broker is backdated, so that our delay does not make a pharmacy late. Only the sender's timestamp
 shows how long it waited, so that is checked against the queue's *checkpoint*: the last time at which the queue was found empty.
 
-An *envelope* is an undecoded message. Its ``kind`` is the message type, and its ``key`` is the sender and the message ID. The
-database calls a checkpoint a *watermark*. ``StoreAway`` means that the database is temporarily unavailable.
-
-Rule numbers refer to docs/rules.md.
+The database calls a checkpoint a *watermark*.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Consume a queue of pharmacy submissions: empty it into the backlog, and process the backlog concurrently.
-
-The *backlog* is a table of received but unprocessed messages. A *turn* is a leased batch of one sender's messages from it. The
-queue's *checkpoint* is the last time at which it was found empty. Everything that arrived before then is processed or stored.
-"""
+"""Consume a queue of pharmacy submissions: empty it into the backlog, and process the backlog concurrently."""
 
 from __future__ import annotations
 
@@ -144,7 +140,6 @@ class ReportConsumer(QueueConsumer):
             return False
         checked_at = processor.clock()
         try:
-            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with cancellation_as_broker_away():
                 message_count, _ = await self._query_counts(await self._paused_channel.open())
         except (AMQPError, Misconfigured, OSError, RuntimeError) as error:

@@ -1,8 +1,7 @@
 """Process the backlog of one queue: each sender's messages in order, and the senders round-robin.
 
-The *backlog* is a table of received but unprocessed messages. A *turn* is a leased batch of one sender's oldest messages: either
-one large file, or as many messages as fit into ``BATCH_BYTES_MAX``. ``StoreAway`` means that the database is temporarily
-unavailable.
+A *turn* is a leased batch of one sender's oldest messages: either one large file, or as many messages as fit into
+``BATCH_BYTES_MAX``.
 """
 
 from __future__ import annotations

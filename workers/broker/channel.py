@@ -1,7 +1,4 @@
-"""A channel for publishing that is opened when it is needed, and again after a loss.
-
-``BrokerAway`` means that RabbitMQ is temporarily unavailable.
-"""
+"""A channel for publishing that is opened when it is needed, and again after a loss."""
 
 from __future__ import annotations
 
@@ -66,7 +63,6 @@ class PublishingChannel:
 
     async def _open_channel(self, connection: AbstractConnection) -> AbstractChannel:
         try:
-            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with cancellation_as_broker_away():
                 channel = await connection.channel(publisher_confirms=self._confirms, on_return_raises=self._confirms)
                 if self._prepare is not None:

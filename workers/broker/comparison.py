@@ -4,10 +4,6 @@ The first argument of ``finding`` names a check in ``findings.toml``, which has 
 ``unseen`` mean that the management API did not reveal something. A *terminal* queue (``DEAD`` or ``UNROUTED``) has no dead-letter
 exchange of its own. ``INBOUND`` is the exchange that receives all messages, and ``JOURNAL`` is an optional stream that copies
 them.
-
-The second argument of ``finding`` is the queue, exchange or node concerned. A ``severity`` of None selects the check's default,
-and the other keywords fill in its text. A queue state's ``applied`` returns the effective value of a key, from the queue's
-arguments and policies together.
 """
 
 from __future__ import annotations

@@ -5,8 +5,7 @@ argument ``alternate-exchange``, the only one that RabbitMQ compares: the first 
 declaration quotes the winner's value. So claiming is atomic. It needs neither the management API nor a publish, which a resource
 alarm would block.
 
-``BrokerAway`` means that RabbitMQ is temporarily unavailable. ``CANARY_PREFIX`` begins the names that the workers' user may
-declare.
+``CANARY_PREFIX`` begins the names that the workers' user may declare.
 """
 
 from __future__ import annotations
@@ -95,7 +94,6 @@ class DatabaseMarker:
         try:
             channel = await self._channel.open()
             async with asyncio.timeout(_ANSWER_SECONDS):
-                # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
                 with cancellation_as_broker_away():
                     yield channel
         except (AMQPError, ChannelInvalidStateError, OSError) as error:

@@ -1,7 +1,4 @@
-"""Declare the planned topology on a broker: exchanges, queues and bindings over AMQP, and policies through the management API.
-
-The *journal* is an optional stream that keeps a copy of recent messages for recovery from a backup.
-"""
+"""Declare the planned topology on a broker: exchanges, queues and bindings over AMQP, and policies through the management API."""
 
 from __future__ import annotations
 

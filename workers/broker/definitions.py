@@ -3,11 +3,6 @@
 ``python -m workers.broker.definitions FOLDER`` writes the files of ``deploy/rabbitmq``. Every version from 3.10 accepts the base.
 A newer broker also imports the overlay of its version. The files contain no users, because users have password hashes.
 A broker that imports definitions creates no default user.
-
-``INBOUND`` is the exchange to which senders publish, and ``EVENTS`` is the one to which the workers publish events. A message's
-*kind* is its type, which is also its routing key.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

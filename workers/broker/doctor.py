@@ -2,9 +2,6 @@
 
 The management API shows everything except ``rabbitmq.conf``. Without it, the checks use only AMQP, which shows whether the queues
 and exchanges exist and whether a message arrives.
-
-``finding`` takes the name of a check in ``findings.toml`` and its subject. ``INBOUND`` is the exchange to which senders
-publish, and ``EVENTS`` is the one to which the workers publish events.
 """
 
 from __future__ import annotations

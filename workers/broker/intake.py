@@ -99,7 +99,6 @@ class IntakeCheck:
         """Publish a test message. Return the number of ready messages in each queue, or a description of the failure."""
         depths = {}
         try:
-            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with cancellation_as_broker_away():
                 channel = await self._channel.open()
                 # The type only labels this as a test message, like those of `pmp doctor`. The sink queue discards it.

@@ -1,6 +1,6 @@
 """Probe the broker over AMQP for `pmp doctor`: what exists, what the user may read, and whether a test message (canary) arrives.
 
-The first argument of ``finding`` names a check in ``findings.toml``. The parameter ``seconds`` is the timeout of each request.
+The parameter ``seconds`` is the timeout of each request.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Check regularly that the cluster's nodes are running, and that the queues and the journal have their replicas on them.
-
-A ``FailureTracker`` logs failures and stores them in the database, where they become operator alerts. Its ``report`` takes an
-alert's key and an error message, or None to clear the failure. Its ``machine`` is the name of this process.
-"""
+"""Check regularly that the cluster's nodes are running, and that the queues and the journal have their replicas on them."""
 
 from __future__ import annotations
 

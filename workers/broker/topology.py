@@ -8,8 +8,6 @@
 
 Every queue is a quorum queue. The type is its only argument, because nobody can change an argument later. A policy can change at
 any time. Every queue has its own complete policy, because RabbitMQ applies only the matching policy with the highest priority.
-
-A message's *kind* is its type and its routing key, such as ``ticket.opened``. Its *family* is the first word, ``ticket``.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Wake the relays in other processes when the outbox table has new work, so that nobody waits for their next poll.
 
-A *relay* sends the emails, events and replies in the outbox. A wake-up signal carries no data and may be lost. The outbox alone
-decides what is sent, and the relays poll it every second.
+A wake-up signal carries no data and may be lost. The outbox alone decides what is sent, and the relays poll it every
+second.
 """
 
 from __future__ import annotations
@@ -33,7 +33,6 @@ async def publish_wake_signals(amqp_url: str, has_new_work: asyncio.Event) -> No
             try:
                 channel = await publishing.open()
                 raw_channel = await channel.get_underlay_channel()
-                # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
                 with cancellation_as_broker_away():
                     await raw_channel.basic_publish(
                         b"", exchange=_EXCHANGE, routing_key=_ROUTING_KEY, timeout=_PUBLISH_SECONDS

@@ -1,8 +1,4 @@
-"""Run one command, and turn errors into exit codes and messages. This module also has what several commands share.
-
-The store is the database. The journal is an optional RabbitMQ stream of database changes, from which a restored backup is
-brought up to date.
-"""
+"""Run one command, and turn errors into exit codes and messages. This module also has what several commands share."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Apply an operator's action, such as a replay, to rows that are chosen by number or by filters.
-
-A ``Decision`` holds the operator's name and reason (``--why``) for the audit trail. ``store_to_change`` opens the database,
-and afterward publishes the changes to the recovery journal.
-"""
+"""Apply an operator's action, such as a replay, to rows that are chosen by number or by filters."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Publish a command's database changes to the journal, or warn the operator that a recovery would lose them.
-
-The journal is an optional RabbitMQ stream of encrypted change records, which some names here call notes. After a backup is
-restored, `pmp recover` applies the records that were published since. Each record continues the previous one, in a chain.
-"""
+"""Publish a command's database changes to the journal, or warn the operator that a recovery would lose them."""
 
 from __future__ import annotations
 

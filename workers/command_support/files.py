@@ -1,8 +1,4 @@
-"""Read, write and send the files that commands name. Every error names the file and the cause.
-
-``Malformed`` and ``Invalid`` are the errors for bad input, and ``Permanent`` is their base class. The command line prints
-their text without a traceback. ASAP is the file format in which pharmacies report dispensed prescriptions.
-"""
+"""Read, write and send the files that commands name. Every error names the file and the cause."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Serialize the reply to a message as JSON. The sender gets it if it has set ``reply_to``.
-
-``Envelope.own_id`` is the message id as the sender wrote it. A *fault* is a validation error in one field.
-"""
+"""Serialize the reply to a message as JSON. The sender gets it if it has set ``reply_to``."""
 
 from __future__ import annotations
 

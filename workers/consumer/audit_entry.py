@@ -1,7 +1,4 @@
-"""Build a message's entry for the audit trail: the sender, the acting person, the record and the changed fields (rule 60).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Build a message's entry for the audit trail: the sender, the acting person, the record and the changed fields (rule 60)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Process deferred messages when they are due. They wait in the store for a retry, a prerequisite or an operator's replay.
-
-``StoreAway``, a ``Transient`` error, means that the database is temporarily unavailable.
-"""
+"""Process deferred messages when they are due. They wait in the store for a retry, a prerequisite or an operator's replay."""
 
 from __future__ import annotations
 

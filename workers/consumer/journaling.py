@@ -1,8 +1,4 @@
-"""The interface that the main path needs from the journal. ``workers.recovery.change_records`` implements it.
-
-The *journal* is an optional RabbitMQ stream. It gets a *change record* for each commit, so that a restored backup can be brought
-up to date.
-"""
+"""The interface that the main path needs from the journal. ``workers.recovery.change_records`` implements it."""
 
 from __future__ import annotations
 

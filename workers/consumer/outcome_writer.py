@@ -1,11 +1,7 @@
 """The handle step: bring each message of a transaction to its outcome, which is done, refused, deferred or dead letter.
 
-The *inbox* table has a row for each received message, with its outcome and its stored reply. ``seq`` is that row's sequence
-number. The *outbox* table holds the replies, emails and events that are sent after the commit. A *prerequisite* names something
-that must exist before a message can take effect, such as a pharmacy's registration. Messages that declare the same prerequisite
-keep their order while they wait.
-
-Rule numbers refer to docs/rules.md.
+A *prerequisite* names something that must exist before a message can take effect, such as a pharmacy's registration.
+Messages that declare the same prerequisite keep their order while they wait.
 """
 
 from __future__ import annotations
@@ -91,7 +87,6 @@ class OutcomeWriter:
         if self.anyone_waits and self.attempt.source.is_first_outcome:
             await self._load_first_waiting(messages)
         for (kind, is_decided), group in groupby(messages, _get_group_key):
-            # ``builds_on`` is set for the kinds that can have a prerequisite.
             if not is_decided and not kinds()[kind].builds_on:
                 await self._run_handler(kind, list(group))
                 continue
@@ -225,7 +220,6 @@ class OutcomeWriter:
         match outcome:
             case Done():
                 self.summary.outcomes.append((envelope.kind, "done"))
-                # ``brings`` lists the prerequisites that this message has created.
                 self._new_prerequisites.update(outcome.brings)
                 self._audit_entries.append(
                     build_audit_entry(envelope, item.message, "done", changes, record=outcome.record)

@@ -1,12 +1,7 @@
 """The main path of a message, in five steps: prepare, claim, handle, commit and reply. The caller then acknowledges it.
 
-An *attempt* is a group of messages that share one transaction. If it fails, each message is processed alone, so that a bad one
-does not block the others. The *inbox* is the table of all received messages, which detects duplicates. The *journal* is an
-optional RabbitMQ stream with a change record for each commit, from which a restored backup is brought up to date.
-
-An *envelope* is an undecoded message, and its ``kind`` is the message type. A handler may have a ``prepare`` function for slow
-work, such as hashing a password, and a ``read_first`` function that loads what ``prepare`` needs from the database. The
-decision ``Wait`` defers a message, and ``Dead`` makes it a dead letter.
+An *attempt* is a group of messages that share one transaction. If it fails, each message is processed alone, so that a
+bad one does not block the others.
 """
 
 from __future__ import annotations
@@ -143,7 +138,6 @@ class Processor:
         """Step 3: run the handlers, answer duplicates and write all outcomes."""
         if claim is None:
             return Summary()
-        # ``anyone_waits`` says whether any deferred message is waiting for a prerequisite.
         writer = OutcomeWriter(tx, self.programme, attempt, now, anyone_waits=claim.inbox_numbers.anyone_waits)
         await writer.handle_claimed(claim.recorded, claim.inbox_numbers)
         for message in claim.unrecorded:
@@ -251,7 +245,6 @@ class Processor:
     def _decode(self, envelope: Envelope) -> Message:
         """Decode a message, and check that its sender may send this kind and act for the person that it names."""
         self.programme.publishers.check(envelope)
-        # The message may have been decoded already, during the previous commit.
         message = decode(envelope, self.limits)
         self.programme.publishers.check_person(envelope.sender, message)
         return message

@@ -2,9 +2,6 @@
 
 A redelivered message is suspect because it may have crashed the previous process. Its attempts are counted in the store, so that
 it becomes a dead letter if it keeps doing so. The messages of a batch that timed out are also retried one by one.
-
-An *envelope* is an undecoded message, and its ``key`` is the sender and the message ID. The *inbox* table has a row for each
-processed message. ``StoreAway`` means that the database is temporarily unavailable.
 """
 
 from __future__ import annotations

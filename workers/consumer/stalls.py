@@ -149,7 +149,6 @@ class StallCheck:
         """
         since = self.failures.clock() - DAY
         processes = await self.failures.store.read(lambda tx: flow.list_processes(tx, since=since))
-        # ``seen_at`` is the time of a process's last heartbeat.
         heartbeats = {process.machine: process.seen_at for process in processes if process.queues}
         self._samples.append(_Sample(readers, heartbeats))
         # A worker is live if its heartbeat has changed since the oldest sample. This count includes our own process.

@@ -1,8 +1,6 @@
 """Handle the kinds that a portal sends before every page. They get no row in the inbox, the outbox or the audit trail.
 
 It does no harm if such a message is handled twice or loses its reply. Only one that fails takes the usual path.
-
-``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations

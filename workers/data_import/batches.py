@@ -1,14 +1,7 @@
 """Read the spreadsheets of an import as a stream of batches. The same file always yields the same batches.
 
-A ``Sheet`` defines one of our import tables: its columns, and the message that carries a batch of its rows. A column map
-translates the vendor's column names, dates and values into ours. A survey is a first pass over a file, which checks the
-header and draws a sample of the rows before anything is sent.
-
-``build_layout`` returns the table under the vendor's column names, and our columns in the same order. In an opened ``Table``,
-``absent`` names the expected columns that the file lacks, and ``unknown`` names its other columns. A ``FieldFault`` is a
-validation error or a warning about one cell.
-
-ASAP is the standard file format in which pharmacies report dispensations.
+A column map translates the vendor's column names, dates and values into ours. A survey is a first pass over a file,
+which checks the header and draws a sample of the rows before anything is sent.
 """
 
 from __future__ import annotations
@@ -92,6 +85,7 @@ class ReadBatch:
     header: Sequence[str]
     message: Batch | None = None
     origins: list[SourceRow] = field(default_factory=list)
+    """The source row of each row in the message."""
     refused: list[tuple[SourceRow, str]] = field(default_factory=list)
     bytes_read: int = 0
     name_of: Callable[[str], str] = str

@@ -1,14 +1,7 @@
 """Run the workers' validation on a batch of imported fills, and attribute each result to a column of the import table.
 
-A fill is the record of one dispensed prescription. The workers validate it in ASAP, the industry's file format, where it
-consists of segments (PHA for the pharmacy, PAT for the patient, and so on) with numbered fields. Each check has a code
-such as ``R09``, and may have cases such as ``R09.hyphens``. A cell with a warning counts as understood, empty or unusable.
-
-A ``Record`` keeps each segment as a list of fields, in which index 0 is the segment's name: ``pat`` (patient), ``dsp``
-(dispensing), ``pre`` (prescriber) and ``air`` (additional information). ``cdi`` has one segment for each ingredient of a
-compound, and is empty for any other drug. ``pharmacy`` is an index into the batch's pharmacies.
-
-ASAP segments include PRE (prescriber), CDI (compound ingredient) and AIR (additional information).
+Each check has a code such as ``R09``, and may have cases such as ``R09.hyphens``. A cell with a warning counts as
+understood, empty or unusable.
 """
 
 from __future__ import annotations

@@ -1,14 +1,7 @@
 """Read spreadsheets and ASAP files of fills as a stream of batches.
 
-A fill is the record of one dispensed prescription, and ASAP is the industry's file format for fills. Every row is sent to
-the workers as ASAP text, so the rows of a spreadsheet are converted first. An extract is what the state's previous system
-exported at one time. That time decides which of two versions of a fill wins.
-
-In an opened ``Table``, ``absent`` names the expected columns that the file lacks, and ``unknown`` names its other columns.
-``REFUSAL_COLUMNS`` are those that an import adds to its file of refused rows. A row ``is_whole`` unless it is cut off or has the
-wrong number of cells.
-
-``seq`` is a message's sequence number in the inbox. TH is the ASAP transaction header segment. TH05 is field 5 of TH.
+Every row is sent to the workers as ASAP text, so the rows of a spreadsheet are converted first. An extract is what the
+state's previous system exported at one time. That time decides which of two versions of a fill wins.
 """
 
 from __future__ import annotations

@@ -2,9 +2,6 @@
 
 Before anything is sent, a sample of each file shows whether the vendor's columns are mapped correctly. A column that
 looks wrong is a ``Stop``, which prevents the import. A dry run reads all rows despite any stops, and sends nothing.
-
-In a ``ReadBatch``, ``origins`` has the source row of each row in the message, and ``reason`` prefixes an error with its
-column's name in the file. A fill is the record of one dispensed prescription.
 """
 
 from __future__ import annotations

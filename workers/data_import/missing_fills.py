@@ -1,6 +1,5 @@
-"""Show where an extract lacks fills, and find the gaps that suggest an incomplete extract (rule 130 in docs/rules.md).
+"""Show where an extract lacks fills, and find the gaps that suggest an incomplete extract (rule 130).
 
-A fill is the record of one dispensed prescription. An extract is what the state's previous system exported at one time.
 A fill is missing if an older extract had it and the current one does not.
 """
 

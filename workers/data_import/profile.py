@@ -1,14 +1,7 @@
 """Build the profile of an import: statistics on its columns, its validation errors and its fills.
 
-A fill is the record of one dispensed prescription. Each cell of a row counts as understood, empty or unusable. A
-``FieldFault`` is a validation error or a warning, and a ``SourceRow`` is the source row that it belongs to. The profile
-contains no patient data, and its memory is bounded.
-
-In a ``ReadBatch``, ``origins`` has the source row of each row that is sent, ``refused`` and ``faults`` have the rows that
-failed validation here, and ``empty`` counts the empty cells of each column. A pharmacy is identified by its DEA number, its
-National Provider Identifier (NPI), or its number from the National Council for Prescription Drug Programs (NCPDP).
-
-ASAP is the standard file format in which pharmacies report dispensations.
+Each cell of a row counts as understood, empty or unusable. The profile contains no patient data, and its memory is
+bounded.
 """
 
 from __future__ import annotations

@@ -1,10 +1,7 @@
 """Track what the batches of one import of fills contained, from the workers' replies.
 
-A fill is the record of one dispensed prescription. An extract is what the state's previous system exported at one time. If a
-batch has no extract time, the workers identify its extract by the sequence numbers (``seq``) of the earlier batches. The reply
-to a duplicate has the same data as the first reply, so a resumed run collects the same information.
-
-ASAP is the standard file format in which pharmacies report dispensations.
+If a batch has no extract time, the workers identify its extract by the sequence numbers (``seq``) of the earlier
+batches. The reply to a duplicate has the same data as the first reply, so a resumed run collects the same information.
 """
 
 from __future__ import annotations

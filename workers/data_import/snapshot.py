@@ -1,10 +1,8 @@
 """Finish an import of fills: count what its extract lacks, and withdraw those fills if the extract is complete (rule 130).
 
-A fill is the record of one dispensed prescription. An extract is what the state's previous system exported at one time. The
-workers sort the imported fills by the last extract that contained them: an ``older`` one, the ``same`` one as this import, or a
-``newer`` one. The ``older`` fills are those that this extract lacks. Withdrawing a fill removes it from patient reports.
-
-Rule numbers refer to docs/rules.md.
+The workers sort the imported fills by the last extract that contained them: an ``older`` one, the ``same`` one as this
+import, or a ``newer`` one. The ``older`` fills are those that this extract lacks. Withdrawing a fill removes it from
+patient reports.
 """
 
 from __future__ import annotations

@@ -1,10 +1,7 @@
 """Check a sample of a file's rows for wrongly mapped columns, and suggest how to repair the mapping.
 
-The column map is a TOML file that translates the vendor's column names, dates and values into ours. A stop is a column that
-looks wrong in most rows, and prevents the import. A survey has a file's columns and the sample, and a profile has the sample's
-statistics. Cells may contain patient data, so the advice never quotes one.
-
-ASAP is the standard file format in which pharmacies report dispensations.
+A stop is a column that looks wrong in most rows, and prevents the import. A survey has a file's columns and the sample,
+and a profile has the sample's statistics. Cells may contain patient data, so the advice never quotes one.
 """
 
 from __future__ import annotations

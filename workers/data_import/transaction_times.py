@@ -1,8 +1,4 @@
-"""Decide when an archived ASAP transaction was created, if its header can mean two times (rule 49 in docs/rules.md).
-
-ASAP is the file format in which pharmacies report fills (dispensed prescriptions). A transaction's header has its creation date
-in the field TH05. A ``RawRecord`` is the unparsed text of one fill: its PHA, PAT and DSP segments, and any others.
-"""
+"""Decide when an archived ASAP transaction was created, if its header can mean two times (rule 49)."""
 
 from __future__ import annotations
 

@@ -1,13 +1,8 @@
 """Build the FHIR R4 Bundle with the prescription history of a patient report, following HL7's implementation guide for PDMPs.
 
-A fill is one dispensation of a prescription, and becomes a MedicationDispense. An indicator is a risk threshold that the patient
-reached, and becomes a DetectedIssue. MME means morphine milligram equivalents. PMIX is the exchange standard between states.
+A fill is one dispensation of a prescription, and becomes a MedicationDispense. An indicator is a risk threshold that
+the patient reached, and becomes a DetectedIssue.
 
-Within a report, patients (``identities``), pharmacies, prescribers and fills each have a number (``no``). A fill refers to the
-others by these numbers, in its fields ``identity``, ``pharmacy`` and ``prescriber``.
-
-A PDMP is a prescription drug monitoring program, and an NDC is a National Drug Code. A pharmacy is identified by its DEA
-number, its National Provider Identifier (NPI), or its number from the National Council for Prescription Drug Programs (NCPDP).
 In FHIR, a key with a leading underscore carries the extensions of the element of that name.
 """
 
@@ -206,7 +201,6 @@ class BundleBuilder:
         prescription_fill = self._prescriptions[fill.pharmacy, fill.prescription_number]
         rx_identifier: Json = {"value": fill.prescription_number}
         prescription = self._reference("MedicationRequest", prescription_fill.no) | {"identifier": rx_identifier}
-        # ``marks`` has flags about the quality of the record.
         days: Json = (
             {"_value": _unknown_value()} if "days_supply_unknown" in fill.marks else {"value": fill.days_supply}
         )

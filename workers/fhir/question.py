@@ -2,9 +2,6 @@
 
 The practitioner is the prescriber or pharmacist who is responsible for the request, and a delegate is a staff member who makes it
 on their behalf. If several patients match, the client can repeat the request with the user's choice among them.
-
-``Criteria`` are the name, date of birth and other details by which a patient is searched. An NPI is a National Provider
-Identifier.
 """
 
 from __future__ import annotations
@@ -148,7 +145,6 @@ def parse_request(body: bytes, policy: Policy | None = None) -> FhirRequest:
 
     patient = parse_parameter(Person, "patient")
     owner = parse_parameter(Person, "animal-owner") if "animal-owner" in resources else None
-    # ``Policy`` holds the state program's rules. Without one, the default time zone applies.
     local_now = datetime.now((policy or Policy()).zone)
     criteria, other_names, animal = _build_search(patient, owner, local_now)
 

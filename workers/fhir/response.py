@@ -1,11 +1,7 @@
 """Convert the workers' reply to the FHIR response of ``$pdmp-history``, following HL7's implementation guide for PDMPs.
 
-The response has up to two main parameters: a Bundle with the prescription history, and an OperationOutcome whose issues carry
-warnings and remarks. A fill is one dispensation of a prescription. An indicator is a risk threshold that the patient reached, and
-a caution warns that the report may be incomplete. MME means morphine milligram equivalents. PMIX is the exchange standard between
-states. Fills and possible patients each have a number (``no``) within the reply.
-
-Rule numbers refer to docs/rules.md.
+The response has up to two main parameters: a Bundle with the prescription history, and an OperationOutcome whose issues
+carry warnings and remarks.
 """
 
 from __future__ import annotations
@@ -105,7 +101,6 @@ def build_parameters_response(
 
 def _explain_missing_report(answer: HistoryAnswer, link: str) -> list[Json]:
     """Explain why there is no report. If several patients match, their drugs must not be shown (rule 83)."""
-    # ``complete_to`` is set if recently received records may be missing from the search.
     pending_issues = [issue("incomplete", answer.text or "")] if answer.complete_to else []
     if answer.outcome == "choose":
         outcome = _outcome_parameter([issue("choose", _ask_for_choice(answer.persons, link)), *pending_issues])

@@ -1,4 +1,4 @@
-"""Choose the identifiers of a practitioner that can identify an account (rule 94 in docs/rules.md).
+"""Choose the identifiers of a practitioner that can identify an account (rule 94).
 
 These are the account's own ID, a National Provider Identifier (NPI), a DEA registration number, and a state license number. FHIR
 says which of these an identifier is through its ``system`` URI, or through a type code.

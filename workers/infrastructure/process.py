@@ -1,7 +1,4 @@
-"""Start a process, wait for its database (the store), and exit when a handler is stuck.
-
-``StoreAway`` means that the database is locked or temporarily unavailable.
-"""
+"""Start a process, wait for its database (the store), and exit when a handler is stuck."""
 
 from __future__ import annotations
 

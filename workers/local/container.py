@@ -2,7 +2,6 @@
 
 The testcontainers reaper (Ryuk) is disabled, because it opens a port on all addresses, and anyone who reaches that port
 can have containers removed. A separate guard process removes the container instead, even if this process is killed.
-``say`` is a callback that prints a line for the user.
 """
 
 from __future__ import annotations

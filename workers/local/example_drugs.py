@@ -1,7 +1,4 @@
-"""Load made-up drugs into a new local development site, so that its first patient report shows something.
-
-``seq`` is a message's sequence number in the inbox.
-"""
+"""Load made-up drugs into a new local development site, so that its first patient report shows something."""
 
 from __future__ import annotations
 

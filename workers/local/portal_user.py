@@ -1,7 +1,4 @@
-"""Give the portal of a local development site its own broker user, which may send only what the pages send (rule 61).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Give the portal of a local development site its own broker user, which may send only what the pages send (rule 61)."""
 
 from __future__ import annotations
 

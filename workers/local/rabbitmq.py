@@ -1,7 +1,7 @@
 """Find or start a RabbitMQ broker: the one in the environment, one in Docker, or a private node run by a shell script.
 
 A site's broker folder keeps the password and ports between runs. It also holds either the private node's ``data`` or a
-file with the name of the Docker ``volume``. ``say`` is a callback that prints a line for the user.
+file with the name of the Docker ``volume``.
 """
 
 from __future__ import annotations

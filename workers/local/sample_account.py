@@ -1,9 +1,4 @@
-"""Add a made-up prescriber to a local development site, so that client developers can request patient reports right away.
-
-A prescriber is identified by a DEA number and a National Provider Identifier (NPI).
-
-``seq`` is a message's sequence number in the inbox.
-"""
+"""Add a made-up prescriber to a local development site, so that client developers can request patient reports right away."""
 
 from __future__ import annotations
 

@@ -1,11 +1,6 @@
 """Fill a new local development site with made-up users, terms of use, a pharmacy and recent fills.
 
-This gives every portal page something to show. A fill is one dispensed prescription.
-
-A prescriber is identified by a DEA number and a National Provider Identifier (NPI), and a drug by its National Drug Code (NDC).
-ASAP is the pharmacy industry's format for dispensation records.
-
-``seq`` is a message's sequence number in the inbox.
+This gives every portal page something to show.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Write and read the files that tell clients how to reach a running ``pmp up``: ``.local/env`` and ``.local/sealing-key``.
-
-The sealing key decrypts the passwords in messages. ``publishers`` says which message types (kinds) each broker user may
-send, and the "entrance" is the HTTP API.
-"""
+"""Write and read the files that tell clients how to reach a running ``pmp up``: ``.local/env`` and ``.local/sealing-key``."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """Parse the filters that an operator typed, and find the matching messages. The console and `pmp messages` share this.
 
-A message's kind is its type, such as ``ticket.opened``, and its sender is the broker user that published it. The filter
-``before`` is the paging cursor: the sequence number of a message.
+The filter ``before`` is the paging cursor: the sequence number of a message.
 """
 
 from __future__ import annotations

@@ -2,11 +2,6 @@
 
 The command line and the console call these functions. Nothing here prints, and nothing here reads a setting.
 Each action is recorded in the audit trail with the operator's name and reason.
-
-A dead letter is a stored message that failed permanently. The outbox holds outgoing emails, events and replies. Rows of both
-are identified by their number, in the column ``no``. A sweep is a scheduled job.
-
-``long_reads`` marks the reads in its block as slow, so that they do not delay messages.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Rehearse dead letters: run them with the real handlers, and roll everything back.
 
-A dead letter is a stored message that failed permanently. This dry run shows an operator whether a repair works. As in a
-real replay, the dead letter becomes a deferred message (one that waits in the database for a retry), and is handled
-as such.
+This dry run shows an operator whether a repair works. As in a real replay, the dead letter becomes a deferred message
+(one that waits in the database for a retry), and is handled as such.
 """
 
 from __future__ import annotations

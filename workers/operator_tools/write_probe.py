@@ -1,9 +1,7 @@
 """Test whether the database accepts writes.
 
-Operator alerts (``OperatorAlert``) are stored in the database. If it accepts no writes, no process can store an alert about
-that, so whoever displays the alerts must try a write. A ``Snapshot`` is the site's status together with its current alerts.
-
-``StoreAway`` is the error for an unavailable database, and the urgency "now" is the highest.
+Operator alerts (``OperatorAlert``) are stored in the database. If it accepts no writes, no process can store an alert
+about that, so whoever displays the alerts must try a write.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 There are three indicators (``rule``): many prescribers and pharmacies, an opioid together with a benzodiazepine, and a
 high daily dose in morphine milligram equivalents (MME). An ``Assessment`` is the result for one of them. Its
 ``highest`` is the peak number of prescribers, days of overlap or MME per day. Unless the assessment is complete, that
-is only a lower bound, so only a complete assessment may say "no" or give a maximum (rule 93 in docs/rules.md).
+is only a lower bound, so only a complete assessment may say "no" or give a maximum (rule 93).
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Summarize the past periods of a risk indicator in one line, however often its threshold was reached (rule 92 in docs/rules.md).
-
-An ``Indicator`` is one run of days, from ``day`` to ``last_day``, on which a threshold such as the daily dose was
-reached.
-"""
+"""Summarize the past periods of a risk indicator in one line, however often its threshold was reached (rule 92)."""
 
 from __future__ import annotations
 

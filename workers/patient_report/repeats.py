@@ -1,9 +1,7 @@
 """Select the fills (dispensed prescriptions) that count toward a daily dose.
 
 A fill that may have been reported twice counts once, at the higher dose (rule 93). The other record of the pair is
-flagged as a *repeat*. ``fill.no`` is a fill's number in the report.
-
-Rule numbers refer to docs/rules.md.
+flagged as a *repeat*.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""Compare patients attribute by attribute, for the portal and for ``pmp patients show`` (rule 117 in docs/rules.md).
+"""Compare patients attribute by attribute, for the portal and for ``pmp patients show`` (rule 117).
 
-A *proposal* asks an administrator whether two patients are one person, or whether one patient's records mix two people.
-Its ``evidence`` is a list of short texts from the matching algorithm, such as "same phone" or "similar street". A
-person's ``identities`` are the spellings of the name in the records.
+A proposal's ``evidence`` is a list of short texts from the matching algorithm, such as "same phone" or "similar
+street".
 """
 
 from __future__ import annotations

@@ -1,10 +1,7 @@
 """Lay out the timeline chart of a patient report: one lane for each drug, and a step chart of the daily opioid dose.
 
-A *fill* is a dispensed prescription. It is drawn as a bar from ``starts_on`` to ``ends_on``, labeled with its number in
-the report (``no``). Opioid doses are in morphine milligram equivalents (MME). Horizontal positions are percentages of
-the chart's width, and vertical ones are pixels.
-
-A ``Label`` is a text at ``share`` percent of the width. Its ``anchor`` is the point of the text that lies there.
+A fill is drawn as a bar from ``starts_on`` to ``ends_on``, labeled with its number in the report (``no``). Horizontal
+positions are percentages of the chart's width, and vertical ones are pixels.
 """
 
 from __future__ import annotations

@@ -1,10 +1,4 @@
-"""Build the view model of a patient report. It makes no clinical judgment, because the report has its own assessments.
-
-A *fill* is a dispensed prescription, which the patient takes from ``starts_on`` to ``ends_on``. An early refill starts
-when the previous supply ends, so it may start in the future. An *indicator* is a run of days on which a risk threshold
-(``rule``) was reached, such as the daily dose in morphine milligram equivalents (MME). A *caution* is a data quality
-warning. Fills, prescribers and pharmacies refer to each other by their numbers in the report (``no``).
-"""
+"""Build the view model of a patient report. It makes no clinical judgment, because the report has its own assessments."""
 
 from __future__ import annotations
 
@@ -375,7 +369,6 @@ class View:
         has_opioid = any(drug.fill.drug_class == "opioid" for drug in active)
         is_mixed = has_opioid and any(drug.fill.is_sedative for drug in active)
         is_doubled = any(len(drug.rows) > 1 for drug in active)
-        # The report's ``facts`` are observations that no indicator covers, such as several sedatives at once.
         is_doubtful = self.cautions or self.late or self.may_be_active or self.report.facts
         return self.is_current and not (is_doubtful or self.findings or is_mixed or is_doubled)
 

@@ -2,7 +2,7 @@
 
 The workers (the back end) trust the portal about who acts, so the value never comes from a form. The ``acted_by``
 attribute of a message class maps each field that can name the acting user to the group that the user must belong to,
-for example ``{"administrator": "administrators"}``. A message's ``kind`` is its type, such as ``ticket.opened``.
+for example ``{"administrator": "administrators"}``.
 """
 
 from __future__ import annotations

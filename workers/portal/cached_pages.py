@@ -4,9 +4,6 @@ The response to a form is stored in the session cache, which is encrypted with t
 browser is redirected to a URL with the cached page's ID, so Back and reload never post the form again. Each form has a
 random ID in its hidden input ``_id``, from which the IDs of its messages are derived, so that a double click takes
 effect once.
-
-``context.visitor`` is the signed-in user or None, and ``context.site`` holds the settings and the clock that all
-requests share.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Store the documents that applicants upload in a folder, named by their SHA-256. They are never deleted (rules 4, 62).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Store the documents that applicants upload in a folder, named by their SHA-256. They are never deleted (rules 4, 62)."""
 
 from __future__ import annotations
 

@@ -269,6 +269,7 @@ class Group:
     legend: str
     fields: tuple[Field, ...]
     is_folded: bool
+    """Whether the group is collapsed at first."""
 
     def __init__(self, legend: str, *fields: Field, is_folded: bool = False) -> None:
         object.__setattr__(self, "is_folded", is_folded)

@@ -1,14 +1,6 @@
 """Write the web form's answers about one fill (a dispensed prescription) as an ASAP 5.0 file.
 
-ASAP is the standard format in which pharmacies report, and the back end validates this file like any other. A file is a
-list of segments: TH (header), IS (sender), PHA (pharmacy), then PAT (patient), DSP (dispensing) and PRE (prescriber)
-for each record, and the trailers TP and TT with segment counts. A field is named by segment and position: DSP01 is the
-record's status (new, revision or void), DSP07 the type of product ID, and DSP08 the product ID, here a National Drug
-Code (NDC).
-
-IS is the ASAP information source segment. IS01 is field 1 of IS.
-
-Rule numbers refer to docs/rules.md.
+ASAP is the standard format in which pharmacies report, and the back end validates this file like any other.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Read a web form, send it to the back end as a message, and show each error at its field.
 
-The back end (the "workers") replies to a message with an ``Answer``. A rejection has an error code and a list of
-``faults``, which are validation errors with a field path, a code and a text. Errors are stored by field name, and the
-empty name stands for the whole form.
+A rejection has an error code and a list of ``faults``, which are validation errors with a field path, a code and a
+text. Errors are stored by field name, and the empty name stands for the whole form.
 """
 
 from __future__ import annotations

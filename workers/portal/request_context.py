@@ -4,10 +4,6 @@ The portal has no database. It sends messages through RabbitMQ to the back end (
 ``Answer``. A *list* is a named, paginated query of the back end. A *notice* is a flash message for the next page. All
 tokens and keys are derived from two cookie secrets: one for the session, and one that identifies the browser across
 sessions.
-
-A secret's ``lock`` and ``unlock`` encrypt and decrypt a text, and ``derive`` computes a key for one purpose.
-
-The ``code`` of a rejection is the back end's name for its cause.
 """
 
 from __future__ import annotations

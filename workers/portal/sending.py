@@ -4,11 +4,8 @@ The same form always produces the same message ID and the same bytes, so the bac
 click take effect once. To that end, IDs, keys and timestamps are derived from the cookie's secret and the form's ID,
 not drawn at random.
 
-To *seal* is to encrypt with a public key. Passwords are sealed for the workers. A query for patient data includes a
-public ``answer_key``, to which the workers seal their result.
-
-``site.publisher`` is the RabbitMQ connection, whose ``ask`` publishes a message and waits for the reply. A message
-class's ``kind`` is its type, and ``sealed_fields`` names its fields that hold secrets.
+Passwords are sealed for the workers. A query for patient data includes a public ``answer_key``, to which the workers
+seal their result.
 """
 
 from __future__ import annotations

@@ -3,9 +3,7 @@
 The entries are files in a folder that all portal processes share. Their names and their encryption key are derived from
 the secret in the browser's cookie, so only that browser's requests can find and read them.
 
-``site`` holds the settings and the clock. The cache lies inside the folder for uploads, ``settings.documents``.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
+The cache lies inside the folder for uploads, ``settings.documents``.
 """
 
 from __future__ import annotations

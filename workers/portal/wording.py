@@ -1,9 +1,4 @@
-"""Format dates, sizes, validation errors and the back end's rejections for display.
-
-The ``code`` of a rejection is the back end's name for its cause.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Format dates, sizes, validation errors and the back end's rejections for display."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Publish change records (notes) to the journal.
-
-The journal is a RabbitMQ stream from which a restored backup is brought up to date. A box is one encrypted change
-record.
-"""
+"""Publish change records (notes) to the journal."""
 
 from __future__ import annotations
 
@@ -44,7 +40,6 @@ class JournalPublisher:
         )
         try:
             channel = await self._channel.open()
-            # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
             with cancellation_as_broker_away():
                 if box:
                     raw_channel = await channel.get_underlay_channel()

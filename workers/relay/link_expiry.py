@@ -1,4 +1,4 @@
-"""Detect emails in the outbox whose secret link has expired before they could be sent (rules 13, 22, 36 in docs/rules.md)."""
+"""Detect emails in the outbox whose secret link has expired before they could be sent (rules 13, 22, 36)."""
 
 from __future__ import annotations
 

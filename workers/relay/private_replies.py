@@ -54,7 +54,6 @@ class PrivateAnswers:
             delivery_mode=aio_pika.DeliveryMode.NOT_PERSISTENT,
         )
         channel = await self._channel.open()
-        # If the connection is lost, the AMQP library cancels this task. That is raised as BrokerAway instead.
         with cancellation_as_broker_away():
             await channel.default_exchange.publish(
                 message, envelope.reply_to, mandatory=False, timeout=_PUBLISH_SECONDS

@@ -40,7 +40,7 @@ COMMAND: Final = (
 
 @dataclass(slots=True)
 class NightlyIntegrityCheck:
-    """Runs the integrity check in a child process, because it needs minutes of CPU time and much memory."""
+    """Runs the integrity check in a child process, because it needs minutes or hours of CPU time."""
 
     store: Store
     policy: Policy

@@ -1,19 +1,14 @@
 """Run each sweep when it is due, also after downtime.
 
-A sweep is a scheduled job. A ``Sweep`` runs daily and an ``IntervalSweep`` every few minutes; both put notifications (emails
-and events) into the outbox. A ``ChoreSweep`` deletes old rows once a day.
+A ``Sweep`` runs daily and an ``IntervalSweep`` every few minutes; both put notifications (emails and events) into the
+outbox. A ``ChoreSweep`` deletes old rows once a day.
 
 A sweep reads outside the write transaction, and its results are written in short steps. A run counts as done when its last step
 is committed. Until then any machine may run it too, because the outbox drops duplicate emails, and each change checks that it
 is still due. So a crash leaves no lock that somebody must wait for.
 
-A sweep's ``at`` is its scheduled time of day, and ``notices`` is its function. In the log and the database, ``notices`` is a
-count of notifications. ``tx.run`` and ``tx.row`` execute named SQL statements. ``programme`` has the settings of the state's
-monitoring program, and its ``policy`` has the deadlines, thresholds and time zone.
-
-A ``FailureTracker`` logs failures and stores them in the database, where they become operator alerts.
-
-Rule numbers refer to docs/rules.md.
+A sweep's ``at`` is its scheduled time of day, and ``notices`` is its function. In the log and the database, ``notices``
+is a count of notifications.
 """
 
 from __future__ import annotations

@@ -2,9 +2,6 @@
 
 We store no passwords for these clients. A login, which is a user and a password, is valid if RabbitMQ accepts a connection with
 it. That connection (a ``Publisher``) is then used for the client's messages.
-
-``BrokerAway`` means that RabbitMQ is temporarily unavailable. A ``Publisher`` raises ``Misconfigured`` if RabbitMQ rejects its
-login. With a ``sealing_key``, the workers' public key, it encrypts queries about patients.
 """
 
 from __future__ import annotations

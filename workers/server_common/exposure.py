@@ -1,4 +1,4 @@
-"""Check that other machines can reach our web servers only over TLS (rule 63 in docs/rules.md)."""
+"""Check that other machines can reach our web servers only over TLS (rule 63)."""
 
 from __future__ import annotations
 

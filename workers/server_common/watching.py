@@ -1,8 +1,6 @@
 """Supervise servers: if one ends unexpectedly, report the cause to operators and stop the process, so that it is restarted.
 
 Throughout this module, ``stopping`` is the event that is set when the process begins to shut down.
-
-A ``PmpError`` is one of our own errors, whose text has no patient data. ``Transient`` is the subclass for temporary failures.
 """
 
 from __future__ import annotations

@@ -1,10 +1,4 @@
-"""Read all settings once, from the environment variables ``PMP_…`` and an optional file. All errors are reported together.
-
-Rule numbers refer to the program's business rules. Sealing keys are the private keys with which the workers decrypt secrets that
-clients have encrypted (sealed) for them.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Read all settings once, from the environment variables ``PMP_…`` and an optional file. All errors are reported together."""
 
 from __future__ import annotations
 

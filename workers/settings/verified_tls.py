@@ -2,8 +2,6 @@
 
 A connection to another machine must be encrypted. The server must prove its name with a certificate that this machine trusts.
 Only the hosts in PMP_UNVERIFIED_HOSTS are exempt.
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Warn about settings that are allowed but probably wrong. They appear at the start and in ``pmp settings``.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Warn about settings that are allowed but probably wrong. They appear at the start and in ``pmp settings``."""
 
 from __future__ import annotations
 

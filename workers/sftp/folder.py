@@ -1,8 +1,6 @@
 """Show an SFTP client one virtual folder, named after the US state, into which it can only upload.
 
-Uploads go to the spool, a directory in which they wait until the spool publisher (``courier``) has sent them to RabbitMQ. An
-``Upload`` is still being written, and a ``SpoolEntry`` has been closed. An entry with a temporary name, such as ``a.dat.part``,
-is not complete until the client renames it.
+An entry with a temporary name, such as ``a.dat.part``, is not complete until the client renames it.
 
 No path from a client reaches the disk. Some clients report success even though ``close`` failed, so everything that can be
 rejected is rejected at ``open`` or ``write``.

@@ -1,7 +1,7 @@
 """Accept SSH connections, and authenticate senders by their RabbitMQ password or by an SSH key.
 
-Uploads wait in a directory called the spool. The spool publisher (``intake.courier``) sends them to RabbitMQ with the sender's
-own user. A password login is that user itself, and a key login is mapped to a user in the settings.
+The spool publisher (``intake.courier``) sends uploads to RabbitMQ with the sender's own user. A password login is that
+user itself, and a key login is mapped to a user in the settings.
 """
 
 from __future__ import annotations

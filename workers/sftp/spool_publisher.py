@@ -1,9 +1,4 @@
-"""Publish the spool's complete files, each with its sender's RabbitMQ user, and report those that wait too long.
-
-The spool is the directory in which SFTP uploads wait, and a ``SpoolEntry`` is one of them. An entry is complete unless it has a
-temporary name that the client is going to change. The files have dispensation records in the format of the
-American Society for Automation in Pharmacy (ASAP).
-"""
+"""Publish the spool's complete files, each with its sender's RabbitMQ user, and report those that wait too long."""
 
 from __future__ import annotations
 

@@ -2,8 +2,6 @@
 
 The child reads its settings from standard input, and ends at once when that pipe closes, so it never outlives its parent. On
 standard output it reports what the parent's health and metrics need. Both share standard error for the log.
-
-``settings.machine`` is the name of this process, as HOST:PID.
 """
 
 from __future__ import annotations

@@ -54,7 +54,6 @@ class BulkWork:
             large_job=self._large_job_lock,
             machine=process.failures.machine,
         )
-        # ``turns`` returns the object that processes the queue's backlog, one sender's batch at a time.
         backlog_worker = BacklogWorker(builder.turns(RECORDS_QUEUE), process.failures)
         self.consumers = [*builder.bulk(), backlog_worker]
         self.wake_backlog = backlog_worker.has_work.send

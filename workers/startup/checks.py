@@ -1,8 +1,4 @@
-"""Start the periodic health checks of a process. A check that finds a problem raises an operator alert.
-
-``process.serve`` calls a function in a named background loop until the process stops. ``process.failures`` stores the problems
-that become alerts.
-"""
+"""Start the periodic health checks of a process. A check that finds a problem raises an operator alert."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""Check regularly that the folders into which a process writes have space.
-
-A ``FailureTracker`` logs failures and stores them in the database, where they become operator alerts. Its ``report`` takes an
-alert's key and an error message, or None to clear the failure. Its ``machine`` is the name of this process.
-"""
+"""Check regularly that the folders into which a process writes have space."""
 
 from __future__ import annotations
 

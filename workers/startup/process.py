@@ -1,9 +1,6 @@
 """Open the resources that all components of a process share, and run its tasks until it stops.
 
-The journal is an optional RabbitMQ stream that receives a change record for each commit, so that a database can be rebuilt from
-a backup and the journal. A service is a function that a background loop calls repeatedly.
-
-``settings.machine`` is the name of this process, as HOST:PID.
+A service is a function that a background loop calls repeatedly.
 """
 
 from __future__ import annotations

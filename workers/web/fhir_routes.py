@@ -1,11 +1,7 @@
 """Serve the FHIR routes for EHRs: the operation ``$pdmp-history`` and this server's CapabilityStatement.
 
-These routes apply no business rules and store nothing. Each request becomes one message, which is published with the client's
-own RabbitMQ user. The workers' reply is then converted to FHIR. A delegate is a staff member who requests a patient report on
-behalf of a practitioner.
-
-``NotAnswered`` means that a reply came without a result: the request was rejected or deferred. It is not a timeout. ``Policy``
-holds the rules of the state's monitoring program.
+These routes apply no business rules and store nothing. Each request becomes one message, which is published with the
+client's own RabbitMQ user. The workers' reply is then converted to FHIR.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Serve `/live`, `/ready` and `/metrics` to monitoring systems. Every process does so, whatever its roles.
-
-A snapshot is the cached state of the database, together with the operator alerts (``needs``) that are firing. A sweep is a
-scheduled job.
-"""
+"""Serve `/live`, `/ready` and `/metrics` to monitoring systems. Every process does so, whatever its roles."""
 
 from __future__ import annotations
 

@@ -2,10 +2,8 @@
 
 The API has no users or permissions of its own. It publishes with the client's login, so RabbitMQ does all the checking.
 
-A kind is a message type. A key is the client's Idempotency-Key, which becomes the message ID. If the reply does not arrive in
-time, the client gets a 202 and polls ``/answers/KEY`` with a receipt, which shows that RabbitMQ has confirmed the message.
-
-ASAP is the standard file format in which pharmacies report dispensations.
+A key is the client's Idempotency-Key, which becomes the message ID. If the reply does not arrive in time, the client
+gets a 202 and polls ``/answers/KEY`` with a receipt, which shows that RabbitMQ has confirmed the message.
 """
 
 from __future__ import annotations

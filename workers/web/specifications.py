@@ -1,9 +1,4 @@
-"""Generate the API specifications: OpenAPI for the HTTP API, and AsyncAPI for RabbitMQ.
-
-A kind is a message type, and each has a pydantic model. The model's ``returns`` is the type of the result in a successful reply
-(``Answer``), and its ``refuses_with`` is the type of the result in a rejection. A sealed result is encrypted to the client's
-``answer_key``. ASAP is the pharmacy industry's file format for dispensation records.
-"""
+"""Generate the API specifications: OpenAPI for the HTTP API, and AsyncAPI for RabbitMQ."""
 
 from __future__ import annotations
 
@@ -81,8 +76,6 @@ def openapi() -> Document:
 
 def _portal_pages() -> Document:
     """Describe the pages that emails link to. A portal must serve those with a path."""
-    # ``PAGES`` has the address of each page. ``SECRET_PAGES`` has those whose link carries a secret, each with the kind of
-    # message in which the portal sends that secret back.
     secrets = {name: {"secret_in_fragment_for": kind} for name, kind in SECRET_PAGES.items()}
     return {name: {"address": address, **secrets.get(name, {})} for name, address in PAGES.items()}
 

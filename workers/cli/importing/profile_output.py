@@ -1,8 +1,6 @@
 """Print the profile of an import: how many cells of each column were usable, the validation errors, and totals of fills.
 
-A fill is the record of one dispensed prescription. Columns are shown under the names that they have in the vendor's file.
-
-An NDC is a National Drug Code. A cell is "understood" if it is valid, and ``faults`` are the errors and warnings.
+Columns are shown under the names that they have in the vendor's file.
 """
 
 from __future__ import annotations

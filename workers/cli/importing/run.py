@@ -1,10 +1,4 @@
-"""Connect an ``ImportJob`` to the command line: read its options, show its progress, and print its results.
-
-An import brings one table from the state's previous system. Its profile holds statistics on the columns and validation
-errors. A stop is a column that looks wrongly mapped, and prevents the import.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-"""
+"""Connect an ``ImportJob`` to the command line: read its options, show its progress, and print its results."""
 
 from __future__ import annotations
 

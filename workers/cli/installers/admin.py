@@ -1,9 +1,7 @@
-"""`pmp admin`: approve a site's first administrator, for whom nobody in the portal could do it (rule 10 in docs/rules.md).
+"""`pmp admin`: approve a site's first administrator, for whom nobody in the portal could do it (rule 10).
 
 An administrator's registration needs two steps: the program manager authorizes it, and another administrator approves it.
 This command sends both messages through RabbitMQ, as the portal would.
-
-``NotAnswered`` means that a reply came without a result: the request was rejected or deferred. It is not a timeout.
 """
 
 from __future__ import annotations

@@ -1,14 +1,4 @@
-"""`pmp doctor`, `pmp topology` and `pmp publishers`: check and set up RabbitMQ.
-
-The topology is the set of exchanges, queues and policies that the workers need. A publisher is a broker user that may send
-certain kinds (types) of messages. It is either in the settings, or is a pharmacy's login that was added to the database. The
-family of a kind is the part before the dot, as ``ticket`` in ``ticket.opened``.
-
-``settings.speaks_for`` names the groups of people on whose behalf each publisher may act. ``plan()`` returns the required
-topology, and ``added_kinds()`` returns the kinds that every pharmacy's login may send.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-"""
+"""`pmp doctor`, `pmp topology` and `pmp publishers`: check and set up RabbitMQ."""
 
 from __future__ import annotations
 

@@ -1,8 +1,6 @@
 """`pmp topology claim`: assign the RabbitMQ virtual host to another database.
 
 A virtual host belongs to one database, so that a process with the wrong database cannot consume its messages.
-
-``build_decision`` bundles the operator's identity, their reason (``why``) and the clock, for the audit trail.
 """
 
 from __future__ import annotations

@@ -3,13 +3,6 @@
 The database records for which dispensers (pharmacies) a login may report. A login's state there is ``active``, ``removed`` (but
 perhaps still in RabbitMQ) or ``unknown``. The database changes first and RabbitMQ second, so if a command fails in between,
 repeating it finishes the work. Each change is recorded in the audit trail with the operator's reason.
-
-``publishers`` is the database's table of logins, and ``users`` manages RabbitMQ's users. ``build_decision`` bundles the
-operator's identity, their reason (``why``) and the clock, for the audit trail. ``store_to_change`` opens the database, and
-afterward publishes the changes to the recovery journal. A pharmacy is identified by its DEA number, its National Provider
-Identifier (NPI), or its number from the National Council for Prescription Drug Programs (NCPDP).
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

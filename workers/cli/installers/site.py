@@ -3,12 +3,6 @@
 Portals encrypt passwords to the public half of a sealing key. Report keys encrypt the stored copies of patient reports, and a
 site without any derives them from its sealing keys. Each setting maps key IDs to keys, with the current key first. The key
 commands only print new values for these settings, which the operator must then apply.
-
-A ``KeyUse`` describes one key. Its ``needed_by`` counts the stored items that depend on the key, and ``needs`` says the same in
-words. ``does_not_open`` names the data that it fails to decrypt, and ``fault`` describes a missing or wrong key. ``FACTORS``
-stands for the secrets of multi-factor authentication (MFA).
-
-Rule numbers refer to docs/rules.md.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""`pmp mail bounce`: read delivery reports (bounce emails), and publish a message for each address that failed.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-"""
+"""`pmp mail bounce`: read delivery reports (bounce emails), and publish a message for each address that failed."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""`pmp console`: print a link that signs an operator in to the console, the operators' website.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-"""
+"""`pmp console`: print a link that signs an operator in to the console, the operators' website."""
 
 from __future__ import annotations
 

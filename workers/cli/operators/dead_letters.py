@@ -3,13 +3,6 @@
 Each dead letter has a number (``no``), and stays ``open`` until an operator decides. Its cause is a short hash that groups the
 messages with the same failure. Bodies may contain patient data, so by default only the shapes of their values (such as type and
 length) are shown. To rehearse is to replay in a transaction that is rolled back.
-
-``apply_operator_action`` changes the selected rows and prints the result. Its ``words`` are the participle for the changed rows
-and the JSON key for the skipped ones, and ``extra`` provides each row's additional arguments.
-
-``seq`` is a message's sequence number in the inbox.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

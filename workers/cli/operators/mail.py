@@ -1,10 +1,4 @@
-"""`pmp mail`: read the emails in the mail folder, send a test email, and preview email templates.
-
-A development site writes its emails to the mail folder instead of sending them. A notice is one type of email, and its facts
-are the variables of its template. Emails wait in the outbox, a database table, until a relay process sends them.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-"""
+"""`pmp mail`: read the emails in the mail folder, send a test email, and preview email templates."""
 
 from __future__ import annotations
 

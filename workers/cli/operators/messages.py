@@ -1,8 +1,4 @@
-"""`pmp messages`: find messages with the same filters as the console.
-
-A message's kind is its type, and ``seq`` is the sequence number that it gets when it is processed. The backlog holds the
-messages that were received but not processed yet.
-"""
+"""`pmp messages`: find messages with the same filters as the console."""
 
 from __future__ import annotations
 

@@ -1,14 +1,6 @@
 """`pmp outbox`: list the emails, events and replies that were not sent, and send them again or discard them.
 
-The outbox is the database table from which relay processes send messages. Each row has a number (``no``). An email is held if
-it may already have arrived, so that an operator decides whether to send it again.
-
-An email is "claimed" when a relay has taken it, and "handed_over" while the mail server is receiving it. The channel "answer"
-is for replies. ``choice_to_filter`` turns "any" into the empty string, which matches everything.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-
-``seq`` is a message's sequence number in the inbox.
+An email is held if it may already have arrived, so that an operator decides whether to send it again.
 """
 
 from __future__ import annotations

@@ -2,9 +2,6 @@
 
 A component ("part") is a queue, a relay (which sends emails and events, or retries messages), or a sweep (a
 scheduled job).
-
-``build_decision`` bundles the operator's identity, their reason (``why``) and the clock, for the audit trail.
-``store_to_change`` opens the database, and afterward publishes the changes to the recovery journal.
 """
 
 from __future__ import annotations

@@ -1,10 +1,4 @@
-"""`pmp mail stopped` and `pmp mail restore`: list and restore suppressed addresses.
-
-An address is suppressed ("stopped") after emails to it have bounced, and then gets only urgent emails.
-
-``build_decision`` bundles the operator's identity, their reason (``why``) and the clock, for the audit trail.
-``store_to_change`` opens the database, and afterward publishes the changes to the recovery journal.
-"""
+"""`pmp mail stopped` and `pmp mail restore`: list and restore suppressed addresses."""
 
 from __future__ import annotations
 

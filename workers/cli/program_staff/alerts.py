@@ -1,11 +1,4 @@
-"""`pmp alerts`: read the alerts that users posted about patients (rule 28). Reading one requires a reason, and is audited.
-
-Each alert has a row number (``no``), and its ``concern`` is the category that its author chose. ``choice_to_filter`` turns
-"any" into the empty string, which matches everything. ``build_decision`` bundles the operator's identity, their reason
-(``why``) and the clock, for the audit trail.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""`pmp alerts`: read the alerts that users posted about patients (rule 28). Reading one requires a reason, and is audited."""
 
 from __future__ import annotations
 

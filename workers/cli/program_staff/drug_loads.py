@@ -1,10 +1,8 @@
 """Download and read the files from which the drug table is loaded, and print the report of a load.
 
-The main source is the FDA's directory of National Drug Codes (NDCs), with the tables ``product.txt`` and ``package.txt``. Bulk
-ingredients, from which pharmacies compound drugs, are in a second archive. ``DrugFiles`` collects the contents of all files of
-one load. A remark is a message for the operator about one row.
-
-Rule numbers refer to docs/rules.md.
+The main source is the FDA's directory of National Drug Codes (NDCs), with the tables ``product.txt`` and
+``package.txt``. Bulk ingredients, from which pharmacies compound drugs, are in a second archive. A remark is a message
+for the operator about one row.
 """
 
 from __future__ import annotations

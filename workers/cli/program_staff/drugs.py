@@ -1,14 +1,7 @@
-"""`pmp drugs`: maintain the table of monitored drugs (rule 44 in docs/rules.md).
+"""`pmp drugs`: maintain the table of monitored drugs (rule 44).
 
-Drugs are identified by National Drug Code (NDC): labeler, product and package. The table is loaded from the FDA's directory and
-its list of bulk ingredients for compounding. A correction is an operator's own entry, which overrides the FDA's. A package
-without an entry of its own follows its product.
-
-``settings.programme`` holds the rules of the state's monitoring program. ``DrugFiles`` collects the contents of all files of
-one load, and ``complete_drug`` adds the fields that follow from a drug's ingredient, strength and form. ``store_to_change``
-opens the database, and afterward publishes the changes to the recovery journal.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
+The table is loaded from the FDA's directory and its list of bulk ingredients for compounding. A correction is an
+operator's own entry, which overrides the FDA's. A package without an entry of its own follows its product.
 """
 
 from __future__ import annotations

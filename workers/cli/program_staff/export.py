@@ -1,11 +1,7 @@
 """`pmp export`: write one table of the database to a CSV file that only its owner can read.
 
-An export table has one or more paged queries, and converts each database row to a CSV line. The line is None if the row cannot
-be exported. A fill is the record of one dispensed prescription.
-
-``build_decision`` bundles the operator's identity, their reason (``why``) and the clock, for the audit trail.
-``store_to_change`` opens the database, and afterward publishes the changes to the recovery journal. ``settings.programme``
-holds the rules of the state's monitoring program, such as its time zone.
+An export table has one or more paged queries, and converts each database row to a CSV line. The line is None if the row
+cannot be exported.
 """
 
 from __future__ import annotations

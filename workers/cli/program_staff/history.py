@@ -1,12 +1,7 @@
 """`pmp history`: request patient reports through RabbitMQ, as a portal does, and show the encrypted answers (rules 80–104).
 
-A patient report lists a patient's fills (dispensed prescriptions). If several people match, the answer's outcome is ``choose``,
-and it has a numbered list of them instead of a report. A report may also name similar people, whose fills the user can add.
-
-``NotAnswered`` means that a reply came without a result: the request was rejected or deferred. It is not a timeout. FNU (first
-name unknown) is the placeholder for a person who has only one name. An NPI is a National Provider Identifier.
-
-Rule numbers refer to docs/rules.md.
+If several people match, the answer's outcome is ``choose``, and it has a numbered list of them instead of a report. A
+report may also name similar people, whose fills the user can add.
 """
 
 from __future__ import annotations

@@ -1,10 +1,6 @@
 """`pmp measures`: write a quarter's prescribing statistics to a file that only its owner can read.
 
 A small cell is a count of 1 to 10 people. It is hidden by default, because it could identify them.
-
-``build_decision`` bundles the operator's identity, their reason (``why``) and the clock, for the audit trail.
-``store_to_change`` opens the database, and afterward publishes the changes to the recovery journal. ``settings.programme``
-holds the rules of the state's monitoring program, such as its time zone.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
-"""`pmp patients`: review possible patient matches and mix-ups (rules 117 to 119 in docs/rules.md).
+"""`pmp patients`: review possible patient matches and mix-ups (rules 117 to 119).
 
-A proposal says that two patients may be one person (a match), or that one patient may be two people (a mix-up, ``is_mix``). An
-administrator compares them side by side, and decides by the proposal's number. Each decision is sent as a message.
-
-``build_decision`` bundles the operator's identity, their reason (``why``) and the clock, for the audit trail.
+An administrator compares a proposal's patients side by side, and decides by the proposal's number. Each decision is
+sent as a message.
 """
 
 from __future__ import annotations

@@ -1,10 +1,4 @@
-"""`pmp kinds` and `pmp publish`: show what each kind of message must contain, and send a message.
-
-A kind is a message type, such as ``ticket.opened``, and each has a pydantic model. The body is JSON, except for files in ASAP,
-the format in which pharmacies report dispensed prescriptions. An ``Answer`` is the workers' reply.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-"""
+"""`pmp kinds` and `pmp publish`: show what each kind of message must contain, and send a message."""
 
 from __future__ import annotations
 

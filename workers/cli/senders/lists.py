@@ -1,9 +1,7 @@
 """`pmp lists`: read a list through RabbitMQ, as a portal or a pharmacy does.
 
-A list is a named, paged query, such as the reviews that are due. A request on behalf of a person, or for a public list, gets an
-encrypted reply. Without a person, the broker user reads one of its own lists, as a pharmacy does.
-
-``NotAnswered`` means that a reply came without a result: the request was rejected or deferred. It is not a timeout.
+A request on behalf of a person, or for a public list, gets an encrypted reply. Without a person, the broker user reads
+one of its own lists, as a pharmacy does.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """`pmp check` and `pmp submit`: validate ASAP files locally, or send them to the workers.
 
-ASAP is the file format in which pharmacies report dispensed prescriptions. The workers reply to each file with a status report.
-They handle each message ID only once, so a file can safely be sent again under the same ID.
+The workers reply to each file with a status report. They handle each message ID only once, so a file can safely be sent
+again under the same ID.
 """
 
 from __future__ import annotations

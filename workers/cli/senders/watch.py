@@ -1,7 +1,6 @@
 """`pmp submit --watch`: send each new file in a folder once, and write its status report beside it.
 
-A ``FileVersion`` is a file with the content that it had when the folder was scanned. All retries for one version have the same
-message ID, so the workers handle it only once.
+All retries for one version have the same message ID, so the workers handle it only once.
 """
 
 from __future__ import annotations

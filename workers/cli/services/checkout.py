@@ -1,7 +1,4 @@
-"""`pmp demo` and `pmp simulate`: other names for `make demo` and `make simulate`. Their code is only in a checkout.
-
-In an option's ``Parameter``, ``negative=()`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-"""
+"""`pmp demo` and `pmp simulate`: other names for `make demo` and `make simulate`. Their code is only in a checkout."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""`pmp portal`: serve the website for applicants, users and administrators.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-"""
+"""`pmp portal`: serve the website for applicants, users and administrators."""
 
 from __future__ import annotations
 

@@ -1,16 +1,4 @@
-"""The commands that start processes (`pmp up`, `run`, `worker`, and so on), and `migrate`, `sweep` and `rebuild`.
-
-A role is one job of a process: worker, relay, scheduler or web. A sweep is a daily scheduled job, and most sweeps send notices
-(emails). The projection computes patients' treatments and alerts from the dispensation records. The programme holds the state
-program's rules and settings.
-
-``store_to_change`` opens the database, and afterward publishes the changes to the recovery journal. To rehearse a sweep is to
-run it without storing or sending anything.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
-
-``settings.machine`` is the name of this process, as HOST:PID.
-"""
+"""The commands that start processes (`pmp up`, `run`, `worker`, and so on), and `migrate`, `sweep` and `rebuild`."""
 
 from __future__ import annotations
 

@@ -2,11 +2,6 @@
 
 Uploads wait in the spool, a folder on this machine, until they are published to RabbitMQ. A client that uploads under a
 temporary name completes the upload by renaming the file.
-
-An upload's ``owner`` has its SFTP ``login``, and the broker ``user`` as whom it is published. It is late if it has waited in
-the spool for too long.
-
-In an option's ``Parameter``, ``negative=""`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,1 @@
-"""Show a patient report inside an electronic health record system (EHR), using the SMART EHR launch (rule 123).
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Show a patient report inside an electronic health record system (EHR), using the SMART EHR launch (rule 123)."""

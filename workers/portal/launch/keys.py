@@ -1,9 +1,7 @@
 """Derive all secrets of an EHR launch from its ID and a cookie, so that any portal process can serve each step.
 
-A launch opens the portal from a patient's chart in an electronic health record system (EHR), using OAuth 2. Its ID has
-the form ``<EHR name>.<Unix time>.<cookie tag><random part>``. The tag is a short hash of the cookie's secret.
-
-``site`` holds the settings and the clock that all requests share.
+A launch's ID has the form ``<EHR name>.<Unix time>.<cookie tag><random part>``. The tag is a short hash of the cookie's
+secret.
 """
 
 from __future__ import annotations

@@ -2,10 +2,6 @@
 
 Each route requires one permission (``Right``): ``look`` to view pages, ``act`` to change something, or ``reveal`` to see the
 content of a failed message.
-
-``site`` is the state that all pages share.
-
-``seq`` is a message's sequence number in the inbox.
 """
 
 from __future__ import annotations

@@ -1,9 +1,4 @@
-"""The console page Broker: the state of RabbitMQ's queues, and the checks of `pmp doctor`.
-
-``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
-``context.page`` renders a template with its keywords as variables. ``context.refuse`` redirects with an error banner. A
-``Depth`` has one queue's counts, and its ``depth`` is None if the queue is missing.
-"""
+"""The console page Broker: the state of RabbitMQ's queues, and the checks of `pmp doctor`."""
 
 from __future__ import annotations
 

@@ -1,13 +1,7 @@
 """The console pages about failed messages: the list of causes, and the page of one cause.
 
-A cause groups the messages that failed for the same reason. A message that has used up its retries is a dead letter, which has a
-number. After fixing a cause, the operator takes three steps: rehearse (a dry run that is rolled back), try one message for real,
-and replay all. The operator can also discard them. Replays are executed by relays, which are background processes.
-
-``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
-``context.page`` renders a template with its keywords as variables. ``context.redirect`` and ``context.refuse`` redirect to a
-path with a confirmation or an error banner. Without a text, the error asks for a reason. ``context.field`` and
-``context.numbers`` read the posted form.
+A cause groups the messages that failed for the same reason. After fixing a cause, the operator takes three steps:
+rehearse (a dry run that is rolled back), try one message for real, and replay all. The operator can also discard them.
 """
 
 from __future__ import annotations

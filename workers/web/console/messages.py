@@ -1,13 +1,4 @@
-"""The console pages that find a message, show its history, and act on it if it has failed.
-
-``seq`` is a message's sequence number in the inbox, which is the table of processed messages. The backlog holds messages that
-were received but not yet processed. A failed message has a dead letter, whose number forms send in the field ``no``.
-
-``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
-``context.page`` renders a template with its keywords as variables. ``context.redirect`` and ``context.refuse`` redirect to a
-path with a confirmation or an error banner. Without a text, the error asks for a reason. ``context.field`` and
-``context.numbers`` read the posted form.
-"""
+"""The console pages that find a message, show its history, and act on it if it has failed."""
 
 from __future__ import annotations
 

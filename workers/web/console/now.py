@@ -1,11 +1,4 @@
-"""The console's home page, Overview: operator alerts, the last 24 hours of traffic, and the processes. Also each alert's help.
-
-An operator alert (``OperatorAlert``) is a condition that requires action by a person. ``SafeText`` marks text as free of patient
-data, which templates require.
-
-``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
-``context.page`` renders a template with its keywords as variables. A snapshot's ``needs`` are the alerts that are firing.
-"""
+"""The console's home page, Overview: operator alerts, the last 24 hours of traffic, and the processes. Also each alert's help."""
 
 from __future__ import annotations
 

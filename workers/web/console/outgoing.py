@@ -2,11 +2,6 @@
 
 Each of these three is a channel. A message is due if it is waiting to be sent. It is undecided if sending was given up or had an
 unknown result, so that an operator must choose between sending it again and never sending it.
-
-``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
-``context.page`` renders a template with its keywords as variables. A snapshot's ``needs`` are the alerts that are firing.
-``context.redirect`` and ``context.refuse`` redirect to a path with a confirmation or an error banner. Without a text, the error
-asks for a reason. ``context.field`` and ``context.numbers`` read the posted form.
 """
 
 from __future__ import annotations

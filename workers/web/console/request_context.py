@@ -1,7 +1,6 @@
 """The request context of the console: read a signed-in operator's form, render a page, or redirect to one.
 
-Templates may print only ``SafeText`` strings, which are marked as free of patient data. A dead letter is a message that has
-failed for good, and a cause groups the dead letters that failed for the same reason.
+Templates may print only ``SafeText`` strings, which are marked as free of patient data.
 """
 
 from __future__ import annotations

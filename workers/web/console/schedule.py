@@ -1,13 +1,4 @@
-"""The console page Schedule: when each scheduled job runs, a dry run for a date, and a manual run for a missed date.
-
-A sweep is a scheduled job. It runs daily or at an interval, and either sends messages or, as a ``ChoreSweep``, deletes old rows.
-To rehearse a sweep is to run it without storing or sending anything.
-
-``context.site`` is the state that all console pages share, and its ``snapshots`` cache the system's status and operator alerts.
-``context.page`` renders a template with its keywords as variables. A snapshot's ``needs`` are the alerts that are firing.
-``context.redirect`` and ``context.refuse`` redirect to a path with a confirmation or an error banner. Without a text, the error
-asks for a reason. ``context.field`` reads the posted form.
-"""
+"""The console page Schedule: when each scheduled job runs, a dry run for a date, and a manual run for a missed date."""
 
 from __future__ import annotations
 
@@ -71,7 +62,6 @@ async def decide(context: ConsoleContext) -> Response:
     except ValueError:
         return context.refuse("/schedule", "No changes were made. Please select a date.")
     site = context.site
-    # ``machine`` is the name of this process, as HOST:PID.
     scheduler = Scheduler(site.store, site.programme, clock=site.clock, machine=site.settings.machine)
     if button == "rehearse":
         notification_counts = await scheduler.rehearse_sweep(sweep, run_date)

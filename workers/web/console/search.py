@@ -1,13 +1,4 @@
-"""The console page that lists messages, with its filters.
-
-The backlog holds messages that were received but not yet processed. ``SafeText`` marks text as free of patient data, which
-templates require. The filter ``before`` is the paging cursor.
-
-``context.site`` is the state that all console pages share, including the program's rules (``programme.policy``).
-``context.page`` renders a template with its keywords as variables.
-
-``seq`` is a message's sequence number in the inbox.
-"""
+"""The console page that lists messages, with its filters."""
 
 from __future__ import annotations
 

@@ -2,10 +2,6 @@
 
 An address is suppressed ("stopped" on the page) after emails to it have bounced. Each suppression has a number (``no``), which
 forms and URLs use in place of the address.
-
-``context.site`` is the state that all console pages share. ``context.page`` renders a template with its keywords as variables.
-``context.redirect`` and ``context.refuse`` redirect to a path with a confirmation or an error banner. Without a text, the error
-asks for a reason. ``context.field`` and ``context.numbers`` read the posted form.
 """
 
 from __future__ import annotations

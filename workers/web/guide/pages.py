@@ -1,8 +1,6 @@
 """Serve the developers' guide: a page for each kind (message type) and each problem (error code).
 
 Developers can try a message in the browser. The pages show only what is in the source code, so they need no login.
-
-ASAP is the standard file format in which pharmacies report dispensations.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The bits of each level, worked out from the table in docs/matching.md (rules 29, 82, 85, 117). All people are made up."""
+"""The bits of each level, worked out from the weights (rules 29, 82, 85, 117). All people are made up."""
 
 from math import log2
 

@@ -1,10 +1,4 @@
-"""Let administrators record the lists on which law enforcement agencies name the people who may get an account.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
-``is_sent=False`` stays out of the message. ``agency.agency`` is an agency's name.
-
-The arguments of ``@page`` after the path say who may open it: "administer" is the administrators' permission.
-"""
+"""Let administrators record the lists on which law enforcement agencies name the people who may get an account."""
 
 from __future__ import annotations
 

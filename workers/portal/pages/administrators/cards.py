@@ -1,15 +1,8 @@
-"""Let administrators load the registry's list of medical marijuana cards (rule 101 in docs/rules.md).
+"""Let administrators load the registry's list of medical marijuana cards (rule 101).
 
 To *end* a card is to make it invalid. The back end rejects a list that would end many valid cards (``ends_many_cards``)
 until the administrator confirms it. Ending the cards that are absent from the list is a separate step. ``as_of``, the
 time of the upload, identifies a list.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. After a
-rejection, ``form.refusal`` holds the reply. A field with ``is_sent=False`` stays out of the message.
-
-``@page`` takes a path and the permissions that may open it; any one of them is enough. Its ``file_bytes_max`` returns the
-upload limit, given the portal's settings. ``errors`` maps error codes to the texts to show, and ``is_dangerous`` styles a
-button as destructive.
 """
 
 from __future__ import annotations

@@ -2,17 +2,7 @@
 
 A change is a new role, an additional DEA number, a new email address or a correction of numbers. *Numbers* are
 professional identifiers such as the license, DEA, NPI and CSP (state controlled substance) numbers. A correction needs
-a second administrator's approval. An account has the same ID as the registration from which it was created.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
-registration's questions and documents, which the applicants' pages share. A change's ``what`` is its type.
-
-``@page`` takes a path and the permissions that may open it; any one of them is enough. Its ``file_bytes_max`` returns the
-upload limit, given the portal's settings. ``context.read_list`` and ``context.read_one`` return a page or one row of a named
-query of the back end. A field with ``is_sent=False`` stays out of the message. ``errors`` maps error codes to the texts to
-show, and ``is_dangerous`` styles a button as destructive.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
+a second administrator's approval.
 """
 
 from __future__ import annotations

@@ -1,14 +1,6 @@
 """Let administrators close open errors that will not be corrected, or record that a pharmacy dispensed nothing.
 
-An *open error* is a problem with a pharmacy's submission that awaits a correction: rejected records, a failed file, or
-skipped days (a *gap*). An ``UncorrectedFile`` groups the open errors of one pharmacy in one file. Its ``file`` is the
-file's ID, and its ``number`` is the pharmacy's DEA, NPI or NCPDP number.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. NCPDP is the
-National Council for Prescription Drug Programs, which issues pharmacy IDs.
-
-A field's ``errors`` argument has its error messages by code. The field named "errors" has the open errors that are selected.
-``is_dangerous`` styles a form's button as a destructive action.
+The field named "errors" has the open errors that are selected.
 """
 
 from __future__ import annotations
@@ -175,7 +167,6 @@ def _format_label(file: UncorrectedFile) -> str:
 def _format_hint(file: UncorrectedFile) -> str:
     if file.problem == "missing_days":
         return f"Open since {wording.format_date(file.reported_on)}."
-    # ``transaction`` is the sender's control number for the file.
     name = file.file_name or file.transaction or "(unnamed)"
     origin = f"File {name}, submitted by {file.sender}. Open since {wording.format_date(file.reported_on)}."
     return " ".join([origin, *(_CAUSES[check] for check in file.checks if check in _CAUSES)])

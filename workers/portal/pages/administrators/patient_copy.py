@@ -1,10 +1,4 @@
-"""Let administrators produce the *patient's copy*: the report that a patient may request, with its access log (rule 104).
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
-``is_sent=False`` stays out of the message.
-
-Rule numbers refer to docs/rules.md.
-"""
+"""Let administrators produce the *patient's copy*: the report that a patient may request, with its access log (rule 104)."""
 
 from __future__ import annotations
 

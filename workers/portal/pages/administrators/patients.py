@@ -1,15 +1,4 @@
-"""Let administrators merge or separate patients' records, and reverse those decisions (rules 117 to 119 in docs/rules.md).
-
-A *proposal* has one of two kinds. A possible match (kind "merge") suggests that two patients are one person. A possible
-mix-up suggests that one patient's records belong to several people; to *tell apart* is to separate those records.
-``proposal.no`` is its number, ``persons`` are the people that it compares, and ``merges`` are earlier merges of their
-records.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. Each form posts
-its name in the hidden input ``_form``.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-"""
+"""Let administrators merge or separate patients' records, and reverse those decisions (rules 117 to 119)."""
 
 from __future__ import annotations
 

@@ -1,12 +1,6 @@
 """Let administrators audit the searches by one user, or those for one patient, and print them for a referral.
 
-An audit may start from a complaint about misuse, whose reference is then in ``?case=``. A *delegate* searches on behalf
-of a supervising prescriber.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. Inputs that begin
-with an underscore belong to the portal; ``_after`` is the cursor of the next page.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
+An audit may start from a complaint about misuse, whose reference is then in ``?case=``.
 """
 
 from __future__ import annotations

@@ -1,12 +1,4 @@
-"""Let administrators decide who may submit files for a pharmacy, and who gets the status reports on a sender's files.
-
-A *sender* is the SFTP or API login of a system that submits files, such as a pharmacy chain or a software vendor.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A pharmacy's
-``submitters`` are the senders that it has authorized.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
-"""
+"""Let administrators decide who may submit files for a pharmacy, and who gets the status reports on a sender's files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Show administrators the program's statistics for recent quarters (rule 128 in docs/rules.md). A *measure* is one statistic."""
+"""Show administrators the program's statistics for recent quarters (rule 128). A *measure* is one statistic."""
 
 from __future__ import annotations
 

@@ -1,10 +1,7 @@
 """Show the help desk's ticket queue, and the page on which staff work on a ticket.
 
-A ``Step`` is one action on a ticket, with its message class and form. A ticket's ``next_acts`` names the steps that its
-state allows. ``acting="staff"`` makes a query as support staff, who see all tickets, and not as a requester. The second
-argument of ``@page`` is the permission that a user needs. Despite its name, the list ``open_tickets`` has tickets of all states.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
+A ``Step`` is one action on a ticket, with its message class and form. Despite its name, the list ``open_tickets`` has
+tickets of all states.
 """
 
 from __future__ import annotations

@@ -1,12 +1,4 @@
-"""Let users manage their own account: profile, employment and email address.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
-``is_sent=False`` stays out of the message.
-
-The arguments of ``@page`` after the path say who may open it: "account" is any user with an approved account.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-"""
+"""Let users manage their own account: profile, employment and email address."""
 
 from __future__ import annotations
 

@@ -1,11 +1,6 @@
 """Let anyone file a complaint about misuse, even anonymously, and let administrators work on it.
 
-A complaint opens a *conduct case*. A ``Step`` is one action on a case, with its message class and form, and a case's
-``next_acts`` names the steps that its state allows.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. PMP is the
-prescription monitoring program. A field with ``is_sent=False`` is validated, but left out of the message. The second
-argument of ``@page`` says who may open the page: anyone, or users with that permission.
+A complaint opens a *conduct case*.
 """
 
 from __future__ import annotations

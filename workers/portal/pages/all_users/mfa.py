@@ -3,14 +3,6 @@
 The TOTP seed and the recovery codes are derived from the secret in the browser's cookie, so a reload shows the same QR
 code and no process stores a draft. A *setup ID* in a hidden field selects the seed: it is fixed for the first setup,
 and random for each replacement.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
-``is_sent=False`` stays out of the message. TOTP is the time-based one-time password that the app shows.
-
-The arguments of ``@page`` after the path say who may open it: "account" is any user with an approved account. With
-``is_gated=False``, the page opens even before the user has set up a required MFA or accepted the terms of use.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations

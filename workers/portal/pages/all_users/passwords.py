@@ -1,11 +1,4 @@
-"""Let users reset a forgotten password, or change their current one.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. After a
-rejection, ``form.refusal`` holds the reply. A field with ``is_sent=False`` stays out of the message.
-
-``@page`` takes a path and who may open it: ``anyone``, or a signed-in ``account``. ``errors`` maps the back end's error codes
-to the texts to show. A ``LinkSecret`` is the field for the secret in an emailed link.
-"""
+"""Let users reset a forgotten password, or change their current one."""
 
 from __future__ import annotations
 

@@ -1,15 +1,4 @@
-"""Sign in with a password and an MFA code, or with a one-time link, and sign out.
-
-A user's ``holder`` says how they are signed in: with an "account", as an "applicant", or through a one-time "link". A
-form is *stale* (not current) if another tab has signed in or out since it was shown. ``form.refusal`` is the back end's
-reply if it rejected the form.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None.
-``context.visitor`` is the signed-in user or None. ``context.session`` is the hash that identifies the session, and
-``context.new_session`` is that of the session that ``begin_session`` starts.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-"""
+"""Sign in with a password and an MFA code, or with a one-time link, and sign out."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Serve the public pages about the service, the session keep-alive and the health check.
-
-The ``code`` of a rejection is the back end's name for its cause.
-"""
+"""Serve the public pages about the service, the session keep-alive and the health check."""
 
 from __future__ import annotations
 

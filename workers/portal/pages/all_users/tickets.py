@@ -1,12 +1,4 @@
-"""Let anyone open a help desk ticket, even without an account, and let users follow their own tickets.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None.
-``context.visitor`` is the signed-in user or None, and a user's ``rights`` are permissions.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
-"""
+"""Let anyone open a help desk ticket, even without an account, and let users follow their own tickets."""
 
 from __future__ import annotations
 

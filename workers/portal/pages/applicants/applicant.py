@@ -1,14 +1,4 @@
-"""Serve an applicant's own registration: its status, documents, questions, supervisors, corrections and withdrawal.
-
-A *registration* is an application for an account. The applicant can sign in while it is pending. Its ``needs`` are the
-requirements that are still unmet. The *programme* holds the monitoring program's public settings, such as its roles.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
-registration's questions and documents, which the administrators' pages share. The second argument of ``@page`` says who may
-open the page.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-"""
+"""Serve an applicant's own registration: its status, documents, questions, supervisors, corrections and withdrawal."""
 
 from __future__ import annotations
 

@@ -1,16 +1,4 @@
-"""Register for an account: choose a role, fill in the form, review it, set a password and confirm the email address.
-
-The *programme* holds the monitoring program's public settings: roles, password rules and terms of use. A role's
-``steps`` are its additional requirements, such as a supervisor's approval or being on an agency's list.
-``hides_accounts`` asks the back end not to reveal whether an email address already has an account.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. After a
-rejection, ``form.refusal`` holds the reply. ``form.check`` only validates, and returns whether there are no errors.
-Each form posts its name in the hidden input ``_form``. A field with ``is_sent=False`` is validated, but left out of the
-message. The second argument of ``@page`` says who may open the page.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-"""
+"""Register for an account: choose a role, fill in the form, review it, set a password and confirm the email address."""
 
 from __future__ import annotations
 
@@ -126,7 +114,6 @@ async def _handle_review_step(
             details.show_refusal(form.refusal)
             return None
     summary = [("Role", role.name), ("Email address", detail_fields["email"])]
-    # ``answers`` returns the label and the text of each filled field.
     summary += answers(Applicant.model_construct(**detail_fields["applicant"]))
     summary += [("Supervisor", address) for address in detail_fields.get("supervisors", ())]
     # The page carries the previous step's inputs in hidden fields. Passwords and the inputs named here are left out.

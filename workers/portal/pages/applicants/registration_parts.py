@@ -1,15 +1,6 @@
 """Define the registration form's questions, and upload and download its documents.
 
-A *registration* is an application for an account. The pages of applicants and of administrators share this module. The
-*programme* holds the monitoring program's public settings. Each of its roles lists the ``fields`` that it requires.
-
-A DEA number is a Drug Enforcement Administration registration, and an NPI is a National Provider Identifier. NCPDP is
-the National Council for Prescription Drug Programs, which issues pharmacy IDs. A document's ``document`` attribute is
-its type, such as "photo_id".
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
+The pages of applicants and of administrators share this module.
 """
 
 from __future__ import annotations

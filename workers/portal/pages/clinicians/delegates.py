@@ -1,18 +1,4 @@
-"""Manage a supervisor's delegates, and a delegate's supervisors.
-
-A *delegate* looks up patients on behalf of a *supervisor*, who is a prescriber. A *link* is that relationship; it is
-"asked" until the supervisor approves it. Each side's ``standing`` is the state of that person's account. Supervisors
-must periodically confirm their *roster*, the list of their delegates. ``acting`` tells the back end on which side the
-user acts.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A user's
-``rights`` are permissions.
-
-The arguments of ``@page`` after the path say who may open it: users with the permission "supervise" or "delegate". A field with
-``is_sent=False`` stays out of the message.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-"""
+"""Manage a supervisor's delegates, and a delegate's supervisors."""
 
 from __future__ import annotations
 

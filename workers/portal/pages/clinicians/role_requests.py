@@ -1,16 +1,6 @@
 """Let a user request a new role or an additional DEA number, and follow the request.
 
-A new role reuses the questions and the document upload of the registration with which the account was created. The
-*programme* holds the monitoring program's public settings, including the roles. A role's ``steps`` are its additional
-requirements, such as a supervisor's approval. A request's ``needs`` are the requirements that are still unmet.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. ``parts`` has the
-registration's questions and documents. A DEA number is a Drug Enforcement Administration registration, and an NPI is a
-National Provider Identifier. A CSP number is a state controlled substance registration.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
+A new role reuses the questions and the document upload of the registration with which the account was created.
 """
 
 from __future__ import annotations

@@ -1,10 +1,4 @@
-"""Let a pharmacy or practice (a *dispenser*) ask the program office to register it. The request is a help desk ticket.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field with
-``is_sent=False`` stays out of the message. A DEA number is a Drug Enforcement Administration registration.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
-"""
+"""Let a pharmacy or practice (a *dispenser*) ask the program office to register it. The request is a help desk ticket."""
 
 from __future__ import annotations
 

@@ -1,9 +1,4 @@
-"""Choose the default answers of the form for one fill (a dispensed prescription). The user can change each of them.
-
-Fields are named as in ASAP, the pharmacy reporting standard: PAT15 is the patient's state, PAT20 the species, DSP04 the
-refills allowed, PRE02 the prescriber's DEA number, and PRE05 and PRE06 the prescriber's last and first name. A
-pharmacy's ``dispenser`` is its DEA, NPI or NCPDP number.
-"""
+"""Choose the default answers of the form for one fill (a dispensed prescription). The user can change each of them."""
 
 from __future__ import annotations
 

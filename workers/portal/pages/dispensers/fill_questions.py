@@ -1,10 +1,7 @@
 """Define the form fields for one fill (a dispensed prescription).
 
 Fields are named as in ASAP, the pharmacy reporting standard: PAT for the patient, DSP for the dispensing and PRE for
-the prescriber. Option values are ASAP's codes. ``KEY_FIELDS`` lists the fields that identify a fill. A folded group is
-collapsed at first.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
+the prescriber. Option values are ASAP's codes.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Let the medical marijuana registry's users check whether a card is valid.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
-"""
+"""Let the medical marijuana registry's users check whether a card is valid."""
 
 from __future__ import annotations
 

@@ -2,15 +2,6 @@
 
 An investigator can request a patient's prescription history only for an open case, and an administrator must approve
 each request.
-
-``form.send`` returns the back end's reply if the form was posted and took effect, and otherwise None. A field named
-``period.from_on`` is nested in the message.
-
-The second argument of ``@page`` is the permission that the page requires.
-
-The ``errors`` of a form or field map the back end's rejection codes to the texts that the user sees.
-
-``is_short`` makes a field's input box narrow, and does not limit the length of its value.
 """
 
 from __future__ import annotations
