@@ -1,6 +1,8 @@
 # Each target is deploy/setup and one command; where make is missing, run the two by hand.
-.PHONY: help setup setup-run docs demo simulate faults cluster up fuzz test test-quick test-rabbitmq4 check format bench bundle image clean
+.PHONY: help setup setup-run docs site demo simulate faults cluster up fuzz test test-quick test-rabbitmq4 test-server check format bench bundle image clean
 BIN := .venv/bin
+# One for each core. At least four, because tests often wait for servers, and at most eight, because they share those servers.
+TEST_PROCESSES ?= $(shell getconf _NPROCESSORS_ONLN | awk '{ print ($$1 < 4 ? 4 : $$1 > 8 ? 8 : $$1) }')
 
 help:  ## show this list
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/make \1\t\2/p' Makefile | expand -t 22
@@ -27,7 +29,7 @@ up: setup-run  ## start a local development site: RabbitMQ, workers, portal, con
 	@$(BIN)/pmp up
 
 test: setup  ## run all tests against a real RabbitMQ and PostgreSQL
-	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest --numprocesses 4 --dist loadfile --no-loadscope-reorder --durations 10
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest --numprocesses $(TEST_PROCESSES) --dist loadfile --no-loadscope-reorder --durations 10
 
 test-quick: setup  ## run the unit, conformance and clinical tests that need no server or browser
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest --serverless --numprocesses auto --maxprocesses 4 --dist loadfile $(addprefix tests/,unit conformance clinical)
@@ -35,7 +37,10 @@ test-quick: setup  ## run the unit, conformance and clinical tests that need no 
 test-rabbitmq4: setup  ## run the broker tests against RabbitMQ 4, unpacked from Debian 13
 	@PMP_PRIVATE_RABBITMQ=trixie $(BIN)/python -m pytest $(addprefix tests/integration/test_,topology.py doctor.py main_path.py recovery.py)
 
-check: setup  ## check code style, types and import rules
+test-server: setup  ## follow the operators' procedures on a Debian server with systemd; requires root
+	@$(BIN)/python -m tests.server $(ARGS)
+
+check: setup site  ## check code style, types, import rules and the links in the manual
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
 	@$(BIN)/mypy
@@ -48,6 +53,9 @@ format: setup  ## sort imports and format the code
 docs: setup  ## regenerate the tables in docs/ and the RabbitMQ definitions from the code
 	@$(BIN)/python -m docs.generate
 	@$(BIN)/python -m workers.broker.definitions deploy/rabbitmq
+
+site: setup  ## build the manual as a searchable site in build/site
+	@$(BIN)/python -m docs.site.build
 
 bench: setup  ## run the benchmarks and compare with similar libraries
 	@$(BIN)/python -m bench
