@@ -21,6 +21,7 @@ from handlers.operations.alert_help import HELP
 from handlers.program.policy import Policy
 from handlers.registry import handlers
 from handlers.sweeps import ChoreSweep, IntervalSweep, Sweep, sweeps
+from messages.asap.severities import CHECKS
 from messages.message import Message, kinds
 from messages.problems import problems
 from messages.rights import STANDINGS
@@ -208,6 +209,15 @@ def _refusals() -> str:
     )
 
 
+def _checks() -> str:
+    """Return the checks of pharmacy files. A placeholder in their texts, such as ``{field_name}``, is set in italics."""
+    rows = []
+    for check_id, check in CHECKS.items():
+        texts = [re.sub(r"\{(\w+)\}", r"*\1*", text) for text in (check.problem, check.what_to_do)]
+        rows.append((check_id, check.severity, *texts))
+    return _table(["check", "severity", "problem", "what to do"], rows)
+
+
 def _needs() -> str:
     """Return an entry for each need. People look for its name, so that is the heading."""
     entries = []
@@ -231,6 +241,7 @@ TABLES: dict[str, Callable[[], str]] = {
     "emails": _emails,
     "pages": _pages,
     "refusals": _refusals,
+    "checks": _checks,
 }
 
 if __name__ == "__main__":

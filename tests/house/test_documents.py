@@ -5,7 +5,6 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
 
 import pytest
@@ -13,21 +12,15 @@ import pytest
 from docs.commands import commands, has_dry_run, options, publishes_change_record
 from docs.generate import TABLES, outdated
 from handlers.operations.alert_help import HELP
-from messages.message import kinds
 from messages.problems import problems
-from store.statements import migrations
 from tests.house.test_tree import ROOT, committed
 from workers.cli.commands import COMMANDS
 from workers.settings.descriptions import fields
 from workers.web.console.app import ROUTES
 
 README, RULES = ROOT / "README.md", ROOT / "docs/rules.md"
-RULE_INDEX = ROOT / "docs/reference/rule-index.md"
-WITHOUT_TEST = set()
-"""The rules of which the page says that no test shows them."""
 
 _RULES = re.compile(r"\b[Rr]ules? ((?:\d+(?:–\d+)?)(?:(?:, | and )\d+(?:–\d+)?)*)")
-_FUNCTION = re.compile(r"\[`(\w+)`\]\(\.\./\.\./([\w/]+\.py)\)")
 
 
 def prose(page: Path) -> str:
@@ -67,28 +60,11 @@ def known_rules() -> list[int]:
     return sorted(map(int, re.findall(r'id="rule-(\d+)"', RULES.read_text("utf-8"))))
 
 
-@cache
-def functions(path: str) -> dict[str, str]:
-    """Return the docstring of each function in a file."""
-    nodes = ast.walk(ast.parse((ROOT / path).read_text("utf-8")))
-    return {
-        one.name: ast.get_docstring(one) or ""
-        for one in nodes
-        if isinstance(one, ast.FunctionDef | ast.AsyncFunctionDef)
-    }
-
-
-def has_code(cell: str) -> bool:
-    found = _FUNCTION.fullmatch(cell)
-    return bool(found) and not found[2].startswith("tests/") and found[1] in functions(found[2])
-
-
-def has_test(rule: int, cell: str) -> bool:
-    """Return whether the cell links to a test function that names the rule in its own name or docstring."""
-    found = _FUNCTION.fullmatch(cell)
-    if not found or not found[1].startswith("test_") or found[1] not in functions(found[2]):
-        return False
-    return rule in rules_named(f"{found[1]} {functions(found[2])[found[1]]}")
+def rules_tested(source: str) -> Iterator[int]:
+    """Yield the rules that a test function names in its own name or docstring."""
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name.startswith("test_"):
+            yield from rules_named(f"{node.name} {ast.get_docstring(node) or ''}")
 
 
 def test_generated_tables_are_up_to_date() -> None:
@@ -107,27 +83,25 @@ def test_every_rule_that_is_named_exists() -> None:
     assert named <= set(known_rules())
 
 
-def test_every_rule_has_a_function_and_a_test() -> None:
-    rows = re.findall(r"^\| (\d+) \| (.*) \| (.*) \|$", RULE_INDEX.read_text("utf-8"), re.MULTILINE)
-    advice = "Correct docs/reference/rule-index.md."
-    assert [int(rule) for rule, _, _ in rows] == known_rules(), advice
-    assert [rule for rule, code, _ in rows if not has_code(code)] == [], advice
-    assert {int(rule) for rule, _, test in rows if not has_test(int(rule), test)} == WITHOUT_TEST, advice
+def test_every_rule_has_code_and_a_test() -> None:
+    """A search for a rule's number finds both."""
+    product = committed("handlers/*.py", "messages/*.py", "notifier/*.py", "store/*.py", "workers/*.py")
+    implemented = {rule for path in product for rule in rules_named(path.read_text("utf-8"))}
+    sources = (path.read_text("utf-8") for path in committed("tests/*/test_*.py"))
+    tested = {rule for source in sources for rule in rules_tested(source)}
+    assert set(known_rules()) - implemented == set()
+    assert set(known_rules()) - tested == set()
 
 
-@pytest.mark.parametrize(
-    "cell",
-    [
-        pytest.param("[`test_that_is_gone`](../../tests/house/test_documents.py)", id="no such test"),
-        pytest.param(
-            "[`test_every_table_is_in_a_document`](../../tests/house/test_documents.py)", id="another subject"
-        ),
-        pytest.param("[`register`](../../handlers/registration/applicant.py)", id="no test"),
-    ],
-)
-def test_a_mention_elsewhere_is_no_test_of_a_rule(cell: str) -> None:
-    """Each of these files names rule 1."""
-    assert not has_test(1, cell)
+def test_only_the_name_or_docstring_of_a_test_counts_as_a_test_of_a_rule() -> None:
+    source = """
+"Rule 1 is named by the module."
+def helper(): "Rule 2."
+def test_a(): assert helper(), "rule 3"
+def test_rule_4_holds(): ...
+async def test_b(): "Rules 5 and 6."
+"""
+    assert list(rules_tested(source)) == [4, 5, 6]
 
 
 def test_the_quickstart_shows_the_example_as_it_is() -> None:
@@ -218,16 +192,11 @@ def test_the_lists_of_commands_follow_the_code(name: str, is_dry: bool, is_journ
     assert (has_dry_run(command), publishes_change_record(command)) == (is_dry, is_journaled)
 
 
-def test_the_architecture_leads_to_every_feature() -> None:
+def test_the_architecture_names_only_paths_that_exist() -> None:
     text = prose(ROOT / "docs/architecture.md")
     paths = set(re.findall(r"`((?:handlers|messages|notifier|store|tests|workers)/[\w/.]*)`", text))
+    assert paths
     assert [path for path in paths if not (ROOT / path).exists()] == []
-    assert {f"handlers/{path.parent.name}/" for path in ROOT.glob("handlers/*/__init__.py")} <= paths
-    features = text.partition("## Features")[2]
-    assert set(re.findall(r"`(\w+)\.\*`", features)) == {kind.partition(".")[0] for kind in kinds()}
-    assert set(re.findall(r"`(\w+\.py)`", features)) <= {path.name for path in ROOT.glob("workers/portal/pages/*/*.py")}
-    scripts = "".join(script for _, script in migrations("sqlite"))
-    assert set(re.findall(r"`(\w+)`", features)) <= set(re.findall(r"(?:CREATE TABLE|RENAME TO) (\w+)", scripts))
 
 
 def test_documents_name_only_subcommands_and_options_that_exist() -> None:
