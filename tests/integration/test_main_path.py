@@ -56,7 +56,7 @@ async def test_a_paused_queue_waits_in_the_broker(site: Site) -> None:
 
 async def test_every_sender_is_answered(site: Site) -> None:
     """The sender learns that a message was accepted, refused or waits. The emails are sent."""
-    process = await site.start()
+    process = await site.start("worker", "relay")  # After 7:00 AM, a scheduler may add the administrators' daily email.
     async with Publisher(site.amqp_url, app_id="portal") as portal:
         ticket, message_id = example_ticket("t1"), new_message_id()
         first = await portal.ask(ticket, message_id=message_id, timeout_seconds=20)
