@@ -8,10 +8,15 @@ from typing import Final
 
 from workers.portal.fields import Mistake
 
-_ASIDE: Final = re.compile(
-    r'\([^()]*\)|\[[^\[\]]*\]|(?<=\s)["“][^"“”]*["”]|^\d{1,2}:\d\d(?: ?[ap]m\b)?|\bdob:?$', re.IGNORECASE
+UNCLEAR_COLUMNS: Final = (
+    "It is unclear which columns have the name. Add a header row, such as “Last name, First name, DOB”."
 )
-"""A nickname or record number in brackets, the time before a name, or the label after it."""
+_ASIDE: Final = re.compile(
+    r'\([^()]*\)|\[[^\[\]]*\]|(?<=\s)["“][^"“”]*["”]|^\d{1,2}:\d\d(?: ?[ap]m\b)?|\bdob:?$'
+    r"|^\d{1,3}[.)] |\b\d{1,3} ?(?:y[./]?o|yrs?|y)\b\.?",
+    re.IGNORECASE,
+)
+"""A nickname or record number in brackets, the time or row number before a name, or the age or label after it."""
 _NOT_A_PATIENT: Final = re.compile(
     r"[fmux]|(fe)?male|[ap]m|dr\b.*|.*[ ,](md|np|aprn|pa-c|dds|dmd)|follow[- ]?up|new patient|(office|annual) visit|consult",
     re.IGNORECASE,
@@ -33,6 +38,11 @@ def is_name(cell: str) -> bool:
     return any(map(str.isalpha, text)) and not re.search(r"[\d@:/=<>]", text)
 
 
+def may_be_full_name(text: str) -> bool:
+    """Return whether a text has enough words for a first and a last name. "De La Cruz" does not."""
+    return sum(_normalize(word) not in _PARTICLES for word in text.split()) > 1
+
+
 def find_name(*, before: Sequence[str], after: Sequence[str]) -> tuple[str, str]:
     """Return the last and first name from the cells before the birth date or, if they have none, after it.
 
@@ -47,9 +57,7 @@ def find_name(*, before: Sequence[str], after: Sequence[str]) -> tuple[str, str]
     if len(with_comma) == 1:
         cells = with_comma
     if len(cells) > 2 or len(with_comma) > 1:
-        raise Mistake(
-            "It is unclear which columns have the name. Add a header row, such as “Last name, First name, DOB”."
-        )
+        raise Mistake(UNCLEAR_COLUMNS)
     return split_full_name(", ".join(cells))
 
 

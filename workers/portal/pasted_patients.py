@@ -9,7 +9,7 @@ import csv
 import io
 import re
 import unicodedata
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 from typing import Final
@@ -18,7 +18,7 @@ from pydantic import BaseModel, ValidationError
 
 from messages.history import Criteria
 from workers.portal.fields import Mistake
-from workers.portal.pasted_names import find_name, is_name, split_full_name
+from workers.portal.pasted_names import UNCLEAR_COLUMNS, find_name, is_name, may_be_full_name, split_full_name
 from workers.portal.text_input import parse_date_parts
 
 PATIENTS_MAX: Final = 100
@@ -92,6 +92,8 @@ def read_pasted_patients(text: str, today: date) -> list[PastedRow]:
         raise too_many
     if not rows:
         raise Mistake("The list has no patients. Paste one patient on each line.")
+    if columns is None:
+        rows = _reject_unclear_columns(rows, dict(table), text)
     return _reject_repeats(_reject_day_first(rows))
 
 
@@ -204,6 +206,23 @@ def _read_date(written: str, today: date) -> date:
         return date(*parts)
     except ValueError:
         raise Mistake(f"The date does not exist. The month comes before the day. {_DATE_ADVICE}") from None
+
+
+def _reject_unclear_columns(rows: list[PastedRow], cells: Mapping[int, list[str]], text: str) -> list[PastedRow]:
+    """Reject names from two columns if one of the columns mostly has full names, as in ``Ana Rivera | Knee pain``.
+
+    A search for the wrong name would report that the patient has no prescriptions.
+    """
+
+    def is_unclear(line: int, patient: Criteria) -> bool:
+        last, first = patient.last_name, patient.first_name
+        is_written_together = f"{last}, " in text or any(last in cell and first in cell for cell in cells[line])
+        return not is_written_together and (may_be_full_name(last) or may_be_full_name(first))
+
+    unclear = {row.line: is_unclear(row.line, row.patient) for row in rows if row.patient}
+    if 2 * sum(unclear.values()) <= len(unclear):
+        return rows
+    return [_reject(row, UNCLEAR_COLUMNS) if unclear.get(row.line) else row for row in rows]
 
 
 def _reject_day_first(rows: list[PastedRow]) -> list[PastedRow]:

@@ -29,6 +29,8 @@ def read(text):
         "6/16/26\t9:30 AM\tDr. Lee\tRivera, Ana\tF\t3/9/1971\t1/5/2026\tKnee pain",
         "3/9/1971;Rivera;Ana;Knee pain",
         "Rivera,Ana,19710309",
+        "12. Ana Rivera 3/9/1971",
+        "Rivera, Ana 55 y.o. 3/9/1971",
         "\ufeffSchedule for 6/16/2026\n\nTime,First Name,Middle,Last Name,Provider,D.O.B.\n9:30,Ana,Maria,Rivera,Lee,3.9.1971",
         'Provider\tPatient\tBirth date\tNote\n"Lee, Kim"\t"Rivera, Ana"\t3/9/1971 (55 y)\t"Two\nlines"',
         "Patient Name,DOB,Reason\nRivera, Ana,3/9/1971,Knee pain",
@@ -58,6 +60,8 @@ def test_names_keep_their_parts_and_a_stray_quotation_mark_hides_no_row():
         ("Rivera, 3/9/1971", "first and a last name"),
         ("4471, 3/9/1971", "No name"),
         ("Lee\tRivera\tAna\t3/9/1971", "header row"),
+        ("Ana Rivera\tRecheck\t3/9/1971", "header row"),
+        ("Recheck,Al Wu,1/2/1951\nRefill,Ana Rivera,3/9/1971", "header row"),
         (f"{'R' * 61}, Ana, 3/9/1971", "too long"),
         ("Last,First,DOB\nDe Leon,,3/9/1971", "first and a last name"),
         ("Name,DOB\nAna Rivera,26001", "could not be read"),
@@ -68,6 +72,20 @@ def test_names_keep_their_parts_and_a_stray_quotation_mark_hides_no_row():
 )
 def test_a_row_that_is_not_understood_names_the_cause(text, cause):
     assert cause in read(text)[-1]
+
+
+@pytest.mark.parametrize(
+    ("text", "last_name"),
+    [
+        ("Rivera Soto, Ana, 3/9/1971", "Rivera Soto"),
+        ("Rivera Soto,Ana\t3/9/1971", "Rivera Soto"),
+        ("Wu\tAl\t1/2/1951\nRivera Soto\tAna\t3/9/1971", "Rivera Soto"),
+        ("Last\tFirst\tDOB\nRivera Soto\tAna\t3/9/1971", "Rivera Soto"),
+        ("De La Cruz\tAna\t3/9/1971", "De La Cruz"),
+    ],
+)
+def test_a_last_name_of_several_words_is_not_taken_for_a_full_name(text, last_name):
+    assert read(text)[-1] == (last_name, "Ana", "1971-03-09")
 
 
 def test_a_hundred_patients_are_the_limit():
