@@ -68,12 +68,13 @@ FROM dispenser_numbers AS n JOIN error_closings AS c ON c.dispenser = n.number
 WHERE n.dispenser = :dispenser ORDER BY c.no DESC LIMIT :most
 
 -- name: errors_of_all
-SELECT min(e.no) AS mark, e.seq AS file, coalesce(s.file_name, '') AS file_name,
-    coalesce(s.transaction_control, '') AS "transaction", e.sender, e.dispenser AS number, e.problem,
-    count(*) AS errors, min(e.reported_on) AS reported_on
-FROM open_errors AS e LEFT JOIN submissions AS s ON s.seq = e.seq
-WHERE e.corrected_at IS NULL
-GROUP BY e.seq, s.file_name, s.transaction_control, e.sender, e.dispenser, e.problem
+-- With a join instead of the subqueries, PostgreSQL 17 reads all submissions.
+SELECT min(e.no) AS mark, e.seq AS file,
+    coalesce((SELECT file_name FROM submissions WHERE seq = e.seq LIMIT 1), '') AS file_name,
+    coalesce((SELECT transaction_control FROM submissions WHERE seq = e.seq LIMIT 1), '') AS "transaction",
+    e.sender, e.dispenser AS number, e.problem, count(*) AS errors, min(e.reported_on) AS reported_on
+FROM open_errors AS e WHERE e.corrected_at IS NULL
+GROUP BY e.seq, e.sender, e.dispenser, e.problem
 HAVING min(e.no) < :after ORDER BY mark DESC LIMIT :most
 
 -- name: errors_in_file

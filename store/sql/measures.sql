@@ -30,9 +30,11 @@ CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_
 WHERE d.state = 'active'
 
 -- name: unread
--- A record of these days that the projection has not read in its present version.
-SELECT seq FROM dispensations
-WHERE seq > :passed_seq AND filled_on >= :from_on AND (filled_on <= :last_on OR written_on <= :last_on)
+-- A record of these days that the projection has not read in its present version. The order makes PostgreSQL use the index.
+SELECT seq FROM (
+    SELECT seq FROM dispensations
+    WHERE seq > :passed_seq AND filled_on >= :from_on AND (filled_on <= :last_on OR written_on <= :last_on) ORDER BY seq LIMIT 1
+) AS first_unread
 UNION ALL
 SELECT d.seq FROM projection_late AS l CROSS JOIN dispensations AS d
 WHERE d.seq = l.seq AND d.filled_on >= :from_on AND (d.filled_on <= :last_on OR d.written_on <= :last_on)

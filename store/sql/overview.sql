@@ -47,7 +47,7 @@ WITH RECURSIVE senders (sender) AS (
     SELECT min(sender) FROM inbox
     UNION ALL SELECT (SELECT min(i.sender) FROM inbox i WHERE i.sender > s.sender) FROM senders s WHERE s.sender IS NOT NULL
 ), found (seq) AS (
-    SELECT i.seq FROM senders s JOIN inbox i ON i.sender = s.sender AND i.message_id = :message_id
+    SELECT (SELECT i.seq FROM inbox i WHERE i.sender = s.sender AND i.message_id = :message_id LIMIT 1) FROM senders s
     UNION SELECT l.seq FROM dead_letters l WHERE l.code = 'message_id_reused'
         AND substr(l.message_id, 1, length(CAST(:message_id AS TEXT)) + 1) = CAST(:message_id AS TEXT) || '#'
 )

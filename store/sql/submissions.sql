@@ -192,8 +192,8 @@ WHERE seq IN (SELECT value::bigint FROM jsonb_array_elements_text(CAST(:seqs AS 
 SELECT s.sender, count(*) AS files FROM submissions AS s
 WHERE s.received_at >= :since AND s.received_at < :until
   AND NOT EXISTS (SELECT 1 FROM outbox AS o WHERE o.seq = s.seq AND o.channel = 'mail')
-  AND NOT EXISTS (SELECT 1 FROM sender_contacts AS c WHERE c.sender = s.sender AND c.contact_email <> '')
-GROUP BY s.sender ORDER BY files DESC, s.sender
+GROUP BY s.sender HAVING coalesce((SELECT c.contact_email FROM sender_contacts AS c WHERE c.sender = s.sender), '') = ''
+ORDER BY files DESC, s.sender
 
 -- name: kept_out
 -- Check R21: The records that only the register keeps out, by pharmacy and sender.

@@ -47,7 +47,7 @@ SELECT DISTINCT patient_id AS patient_key FROM treatments WHERE patient_id > :af
 -- The next patients with records in a month, but without treatments.
 SELECT DISTINCT patient_key FROM patient_records
 WHERE month = :month AND patient_key > :after
-    AND NOT EXISTS (SELECT 1 FROM treatments WHERE patient_id = patient_records.patient_key)
+    AND (SELECT count(*) FROM treatments WHERE patient_id = patient_records.patient_key) = 0
 ORDER BY patient_key LIMIT :most
 
 -- name: count_by
