@@ -96,8 +96,16 @@ async def _own_fills(tx: Transaction) -> Sized:
 async def _nobody_by_name(tx: Transaction) -> Sized:
     (word,) = word_patterns("nobody")
     words = {"word_1": word, "word_2": "", "word_3": "", "word_4": ""}
+    filters = {"state": "", "unused_since": "", "approved_before": ""}
     return await tx.rows(
-        "lists_accounts.found", after=1 << 62, state="", typed="nobody", number="NOBODY", csp="NOBODY", most=21, **words
+        "lists_accounts.found",
+        after=1 << 62,
+        typed="nobody",
+        number="NOBODY",
+        csp="NOBODY",
+        most=21,
+        **words,
+        **filters,
     )
 
 
