@@ -7,7 +7,7 @@ that fails raises ``Refuse``, which becomes the reply to the request.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from types import MappingProxyType
 from typing import Any, Final, Literal, get_args
@@ -29,6 +29,8 @@ from store.accounts import accounts
 from store.contract import Row, Transaction
 from store.history import requests
 from store.registration import registrations
+from store.reviews import reviews
+from store.reviews.reviews import Numbers
 
 _REQUIRED_FIELDS: Final[Mapping[History, tuple[str, ...]]] = MappingProxyType(
     {
@@ -56,6 +58,14 @@ class Asker:
     sees: History | Literal["patient"]
     """The access level, or "patient" if an administrator makes the patient's own copy."""
     period: Period
+    numbers: Numbers | None = field(default=None, compare=False)
+    """The result of ``load_numbers``, if it is known already. Several steps of a search need it."""
+
+    async def load_numbers(self, tx: Transaction) -> Numbers:
+        """Return the DEA numbers and the NPI of the user, or of a delegate's supervisor."""
+        if self.numbers is not None:
+            return self.numbers
+        return await reviews.load_prescriber_numbers(tx, self.actor.acts_for)
 
     @property
     def audience(self) -> Audience:
@@ -81,7 +91,7 @@ async def check_may_ask(context: HandlerContext[HistoryRequested], *, checks_lim
             raise Refuse("field_missing", f"The field {name} is required for your role (rules 94–100).", field=name)
     _check_patient_details(context)
     period = await validate_request(context, last_day=message.date_of_death, checks_limit=checks_limit)
-    return Asker(actor, access_level, period)
+    return Asker(actor, access_level, period, await reviews.load_prescriber_numbers(context.tx, actor.acts_for))
 
 
 async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker:

@@ -203,8 +203,7 @@ async def record_review(
     """
     if not is_current_period(asker.period, context.today):
         return
-    numbers = await reviews.load_prescriber_numbers(context.tx, asker.actor.acts_for)
-    # ``numbers`` are the DEA numbers and National Provider Identifier of the user, or of a delegate's supervisor.
+    numbers = await asker.load_numbers(context.tx)
     # The "treating" audience is prescribers, pharmacists and their delegates.
     if asker.audience != "treating" or not list(numbers):
         return

@@ -179,7 +179,7 @@ async def _find_for_user(context: HandlerContext[HistoryRequested], asker: Asker
     if asker.sees != "treating" or request.animal or request.other_names or not (found.certain or listed_id):
         return found
     required = await find_required_matches(
-        context, asker.actor.acts_for, found.search, found.matches, certain=found.certain, listed_id=listed_id
+        context, asker, found.search, found.matches, certain=found.certain, listed_id=listed_id
     )
     if not required:
         return found

@@ -11,20 +11,21 @@ from datetime import timedelta
 from typing import Any
 
 from handlers.context import HandlerContext
+from handlers.history.permission import Asker
 from handlers.patients.matches import Match
 from handlers.patients.persons import LoadedPatient
 from handlers.patients.search import Search
 from handlers.reviews.attribution import attribute_rows
 from handlers.reviews.projection import read_patient_record
 from handlers.reviews.reminders import last_announced_due_date
-from store.reviews import reviews, treatments, work_lists
+from store.reviews import treatments, work_lists
 from store.reviews.reviews import Numbers
 from store.reviews.treatments import Treatment
 
 
 async def find_required_matches(
     context: HandlerContext[Any],
-    prescriber_id: str,
+    asker: Asker,
     search: Search,
     matches: Sequence[Match],
     *,
@@ -35,13 +36,14 @@ async def find_required_matches(
 
     Args:
         context: The message that is being handled.
-        prescriber_id: The user's account, or that of a delegate's supervisor.
+        asker: The prescriber, or a delegate.
         search: The search that found the matches.
         matches: Everyone whom the search found.
         certain: The matches whose report an ordinary search would return without asking.
         listed_id: The patient of the row from which the user started, if any.
     """
-    numbers = await reviews.load_prescriber_numbers(context.tx, prescriber_id)
+    prescriber_id = asker.actor.acts_for
+    numbers = await asker.load_numbers(context.tx)
     certain_ids = {search.known[match.patient_id].decided_id for match in certain}
     if listed_id is None:
         return await _keep_if_listed(context, search, certain, numbers)
@@ -82,10 +84,8 @@ async def _is_listed(context: HandlerContext[Any], patient_id: str, numbers: Num
         ):
             return True
     alerts_since = today - timedelta(days=context.policy.alert_window_days)
-    for number in numbers:
-        if await work_lists.has_alert(tx, patient_id, number, since=alerts_since):
-            return True
-    return False
+    alerted = await work_lists.list_alerted_prescribers(tx, patient_id, since=alerts_since)
+    return not alerted.isdisjoint(numbers)
 
 
 async def _was_required_today(context: HandlerContext[Any], matches: Iterable[Match], prescriber_id: str) -> bool:

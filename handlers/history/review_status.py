@@ -14,7 +14,7 @@ from handlers.patients.search import Search
 from handlers.reviews.treatments import apply_reviews
 from messages.history import Period
 from messages.history_report import ReviewStatus
-from store.reviews import reviews, work_lists
+from store.reviews import work_lists
 from store.reviews.reviews import Numbers
 
 _PAST_PERIOD: Final = ReviewStatus(
@@ -75,7 +75,11 @@ async def assess_report(
             return ReportReview(_OTHER_PATIENT, is_withheld=True)  # It would postpone the namesake's review.
     next_due_on = await _find_next_due_date(context, own_ids, numbers)
     status = ReviewStatus(is_complete=True, next_due_on=next_due_on)
-    return ReportReview(status, viewed_alerts=[(patient_id, number) for patient_id in own_ids for number in numbers])
+    viewed_alerts = []
+    for patient_id in own_ids:
+        unaware = await work_lists.list_prescribers_with_unviewed_alerts(context.tx, patient_id)
+        viewed_alerts += [(patient_id, number) for number in numbers if number in unaware]
+    return ReportReview(status, viewed_alerts=viewed_alerts)
 
 
 async def mark_alerts_viewed(context: HandlerContext[Any], review: ReportReview) -> None:
@@ -88,7 +92,7 @@ async def _load_numbers(context: HandlerContext[Any], asker: Asker) -> Numbers:
     """Return the numbers of the prescriber for whom the user reviews patients. Other users have none."""
     if asker.sees != "treating":
         return Numbers()
-    return await reviews.load_prescriber_numbers(context.tx, asker.actor.acts_for)
+    return await asker.load_numbers(context.tx)
 
 
 async def _find_next_due_date(

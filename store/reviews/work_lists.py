@@ -22,10 +22,15 @@ async def has_open_review(tx: Transaction, patient_id: str, prescriber: str, *, 
     return row is not None
 
 
-async def has_alert(tx: Transaction, patient_id: str, prescriber: str, *, since: date) -> bool:
-    """Return whether a clinical alert about this patient was raised or continued since a day."""
-    row = await tx.row("work_lists.has_alert", patient_id=patient_id, prescriber=prescriber, since=since.isoformat())
-    return row is not None
+async def list_alerted_prescribers(tx: Transaction, patient_id: str, *, since: date) -> set[str]:
+    """Return the prescriber numbers for which a clinical alert about this patient was raised or continued since a day."""
+    rows = await tx.rows("work_lists.alerted", patient_id=patient_id, since=since.isoformat())
+    return {row["prescriber"] for row in rows}
+
+
+async def list_prescribers_with_unviewed_alerts(tx: Transaction, patient_id: str) -> set[str]:
+    """Return the numbers of the prescribers who have not seen the report behind one of this patient's clinical alerts."""
+    return {row["prescriber"] for row in await tx.rows("work_lists.unviewed", patient_id=patient_id)}
 
 
 async def mark_alerts_viewed(tx: Transaction, patient_id: str, prescriber: str, *, today: date) -> None:

@@ -1,7 +1,9 @@
--- name: has_alert
--- Whether a patient is on a prescriber's list of clinical alerts. lists.alerts has the same condition.
-SELECT rule FROM clinical_alerts
-WHERE patient_id = :patient_id AND prescriber = :prescriber AND (raised_on >= :since OR continued_on >= :since) LIMIT 1
+-- name: alerted
+-- The prescribers who have a patient on their list of clinical alerts. lists.alerts has the same condition.
+SELECT prescriber FROM clinical_alerts WHERE patient_id = :patient_id AND (raised_on >= :since OR continued_on >= :since)
+
+-- name: unviewed
+SELECT prescriber FROM clinical_alerts WHERE patient_id = :patient_id AND viewed_on < noticed_on
 
 -- name: view_alerts
 UPDATE clinical_alerts SET viewed_on = :today WHERE patient_id = :patient_id AND prescriber = :prescriber AND viewed_on < noticed_on
