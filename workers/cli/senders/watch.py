@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import sys
 import time
 from contextlib import redirect_stdout
 from pathlib import Path
@@ -55,6 +56,7 @@ async def send_new_files(
                 if problem not in previous_problems:
                     print_notice(problem)
         previous_problems = set(problems)
+        sys.stdout.flush()  # Output to a log file would otherwise stay in the buffer for days.
         await asyncio.sleep(_LOOK_SECONDS)
 
 
