@@ -22,6 +22,7 @@ from typing import Final, NamedTuple
 import structlog
 from nacl.exceptions import CryptoError
 from nacl.secret import SecretBox
+from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from workers.portal.cookies import BrowserSecret
 from workers.portal.site import Site
@@ -100,6 +101,8 @@ class SessionCache:
     def _path(self, name: str, quota: _Share) -> Path:
         return self._folder / (self.secret.derive("shelf file", name).hex()[:32] + quota.suffix)
 
+    # Meanwhile, the sweep may remove the empty folder, or another request may evict the temporary file.
+    @retry(retry=retry_if_exception_type(FileNotFoundError), stop=stop_after_attempt(3), reraise=True)
     def _write(self, name: str, content: bytes, quota: _Share) -> bool:
         """Write an entry atomically. Return False if it is too large."""
         encrypted = self._box.encrypt(zlib.compress(content))
