@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import date, timedelta
@@ -36,21 +36,27 @@ async def record_coverage(submissions: Sequence[DispenserSubmission]) -> None:
     if not submissions:
         return
     tx = submissions[0].context.tx
-    fills: Counter[tuple[str, date]] = Counter()
+    fills: dict[tuple[str, date], int] = defaultdict(int)
     by_dispenser: dict[str, list[DispenserSubmission]] = defaultdict(list)
+    periods_by_dispenser: dict[str, list[Period]] = defaultdict(list)
     for submission in submissions:
-        key = submission.dispenser.dispenser
+        key, received_on = submission.dispenser.dispenser, submission.context.received_on
         by_dispenser[key].append(submission)
-        fills.update({(key, day): 0 for day in _list_past_days(submission)})
-        fills.update({(key, day): count for day, count in submission.reported.new_fills.items()})
+        periods_by_dispenser[key] += _list_periods_without_records(submission, received_on)
+        for day in submission.reported.dispensed_on:
+            if day <= received_on:  # A date sold may lie in the future.
+                periods_by_dispenser[key].append((day, day))
+                fills.setdefault((key, day), 0)
+        for day, count in submission.reported.new_fills.items():
+            fills[key, day] += count
     await reported_days.add(tx, fills)
 
-    irregular = [key for key, own_submissions in by_dispenser.items() if _may_change_gaps(own_submissions)]
+    irregular = [key for key, periods in periods_by_dispenser.items() if _may_change_gaps(by_dispenser[key], periods)]
     histories = await dispensers.lock_histories(tx, irregular)
     reports = []
     for key, own_submissions in by_dispenser.items():
         context, dispenser = own_submissions[-1].context, own_submissions[-1].dispenser
-        periods = [period for submission in own_submissions for period in _list_periods(submission)]
+        periods = periods_by_dispenser[key]
         covered_to = max((last_day for _, last_day in periods), default=date.min)
         if history := histories.get(key):
             gaps = _find_gaps(history, covered_to, periods, context.policy, seq=context.seq)
@@ -74,31 +80,26 @@ def has_outdated_gaps(history: OverdueDispenser, today: date, policy: Policy) ->
     return _assign_open_error(history, gaps, today, policy) != list(history.gaps)
 
 
-def _list_past_days(submission: DispenserSubmission) -> list[date]:
-    """Return the days of the accepted records, without any date sold that lies in the future."""
-    return [day for day in submission.reported.dispensed_on if day <= submission.context.received_on]
-
-
-def _list_periods(submission: DispenserSubmission) -> list[Period]:
-    """Return everything that a submission reports, up to the day of its receipt."""
-    reported, received_on = submission.reported, submission.context.received_on
-    periods = [(day, day) for day in _list_past_days(submission)]
+def _list_periods_without_records(submission: DispenserSubmission, received_on: date) -> list[Period]:
+    """Return the periods of a submission's zero reports, up to the day of its receipt, and a veterinarian's week."""
+    reported = submission.reported
+    periods = [(first, min(last, received_on)) for first, last in reported.zero_periods if first <= received_on]
     if reported.is_routine and submission.dispenser.kind == "veterinarian":
         # A timely submission reports its whole week, and a late one only its own day.
         previous_on = date.fromisoformat(submission.dispenser.covered_to)
         is_on_time = previous_on < reported.made_on <= due_on("veterinarian", previous_on, submission.context.policy)
         periods.append((previous_on if is_on_time else reported.made_on, reported.made_on))
-    return periods + [(first, min(last, received_on)) for first, last in reported.zero_periods if first <= received_on]
+    return periods
 
 
-def _may_change_gaps(submissions: Sequence[DispenserSubmission]) -> bool:
+def _may_change_gaps(submissions: Sequence[DispenserSubmission], periods: Sequence[Period]) -> bool:
     """Return whether one dispenser's submissions leave out a day, or may report a day that was left out before."""
     # A gap that another transaction stores at this moment would notice our records later, but not our zero report.
     if any(submission.reported.zero_periods for submission in submissions):
         return True
     dispenser = submissions[0].dispenser
     covered_to = reached = date.fromisoformat(dispenser.covered_to)
-    for first_day, last_day in sorted(period for submission in submissions for period in _list_periods(submission)):
+    for first_day, last_day in sorted(periods):
         if first_day > reached + _DAY or (dispenser.has_gaps and first_day < covered_to):
             return True
         reached = max(reached, last_day)

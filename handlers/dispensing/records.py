@@ -5,7 +5,7 @@ A record's status is new, revise or void. The verdict in the reply says what hap
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from datetime import date
@@ -240,15 +240,15 @@ def _list_reported_days(records: Sequence[CheckedRecord], stored_seqs: Container
             groups[record.dispenser.dispenser, record.made_on].append(record)
     parts = []
     for (_, made_on), group in groups.items():
-        fills = [record for record in group if record.context.message.status != "void"]
-        days = {record.content.filled_on for record in fills} | {record.dispensed_on for record in fills}
-        stored = Counter(record.content.filled_on for record in fills if record.context.seq in stored_seqs)
-        reported = ReportedDays(
-            made_on,
-            dispensed_on=frozenset(map(date.fromisoformat, days)),
-            is_routine=bool(stored),
-            new_fills={date.fromisoformat(day): count for day, count in stored.items()},
-        )
+        days: set[date] = set()
+        new_fills: dict[date, int] = {}
+        for record in group:
+            if record.context.message.status != "void":
+                filled_on = date.fromisoformat(record.content.filled_on)
+                days |= {filled_on, date.fromisoformat(record.dispensed_on)}
+                if record.context.seq in stored_seqs:
+                    new_fills[filled_on] = new_fills.get(filled_on, 0) + 1
+        reported = ReportedDays(made_on, frozenset(days), is_routine=bool(new_fills), new_fills=new_fills)
         assert group[-1].dispenser is not None
         parts.append(DispenserSubmission(group[-1].context, group[-1].dispenser, reported))
     return parts

@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
+from functools import lru_cache
 from typing import Final, Literal, NamedTuple
 
 from messages.message import normalize_address
@@ -371,8 +372,13 @@ async def read_with_periods(
 def _read_dispenser(row: Row, exemptions: Sequence[Exemption], *, has_gaps: bool = False) -> Dispenser:
     """Build a dispenser from a row. The queries do not select the phone number, so it is left empty."""
     json_columns = {
-        name: tuple(json.loads(row[name])) for name in ("submitters", "further_contacts", "closed_weekdays")
+        name: _read_json_list(row[name]) for name in ("submitters", "further_contacts", "closed_weekdays")
     }
     return build_from_row(
         Dispenser, row, **json_columns, contact_phone="", exemptions=tuple(exemptions), has_gaps=has_gaps
     )
+
+
+@lru_cache(maxsize=256)  # Most lists are empty, or name one of a few gateways.
+def _read_json_list(text: str) -> tuple[str | int, ...]:
+    return tuple(json.loads(text))
