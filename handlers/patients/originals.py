@@ -47,7 +47,7 @@ def read_ingredients(text: str) -> list[Original]:
     for segment in _split_segments(text):
         segment_name, *values = segment
         if segment_name == "CDI" and "".join(values).strip(BLANKS):
-            readers.append(partial(_read_segment_field, segment))
+            readers.append(partial(_read_asap_field, {segment_name: segment}))
     return readers
 
 
@@ -102,13 +102,10 @@ def _split_field_id(field: str) -> tuple[str, int]:
 
 
 def _read_asap_field(segments_by_name: Mapping[str, Sequence[str]], field: str) -> str:
-    segment_name, _position = _split_field_id(field)
-    return _read_segment_field(segments_by_name.get(segment_name, ()), field)
-
-
-def _read_segment_field(segment: Sequence[str], field: str) -> str:
-    _segment_name, position = _split_field_id(field)
-    return normalize_value(field, segment[position].strip()) if position < len(segment) else ""
+    segment_name, position = _split_field_id(field)
+    segment = segments_by_name.get(segment_name, ())
+    text = segment[position].strip() if position < len(segment) else ""
+    return text and normalize_value(field, text)
 
 
 def _read_json_ingredient_field(ingredient: Mapping[str, Any], field: str) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
@@ -27,6 +27,8 @@ class Actor:
     """The supervisor's account ID for a delegate, and the user's own ID for anyone else."""
     linked_since: datetime | None = None
     """For a delegate, when the link to the supervisor began."""
+    name: str = field(default="", compare=False)
+    """The user's first and last name, if the account was loaded."""
 
 
 async def require_active_account(context: AnyContext, account_id: str, *, field: str) -> Account:
@@ -53,10 +55,11 @@ async def resolve_actor(context: AnyContext, account_id: str, on_behalf_of: str 
     """Return who acts and on whose behalf. Refuse a delegate who is not linked to that supervisor (rules 7, 23)."""
     account = await require_active_account(context, account_id, field=field)
     role = context.programme.roles.named(account.role)
+    name = f"{account.first_name} {account.last_name}"
     if not role.is_delegate:
         if on_behalf_of not in (None, account_id):
             raise Refuse("not_a_delegate", "Only a delegate can act on behalf of another user.", field="on_behalf_of")
-        return Actor(account_id, role, acts_for=account_id)
+        return Actor(account_id, role, acts_for=account_id, name=name)
     if on_behalf_of is None:
         raise Refuse(
             "supervisor_missing",
@@ -71,7 +74,7 @@ async def resolve_actor(context: AnyContext, account_id: str, on_behalf_of: str 
             "This delegate is not authorized to act on behalf of this supervisor (rules 7, 23).",
             field="on_behalf_of",
         )
-    return Actor(account_id, role, acts_for=on_behalf_of, linked_since=linked_since)
+    return Actor(account_id, role, acts_for=on_behalf_of, linked_since=linked_since, name=name)
 
 
 async def has_full_access(tx: Transaction, account_id: str, role: Role) -> bool:
