@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
@@ -18,7 +18,13 @@ from handlers.history.answers import sealed_answer, store_reply, validate_reply_
 from handlers.history.completeness import assess_completeness
 from handlers.history.permission import Asker, build_limit_refusal, check_may_ask, check_may_copy, find_search_limit_end
 from handlers.history.release import release, release_again
-from handlers.history.required import find_required_matches
+from handlers.history.requested_patient import (
+    SearchResult,
+    find_patient,
+    find_patient_for_user,
+    read_requested_animal,
+    read_searched_names,
+)
 from handlers.history.review_status import assess_report, assess_search_without_report
 from handlers.history.searched_names import count_searched_names, find_names_without_fills
 from handlers.outcomes import Done, Refuse
@@ -77,19 +83,6 @@ Candidates = Mapping[str, ListedPerson]
 """The candidates from which the user may choose, by patient ID."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Found:
-    """The result of a search."""
-
-    search: Search
-    matches: Sequence[Match]
-    """Everyone whom the user may mean."""
-    certain: Sequence[Match]
-    """The matches that make up the report. There are none if the user must choose."""
-    is_required: bool = False
-    """Whether the matches are on the prescriber's own list of due reviews or clinical alerts."""
-
-
 @handles(HistoryRequested, reply=ReplyPolicy.private(sealed_answer), check_repeat=check_launch)
 async def requested(context: HandlerContext[HistoryRequested]) -> Done:
     """Answer a request at once, or let an investigator's request wait for an administrator (rules 81, 96)."""
@@ -111,7 +104,7 @@ async def requested(context: HandlerContext[HistoryRequested]) -> Done:
     except Refuse as refusal:
         raise await record_refused_query(context, refusal, message.requester, message.on_behalf_of) from None
     # Only the search shows whether this is required work, which the limit must not block. Nothing is stored yet.
-    found = None if existing or asker.sees == "investigator" else await _find_for_user(context, asker, draft)
+    found = None if existing or asker.sees == "investigator" else await find_patient_for_user(context, asker, draft)
     request = existing or replace(draft, is_required=found is not None and found.is_required)
     if not request.is_required and (retry_at := await find_search_limit_end(context)):
         return await _stop_at_limit(context, retry_at)
@@ -158,54 +151,21 @@ async def copy_requested(context: HandlerContext[HistoryCopyRequested]) -> Done:
 
 async def search_and_reply(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:
     """Search for the patient of a request, and reply with a report, a list of candidates, or no data (rules 82, 83, 87)."""
-    return await _reply(context, asker, request, await _find(context, asker, request))
+    return await _reply(context, asker, request, await find_patient(context, asker, request))
 
 
-async def _find(context: HandlerContext[Any], asker: Asker, request: Request) -> _Found:
-    """Search for the patient of a request, without changing anything."""
-    search = Search(context.tx)
-    matches = await search.find_by_names(_read_searched_names(request), _read_requested_animal(request, asker))
-    exact = [match for match in matches if match.is_exact]
-    # Two exact matches count as one patient if they are separate only because one of them lacks the sex.
-    is_one_patient = len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact))
-    return _Found(search, matches, certain=exact if is_one_patient else ())
-
-
-async def _find_for_user(context: HandlerContext[HistoryRequested], asker: Asker, request: Request) -> _Found:
-    """Search like ``_find``, but keep only the prescriber's own patient if the report is required work (rule 105)."""
-    found = await _find(context, asker, request)
-    listed_id = context.message.patient_id
-    # Additional names are searches for anybody, so a listed patient among them does not lift the limit.
-    if asker.sees != "treating" or request.animal or request.other_names or not (found.certain or listed_id):
-        return found
-    required = await find_required_matches(
-        context, asker, found.search, found.matches, certain=found.certain, listed_id=listed_id
-    )
-    if not required:
-        return found
-    is_one_patient = len(required) == 1 or required == found.certain
-    return _Found(found.search, required, certain=required if is_one_patient else (), is_required=True)
-
-
-async def _reply(context: HandlerContext[Any], asker: Asker, request: Request, found: _Found) -> Done:
+async def _reply(context: HandlerContext[Any], asker: Asker, request: Request, found: SearchResult) -> Done:
     search, matches = found.search, found.matches
     await _propose_namesakes(context, search, matches)
     if found.certain:
         patient_ids = [match.patient_id for match in found.certain]
         return await _answer_with_report(context, asker, request, search, patient_ids)
-    if _read_requested_animal(request, asker) is None and not found.is_required:
-        names = _read_searched_names(request)
+    if read_requested_animal(request, asker) is None and not found.is_required:
+        names = read_searched_names(request)
         await _count_search_without_patient(context, asker, search, names, matches)
         if not any(match.is_exact for match in matches):
             matches = [*await _find_animals_named_alike(search, names[0]), *matches]
     return await _answer_without_report(context, asker, request, search, matches)
-
-
-def _read_searched_names(request: Request) -> list[Criteria]:
-    """Return the criteria of a request, and then the same criteria under each additional name."""
-    criteria = Criteria.model_validate_json(request.criteria)
-    other_names = [criteria.model_copy(update=name) for name in json.loads(request.other_names or "[]")]
-    return [criteria, *other_names]
 
 
 async def _count_search_without_patient(
@@ -222,7 +182,7 @@ async def _count_names_beside_report(
     context: HandlerContext[Any], asker: Asker, request: Request, search: Search
 ) -> None:
     """Count the names without fills in a search under several names. The pharmacy may report any of them (rule 106)."""
-    names = _read_searched_names(request)
+    names = read_searched_names(request)
     matches = await search.find_by_names(names, animal=None)
     if search.is_complete:
         await count_searched_names(context, asker, await find_names_without_fills(search, names, matches))
@@ -270,7 +230,7 @@ async def _answer_no_data(
     context: HandlerContext[Any], asker: Asker, request: Request, search: Search, complete_to: datetime | None
 ) -> Done:
     criteria = Criteria.model_validate_json(request.criteria)
-    animal = _read_requested_animal(request, asker)
+    animal = read_requested_animal(request, asker)
     if complete_to:
         text = _ADVICE["none-yet"]
     elif animal is None:
@@ -315,13 +275,6 @@ def _serialize_other_names(message: HistoryRequested, asker: Asker) -> str:
             field="other_names",
         )
     return json.dumps([name.model_dump() for name in message.other_names])
-
-
-def _read_requested_animal(request: Request, asker: Asker) -> Animal | None:
-    """Return the animal that a request asks for. A veterinarian always asks for one."""
-    if request.animal:
-        return Animal.model_validate_json(request.animal)
-    return Animal() if asker.sees == "animals" else None
 
 
 async def _propose_namesakes(context: HandlerContext[Any], search: Search, matches: Iterable[Match]) -> None:

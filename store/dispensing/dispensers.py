@@ -371,9 +371,7 @@ async def read_with_periods(
 
 def _read_dispenser(row: Row, exemptions: Sequence[Exemption], *, has_gaps: bool = False) -> Dispenser:
     """Build a dispenser from a row. The queries do not select the phone number, so it is left empty."""
-    json_columns = {
-        name: _read_json_list(row[name]) for name in ("submitters", "further_contacts", "closed_weekdays")
-    }
+    json_columns = {name: _read_json_list(row[name]) for name in ("submitters", "further_contacts", "closed_weekdays")}
     return build_from_row(
         Dispenser, row, **json_columns, contact_phone="", exemptions=tuple(exemptions), has_gaps=has_gaps
     )

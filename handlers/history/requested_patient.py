@@ -1,0 +1,71 @@
+"""Find the patient whom a request for a report means (rules 82, 105)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from handlers.context import HandlerContext
+from handlers.history.permission import Asker
+from handlers.history.required import find_required_matches
+from handlers.patients.matches import Match
+from handlers.patients.search import Search
+from messages.history import Animal, Criteria, HistoryRequested
+from store.history.requests import Request
+
+
+@dataclass(frozen=True, slots=True)
+class SearchResult:
+    """The result of a search."""
+
+    search: Search
+    matches: Sequence[Match]
+    """Everyone whom the user may mean."""
+    certain: Sequence[Match]
+    """The matches that make up the report. There are none if the user must choose."""
+    is_required: bool = False
+    """Whether the matches are on the prescriber's own list of due reviews or clinical alerts."""
+
+
+async def find_patient(context: HandlerContext[Any], asker: Asker, request: Request) -> SearchResult:
+    """Search for the patient of a request, without changing anything."""
+    search = Search(context.tx)
+    matches = await search.find_by_names(read_searched_names(request), read_requested_animal(request, asker))
+    exact = [match for match in matches if match.is_exact]
+    # Two exact matches count as one patient if they are separate only because one of them lacks the sex.
+    is_one_patient = len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact))
+    return SearchResult(search, matches, certain=exact if is_one_patient else ())
+
+
+async def find_patient_for_user(
+    context: HandlerContext[HistoryRequested], asker: Asker, request: Request
+) -> SearchResult:
+    """Search like ``find_patient``, but keep only the prescriber's own patient if the report is required work (rule 105)."""
+    found = await find_patient(context, asker, request)
+    listed_id = context.message.patient_id
+    # Additional names are searches for anybody, so a listed patient among them does not lift the limit.
+    if asker.sees != "treating" or request.animal or request.other_names or not (found.certain or listed_id):
+        return found
+    required = await find_required_matches(
+        context, asker, found.search, found.matches, certain=found.certain, listed_id=listed_id
+    )
+    if not required:
+        return found
+    is_one_patient = len(required) == 1 or required == found.certain
+    return SearchResult(found.search, required, certain=required if is_one_patient else (), is_required=True)
+
+
+def read_searched_names(request: Request) -> list[Criteria]:
+    """Return the criteria of a request, and then the same criteria under each additional name."""
+    criteria = Criteria.model_validate_json(request.criteria)
+    other_names = [criteria.model_copy(update=name) for name in json.loads(request.other_names or "[]")]
+    return [criteria, *other_names]
+
+
+def read_requested_animal(request: Request, asker: Asker) -> Animal | None:
+    """Return the animal that a request asks for. A veterinarian always asks for one."""
+    if request.animal:
+        return Animal.model_validate_json(request.animal)
+    return Animal() if asker.sees == "animals" else None
