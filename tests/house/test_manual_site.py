@@ -5,7 +5,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from playwright.async_api import async_playwright
+from playwright.async_api import async_playwright, expect
 
 from docs.site.build import ROOT, SiteError, build_site
 from tests.helpers.console import chromium
@@ -85,3 +85,13 @@ async def test_the_search_takes_a_question_and_needs_no_server(built_site: Path)
         await page.get_by_role("option", name="Restore: pmp & more").click()
         await page.wait_for_url(re.compile(r"guide\.html.*#restore-pmp--more"))
     assert {url.partition(":")[0] for url in requested} == {"file"}
+
+
+@pytest.mark.tool
+async def test_the_colors_follow_the_browser_after_the_first_visit_too(built_site: Path) -> None:
+    async with async_playwright() as playwright, await playwright.chromium.launch(**chromium()) as browser:
+        page = await browser.new_page(offline=True)
+        for preference, scheme in (("light", "default"), ("dark", "slate"), ("light", "default")):
+            await page.emulate_media(color_scheme=preference)
+            await page.goto((built_site / "index.html").as_uri())
+            await expect(page.locator("body")).to_have_attribute("data-md-color-scheme", scheme)
