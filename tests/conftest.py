@@ -47,6 +47,7 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
 gc.set_threshold(50_000)
 # Erlang's schedulers would spin while they wait, on the cores that the tests need.
 os.environ.setdefault("ERL_FLAGS", "+S 1:1 +SDcpu 1:1 +sbwt none +sbwtdcpu none +sbwtdio none")
+os.environ.pop("PYTHONUNBUFFERED", None)  # It would hide output that a command forgets to flush.
 
 # Machines may be slow, so no example has a time limit. `pytest --hypothesis-profile long` searches 40 times longer.
 for name, examples in (("short", 50), ("long", 2000)):
