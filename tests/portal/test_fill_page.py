@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import timedelta
 
 import pytest
@@ -211,7 +212,7 @@ async def test_an_open_error_fills_in_the_form_that_ends_it(portal):
     await page.open("/reports")
     await page.press("Re-enter this prescription for prescription 7001")
     assert (page.value("Prescription number"), page.value("Owner's last name")) == ("7001", "")
-    assert "7001" not in str(page.response.url)
+    assert not re.search(r"\b7001\b", str(page.response.url))  # A random ID may contain these digits.
     rest = {
         label: text for label, text in practice.answers.items() if label not in ("Prescription number", "Date filled")
     }
