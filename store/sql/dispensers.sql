@@ -35,11 +35,13 @@ FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
 WHERE n.number IN (SELECT value FROM json_each(:numbers))
 
 -- name: among postgres
+-- The planner expects 100 numbers, for which a join would read a small state's whole register. OFFSET 0 keeps the index lookups.
 SELECT n.number, d.dispenser, d.name, d.kind, d.facility, d.dea, d.npi, d.ncpdp, d.contact_email, d.submitters,
     d.further_contacts, d.covered_to, d.closed_weekdays,
     (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) AS gaps
-FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
-WHERE n.number IN (SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))
+FROM (SELECT DISTINCT value FROM jsonb_array_elements_text(CAST(:numbers AS jsonb))) AS asked
+CROSS JOIN LATERAL (SELECT number, dispenser FROM dispenser_numbers WHERE number = asked.value OFFSET 0) AS n
+CROSS JOIN LATERAL (SELECT * FROM dispensers WHERE dispenser = n.dispenser OFFSET 0) AS d
 
 -- name: closed_by
 SELECT d.dispenser FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
@@ -179,10 +181,11 @@ WHERE n.number IN (SELECT value FROM json_each(:numbers))
 
 -- name: incomplete postgres
 SELECT n.number, d.dispenser, d.name, d.kind, d.dea, d.npi, d.ncpdp, d.contact_email, d.contact_phone, d.covered_to, d.closed_on
-FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
-WHERE n.number IN (SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))
-    AND (((d.closed_on IS NULL OR d.covered_to < d.closed_on) AND d.covered_to <= :covered_to)
-        OR (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) > 0)
+FROM (SELECT DISTINCT value FROM jsonb_array_elements_text(CAST(:numbers AS jsonb))) AS asked
+CROSS JOIN LATERAL (SELECT number, dispenser FROM dispenser_numbers WHERE number = asked.value OFFSET 0) AS n
+CROSS JOIN LATERAL (SELECT * FROM dispensers WHERE dispenser = n.dispenser OFFSET 0) AS d
+WHERE ((d.closed_on IS NULL OR d.covered_to < d.closed_on) AND d.covered_to <= :covered_to)
+    OR (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) > 0
 
 -- name: closed_weekdays sqlite
 SELECT dispenser, closed_weekdays FROM dispensers WHERE dispenser IN (SELECT value FROM json_each(:dispensers))

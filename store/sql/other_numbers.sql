@@ -8,8 +8,8 @@ WHERE own.number = asked.value AND other.dispenser = own.dispenser AND other.num
 -- name: in_use postgres
 SELECT own.number, other.number AS other_number
 FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)) AS asked(value)
-JOIN dispenser_numbers AS own ON own.number = asked.value
-JOIN dispenser_numbers AS other ON other.dispenser = own.dispenser AND other.number <> own.number
+CROSS JOIN LATERAL (SELECT number, dispenser FROM dispenser_numbers WHERE number = asked.value OFFSET 0) AS own
+CROSS JOIN LATERAL (SELECT number FROM dispenser_numbers WHERE dispenser = own.dispenser AND number <> own.number OFFSET 0) AS other
 CROSS JOIN LATERAL (SELECT 1 FROM dispensations WHERE dispensations.dispenser = other.number LIMIT 1) AS used
 
 -- name: copy
