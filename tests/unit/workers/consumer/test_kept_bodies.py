@@ -75,7 +75,7 @@ async def test_a_replayed_letter_is_opened_for_its_turn(bench: Bench) -> None:
             tx, 1, operator=Operator("sam"), reason="allowed now", now=bench.clock.now, gives_up_at=end
         )
     )
-    assert b"t1" not in bench.counted.rows("SELECT body FROM deferred")[0][0]
+    assert b"ticket_id" not in bench.counted.rows("SELECT body FROM deferred")[0][0]
     await bench.run_deferred(seconds=1)
     assert bench.counted.tickets() == ["t1"]
 
