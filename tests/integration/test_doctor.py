@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import ExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
 from itertools import repeat
+from unittest.mock import AsyncMock
 from urllib.parse import urlsplit, urlunsplit
 
 import aio_pika
@@ -21,6 +22,7 @@ from workers.broker.declare import declare
 from workers.broker.doctor import Examination, examine, refuse_to_start
 from workers.broker.findings import Finding, Severity
 from workers.broker.management import Management, parse_vhost
+from workers.broker.snapshot import QueueState
 from workers.broker.topology import DEAD, EVENTS, FILES, INBOUND, UNROUTED, plan_topology
 from workers.local.rabbitmq import Broker
 
@@ -31,7 +33,7 @@ FAULT: Severity = "fault"
 WARNING: Severity = "warning"
 SETTLED = Examination()
 AT_ONCE = Examination(settle_seconds=0.0)
-WITHIN_SECONDS = 30.0
+STATISTICS_SECONDS = 120.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +46,20 @@ class Site:
 
     async def examined(self, examination: Examination = SETTLED) -> list[Finding]:
         return await examine(PLAN, self.amqp_url, self.management, examination)
+
+    async def statistics(self, condition) -> tuple[QueueState, ...]:
+        """Wait until the queues, by name, meet the condition, and return them."""
+        async with asyncio.timeout(STATISTICS_SECONDS):
+            while True:
+                queues = await self.management.queues()
+                if condition({queue.name: queue for queue in queues}):
+                    return queues
+                await asyncio.sleep(0.5)
+
+    async def freeze_statistics(self, monkeypatch) -> None:
+        """Let the statistics of every queue appear, and then stop changing, as on an overloaded broker."""
+        frozen = await self.statistics(lambda queues: all(queue.is_policy_known for queue in queues.values()))
+        monkeypatch.setattr(Management, "queues", AsyncMock(return_value=frozen))
 
     async def policy(self, name: str, *without: str, **keys: str | int) -> None:
         """Set the planned policy with this name, but change these keys (``_`` for ``-``)."""
@@ -118,6 +134,12 @@ async def foreign_binding(site: Site) -> None:
     await site.bound("tap", INBOUND, "#")
 
 
+async def operator_policy(site: Site) -> None:
+    """Only a queue's statistics name its operator policy, so this waits for them."""
+    await site.rival(1, "operator-policies", max_length=10)
+    await site.statistics(lambda queues: queues[MAIL].operator_policy)
+
+
 async def exchange_of_another_type(site: Site) -> None:
     await site.channel.exchange_delete(EVENTS)
     await site.channel.declare_exchange(EVENTS, "direct", durable=True)
@@ -160,7 +182,7 @@ BROKEN: list[tuple[Break, str, str, Severity]] = [
     (lambda s: s.rival(2000, max_length=10), "policy.overridden", MAIL, LOSES),
     (lambda s: s.rival(TIE, max_length=10), "policy.tie", MAIL, LOSES),
     (lambda s: s.policy(MAIL, max_length_bytes=1_000_000), "policy.changed", MAIL, WARNING),
-    (lambda s: s.rival(1, "operator-policies", max_length=10), "operator_policy.tightens", MAIL, FAULT),
+    (operator_policy, "operator_policy.tightens", MAIL, FAULT),
     # limits
     (lambda s: s.policy(MAIL, "delivery-limit"), "delivery_limit.absent", MAIL, FAULT),
     (lambda s: s.policy(MAIL, delivery_limit=2), "delivery_limit.low", MAIL, FAULT),
@@ -229,6 +251,38 @@ async def test_the_planned_topology_is_good(site: Site) -> None:
     refuse_to_start(findings)
 
 
+async def test_outdated_statistics_do_not_hide_a_harmful_policy(site: Site, monkeypatch) -> None:
+    await site.freeze_statistics(monkeypatch)
+    await site.policy(DEAD, dead_letter_exchange=DEAD)
+    await site.without_policy(MAIL)
+    findings = await site.examined(AT_ONCE)
+    assert named(findings, "dead_letter.cycle", DEAD).severity == LOSES
+    assert named(findings, "policy.missing", MAIL).severity == LOSES
+    await site.rival(2000, max_length=10)
+    assert named(await site.examined(AT_ONCE), "policy.overridden", RECORDS).severity == LOSES
+
+
+async def test_outdated_statistics_do_not_fault_a_repaired_policy(site: Site, monkeypatch) -> None:
+    await site.without_policy(MAIL)
+    await operator_policy(site)
+    await site.freeze_statistics(monkeypatch)
+    await site.policy(MAIL)
+    await site.management.ask("DELETE", f"operator-policies/{site.management.vhost}/stranger")
+    assert [finding for finding in await site.examined(AT_ONCE) if finding.severity != "good"] == []
+
+
+async def test_a_policy_that_rabbitmq_ignores_does_not_count(site: Site) -> None:
+    """Quorum queues ignore a whole policy that sets ``queue-mode``, whether it is a stranger's or ours."""
+    await site.rival(2000, queue_mode="lazy")
+    await site.policy(MAIL, queue_mode="lazy")
+    await site.statistics(
+        lambda queues: not queues[MAIL].policy and all(queue.is_policy_known for queue in queues.values())
+    )
+    findings = await site.examined(AT_ONCE)
+    assert named(findings, "policy.missing", MAIL).severity == LOSES
+    assert {finding.subject for finding in findings if finding.severity != "good"} == {MAIL}
+
+
 async def test_an_examination_leaves_no_trace(site: Site) -> None:
     """A waiting message is neither taken nor counted as delivered, and no queue is left behind."""
     inbound = await site.channel.get_exchange(INBOUND, ensure=False)
@@ -252,9 +306,7 @@ async def test_messages_out_of_sight_are_found(site: Site) -> None:
     mail = await site.channel.declare_queue("pmp.mail", passive=True)
     async with mail.iterator(timeout=10) as arrivals:
         await (await anext(arrivals)).reject(requeue=False)
-    async with asyncio.timeout(WITHIN_SECONDS):
-        while not (await site.management.snapshot()).queues["pmp.mail"].hidden:
-            pass
+    await site.statistics(lambda queues: queues[MAIL].hidden)
     assert named(await site.examined(AT_ONCE), "queue.hidden", "pmp.mail").severity == "fault"
 
 

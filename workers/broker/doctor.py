@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable
-from contextlib import suppress
 from dataclasses import dataclass
 
 from messages.errors import Misconfigured
@@ -17,7 +16,7 @@ from workers.broker.connection import connected
 from workers.broker.findings import Finding, finding, remedy, worst_first
 from workers.broker.management import Management
 from workers.broker.probe import find_missing, find_unreadable, send_canary
-from workers.broker.snapshot import is_current
+from workers.broker.snapshot import is_current, with_current_policies
 from workers.broker.topology import EVENTS, INBOUND, Plan
 
 
@@ -70,11 +69,14 @@ async def examine(
 async def _compare_when_settled(plan: Plan, management: Management, examination: Examination) -> list[Finding]:
     """Wait until the management API's statistics have caught up, and then compare the broker with the plan."""
     broker = await management.snapshot()
-    with suppress(TimeoutError):  # Values that never catch up are compared as they are.
+    try:
         async with asyncio.timeout(examination.settle_seconds):
             while not is_current(plan, broker):
                 await asyncio.sleep(1.0)
                 broker = await management.snapshot()
+    except TimeoutError:
+        # On a busy broker, outdated statistics would hide a harmful policy, or fault one that was just repaired.
+        broker = with_current_policies(broker, await management.read_policy_names())
     return list(compare(plan, broker, examination.handler_budget_seconds))
 
 

@@ -106,6 +106,11 @@ class Management:
         totals = {queue.name: queue.model_dump(include=set(COUNTS)) for queue in with_totals if queue.is_counted}
         return tuple(queue if queue.is_counted else queue.model_copy(update=totals.get(queue.name)) for queue in queues)
 
+    async def read_policy_names(self) -> dict[str, str]:
+        """Return the name of the policy of each queue that reports one. Unlike the statistics, these names do not lag."""
+        queues = await self._get_list(QueueState, f"queues/{quote(self.vhost, safe='')}?disable_stats=true")
+        return {queue.name: queue.policy for queue in queues if queue.policy}
+
     async def snapshot(self) -> BrokerState:
         """Return the current state of the virtual host.
 

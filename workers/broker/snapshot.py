@@ -1,7 +1,8 @@
 """A snapshot of a broker's state, as the management API reports it.
 
 RabbitMQ applies at most one *policy* and one *operator policy* to a queue: of each type, the matching one with the highest
-priority. A queue's *statistics* (its message counts and its effective policy) lag by up to five seconds, and can be turned off.
+priority. A queue's *statistics* (its message counts and its effective policy) lag by about five seconds, or longer under load.
+They can be turned off.
 """
 
 from __future__ import annotations
@@ -179,6 +180,25 @@ def with_computed_policies(broker: BrokerState) -> BrokerState:
         else _apply_policies(queue, broker.policies, broker.operator_policies or ())
         for name, queue in broker.queues.items()
     }
+    return replace(broker, queues=queues)
+
+
+def with_current_policies(broker: BrokerState, policy_names: Mapping[str, str]) -> BrokerState:
+    """Return a copy in which each queue with outdated statistics has the current definitions of its policies.
+
+    ``policy_names`` has the current policy of each queue. Priorities are no substitute, because RabbitMQ skips a policy with a
+    key that the queue's type does not support. Only the statistics name a queue's operator policy, so a new one stays unseen.
+    """
+    if broker.policies is None or broker.operator_policies is None:
+        return broker
+    queues = dict(broker.queues)
+    for name, queue in broker.queues.items():
+        if not _shows_its_policies(queue, broker):
+            queues[name] = _apply_policies(
+                queue,
+                [policy for policy in broker.policies if policy.name == policy_names.get(name, queue.policy)],
+                [policy for policy in broker.operator_policies if policy.name == queue.operator_policy],
+            )
     return replace(broker, queues=queues)
 
 
