@@ -72,6 +72,16 @@ async def test_rule_21_a_renewal_ends_only_its_own_cause(bench: Bench) -> None:
     assert (await account(bench)).state == "active"
 
 
+@pytest.mark.parametrize(("credential", "number"), [("license", "D.1"), ("dea", "AB1234563")])
+async def test_rule_21_a_renewal_by_account_reinstates_only_with_a_future_date(bench, credential, number):
+    await open_as(bench, "REG-1", "Dentist", email=ROBIN, numbers={credential: number})
+    for expires_on, state in ((bench.today, "suspended"), (bench.today + DAY, "active")):
+        await bench.send(
+            CredentialChanged(account_id="REG-1", credential=credential, status="active", expires_on=expires_on)
+        )
+        assert (await account(bench)).state == state
+
+
 async def test_rule_21_four_warnings_come_before_the_suspension(bench: Bench) -> None:
     await open_as(bench, "REG-1", "Dentist", email=ROBIN, numbers={"csp": "CSP.1"})
     end = date(2026, 11, 3)
