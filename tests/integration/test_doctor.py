@@ -33,7 +33,7 @@ FAULT: Severity = "fault"
 WARNING: Severity = "warning"
 SETTLED = Examination()
 AT_ONCE = Examination(settle_seconds=0.0)
-STATISTICS_SECONDS = 120.0
+WITHIN_SECONDS = 30.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,9 +47,9 @@ class Site:
     async def examined(self, examination: Examination = SETTLED) -> list[Finding]:
         return await examine(PLAN, self.amqp_url, self.management, examination)
 
-    async def statistics(self, condition) -> tuple[QueueState, ...]:
+    async def statistics(self, condition, seconds=WITHIN_SECONDS) -> tuple[QueueState, ...]:
         """Wait until the queues, by name, meet the condition, and return them."""
-        async with asyncio.timeout(STATISTICS_SECONDS):
+        async with asyncio.timeout(seconds):
             while True:
                 queues = await self.management.queues()
                 if condition({queue.name: queue for queue in queues}):
@@ -137,7 +137,7 @@ async def foreign_binding(site: Site) -> None:
 async def operator_policy(site: Site) -> None:
     """Only a queue's statistics name its operator policy, so this waits for them."""
     await site.rival(1, "operator-policies", max_length=10)
-    await site.statistics(lambda queues: queues[MAIL].operator_policy)
+    await site.statistics(lambda queues: queues[MAIL].operator_policy, seconds=120)  # All of BROKEN runs at once.
 
 
 async def exchange_of_another_type(site: Site) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field
 from datetime import date
 from html.parser import HTMLParser
@@ -69,6 +70,11 @@ class Reader:
 
     def __init__(self, client):
         self.client = client
+
+    @property
+    def html_without_tokens(self):
+        """The page's HTML without the random values of its forms, which can contain any short text."""
+        return re.sub(r'name="_(token|id)" value="[^"]*"', "", self.response.text)
 
     async def open(self, address):
         return self._show(await self.client.get(address))

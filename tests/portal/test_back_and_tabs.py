@@ -207,7 +207,7 @@ async def test_password_managers_and_phones_know_what_a_field_is_for(portal):
     assert len(inputs(await browser.open("/reset/1"), "username")) == 1
     await browser.open("/register/form?role=Dentist")
     assert [len(inputs(browser, f"bday-{part}")) for part in ("month", "day", "year")] == [1, 1, 1]
-    assert 'autocomplete="bday' not in (await browser.open("/search")).response.text
+    assert "bday" not in (await browser.open("/search")).html_without_tokens
     await browser.open("/account/factor")
     assert inputs(browser, "one-time-code")[0].get("inputmode") == "numeric"
     await browser.press("Verify and finish", {"Verification code": generate_code(key_of(browser), portal.clock())})

@@ -64,10 +64,6 @@ async def practice(portal):
     return made
 
 
-def without_random_values(page):
-    return re.sub(r'name="_(token|id)" value="[^"]*"', "", page.response.text)
-
-
 async def history(portal, person, answers):
     await portal.catch_up()
     browser = await portal.browser(person)
@@ -307,10 +303,10 @@ async def test_her_reports_show_each_fills_key_and_fill_it_in_for_her_alone(port
         f"Prescription V-17, filled {format_date(portal.today)}, fill number 1, partial fill 2, quantity 30."
         in page.text
     )
-    assert [word for word in ("Rex", "Larch", "0093", "with a warning") if word in without_random_values(page)] == []
+    assert [word for word in ("Rex", "Larch", "0093", "with a warning") if word in page.html_without_tokens] == []
     other = await unregistered(portal)
     await other.register("Oak Animal Clinic")
-    assert "V-17" not in without_random_values(await other.browser.open("/reports"))
+    assert "V-17" not in (await other.browser.open("/reports")).html_without_tokens
 
     await page.press("Correct prescription V-17")
     rest = {
