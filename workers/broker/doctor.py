@@ -75,7 +75,7 @@ async def _compare_when_settled(plan: Plan, management: Management, examination:
                 await asyncio.sleep(1.0)
                 broker = await management.snapshot()
     except TimeoutError:
-        # On a busy broker, outdated statistics would hide a harmful policy, or fault one that was just repaired.
+        # On a busy broker, outdated statistics would hide a harmful policy, or report one that was just repaired.
         broker = with_current_policies(broker, await management.read_policy_names())
     return list(compare(plan, broker, examination.handler_budget_seconds))
 
