@@ -419,7 +419,8 @@ class ListedRequest(Shown):
     ``request_reason`` is the requester's reason, and ``decision_reason`` and ``take_back_reason`` are an administrator's.
     ``reason`` is the latest of the three.
     ``collect_until`` is the last day on which an approved report can be retrieved. After an approval is taken back, the
-    ``state`` is ``denied``, and ``taken_back_at`` is set.
+    ``state`` is ``denied``, and ``taken_back_at`` is set. ``is_case_closed`` says that the investigator's case is closed, or
+    was closed at some time after the approval.
 
     Only a request that was selected with ``only`` has these fields:
 
@@ -431,7 +432,6 @@ class ListedRequest(Shown):
     * ``subject_name``, ``subject_numbers``: for administrators, whom an investigator's approval covers or would cover. The name
       is absent if nobody has registered the number.
     * ``subject_warning``: for administrators, that a pharmacy's number was entered as a prescriber's, or the reverse.
-    * ``is_case_closed``: the investigator's case is closed, or was closed at some time after the approval.
     """
 
     no: int

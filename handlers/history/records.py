@@ -83,10 +83,8 @@ async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed
     if request is None or not _may_see_request(account_id, role, request):
         return await store_reply(context, request_id="", outcome="complete", requests=())
     (description,) = await _describe_requests(context, [request])
-    if request.audience == "investigator":
-        description = description.model_copy(update={"is_case_closed": await _is_case_closed(context, request) or None})
-        if role.is_admin and request.subject:
-            description = description.model_copy(update=await _describe_subject(context.tx, request))
+    if request.audience == "investigator" and role.is_admin and request.subject:
+        description = description.model_copy(update=await _describe_subject(context.tx, request))
     try:
         await check_earlier_request(context, account_id, request_id)
     except Refuse:  # The user's access has ended. What the user typed stays readable, but the search results do not.
@@ -139,7 +137,13 @@ async def _describe_requests(context: AnyContext, page: Sequence[Request]) -> tu
         account = await accounts.get(context.tx, account_id)
         if account:
             user_names[account_id] = account.name
-    return tuple(_redact_request(context.message, _describe_request(request, user_names)) for request in page)
+    descriptions = []
+    for request in page:
+        description = _describe_request(request, user_names)
+        if request.audience == "investigator" and await _is_case_closed(context, request):
+            description = description.model_copy(update={"is_case_closed": True})
+        descriptions.append(_redact_request(context.message, description))
+    return tuple(descriptions)
 
 
 def _redact_request(message: HistoryRequestsListed, request: ListedRequest) -> ListedRequest:

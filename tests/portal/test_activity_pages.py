@@ -76,8 +76,12 @@ async def test_the_pages_point_out_a_number_of_the_other_type_and_a_closed_case(
 
     await portal.does(ReviewCaseOpened, **case)
     await admin.press("Save decision", {"Your decision": "Approve", "Reason": "Checked."})
-    await portal.does(ReviewCaseClosed, **case)
-    await portal.does(ReviewCaseOpened, **case)
-    officer = await (await portal.browser(person)).open("/requests/R-1")
+    officer = await portal.browser(person)
+    assert "Retrieve the report for case 26-1" in (await officer.open("/to-do")).text
+    for change in (ReviewCaseClosed, ReviewCaseOpened):
+        await portal.does(change, **case)
+        assert "Retrieve the report" not in (await officer.open("/to-do")).text
+        assert "Approval ended" in (await officer.open("/requests")).text
+    await officer.open("/requests/R-1")
     assert all(words in officer.text for words in ("Checked.", "ended when the case was closed"))
     assert "Retrieve report" not in officer.text

@@ -116,7 +116,7 @@ async def _find_account_tasks(context: RequestContext) -> AsyncIterator[Task]:
 async def _find_request_tasks(context: RequestContext) -> AsyncIterator[Task]:
     result = await context.read(HistoryRequestsListed, HistoryAnswer)
     for request in result.requests or ():
-        if request.state == "approved":
+        if request.state == "approved" and not request.is_case_closed:
             yield Task(
                 f"Retrieve the report for case {request.case_number}",
                 f"/requests/{request.request_id}",

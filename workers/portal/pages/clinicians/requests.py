@@ -81,7 +81,11 @@ def describe_search_subject(request: ListedRequest) -> str:
 
 
 def _get_state_tag(request: ListedRequest) -> tuple[str, str]:
-    return ("Approval taken back", "act") if request.taken_back_at else REQUEST_STATE_TAGS[request.state]
+    if request.taken_back_at:
+        return "Approval taken back", "act"
+    if request.state == "approved" and request.is_case_closed:
+        return "Approval ended", ""
+    return REQUEST_STATE_TAGS[request.state]
 
 
 @page("/requests", *SEARCH_RIGHTS)
@@ -124,11 +128,8 @@ async def show_request(context: RequestContext) -> Response:
     is_choosing = request.state == "choose" and bool(request.persons)
     if read_place(context).viewed and not choice_form.is_posted:  # The user has come back for the next namesake.
         choice_form.show({"persons": [person.no for person in list_unviewed_namesakes(context, request)[:1]]})
-    is_own = request.requester == context.user.id
     next_step = await continue_queue(context, request.state)
-    can_collect = is_own and context.user.history == "investigator" and not is_choosing
-    if request.is_case_closed and not collect_form.is_posted:  # A posted form stays, to show its error.
-        can_collect = False
+    can_collect = not is_choosing and _may_collect(context, request, collect_form)
     if is_choosing:
         title = "Select the patient"
     else:
@@ -144,6 +145,12 @@ async def show_request(context: RequestContext) -> Response:
         next_step=next_step,
         back=(next_step.title, next_step.path) if next_step else ("Request history", "/requests"),
     )
+
+
+def _may_collect(context: RequestContext, request: ListedRequest, form: Form) -> bool:
+    """Return whether to show the button that retrieves an approved report. A posted form stays, to show its error."""
+    is_own = request.requester == context.user.id and context.user.history == "investigator"
+    return is_own and (form.is_posted or not request.is_case_closed)
 
 
 def build_patient_choice_form(context: RequestContext, request: ListedRequest) -> Form:
