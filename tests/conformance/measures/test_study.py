@@ -363,7 +363,7 @@ async def test_changes_during_the_export_neither_lose_nor_double_a_fill(exporter
     assert group_quantities(await exporter.export(), "patient")[:2] == [[1, 12], [2, 11]]
 
 
-async def test_an_interrupted_export_stops_at_once_and_leaves_no_file(exporter, store, monkeypatch):
+async def test_an_interrupted_export_stops_at_once_and_leaves_no_file(exporter, store, monkeypatch, capsys):
     await bring(store, *(fill(person, OXYCODONE, 1, 5, 0) for person in range(12)))
     monkeypatch.setattr(study, "_PAGE_RECORDS", 1)
     loop, is_canceled, pages = asyncio.get_running_loop(), threading.Event(), []
@@ -387,6 +387,7 @@ async def test_an_interrupted_export_stops_at_once_and_leaves_no_file(exporter, 
         await command
     assert pages == [["0.csv.part"]]  # This is all that a kill would have left.
     assert list(exporter.folder.iterdir()) == []
+    assert "0.csv was not created" in " ".join(capsys.readouterr().err.split())
 
 
 @pytest.mark.parametrize("step", ["workers.command_support.sorting.LineSorter.add", "os.fsync"])

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import csv
 import os
+from asyncio import CancelledError
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import date
@@ -63,24 +64,33 @@ async def export(
 
     Only you can read the file. The export is recorded in the audit trail.
     """
-    if (from_on or to_on) and what not in ("fills", "study"):
-        raise WrongUse("--from and --to can only be used when exporting fills or a study.")
     if (key_file or with_treatment_programs) and what != "study":
         raise WrongUse("--key-file and --with-treatment-programs can only be used when exporting a study.")
+    first_day, last_day = _parse_period(what, from_on, to_on)
+    if what == "study":
+        study = plan_study(first_day, last_day, key_file, with_treatment_programs=with_treatment_programs)
+        await _export_study(study, file, why, json=json)
+    else:
+        await _export_table(what, (first_day, last_day), file, why, json=json)
+
+
+def _parse_period(what: What, from_on: str, to_on: str) -> tuple[date, date]:
+    if (from_on or to_on) and what not in ("fills", "study"):
+        raise WrongUse("--from and --to can only be used when exporting fills or a study.")
     if what == "study" and not (from_on and to_on):
         raise WrongUse("A study needs both --from and --to, such as --from 2025-10-01 --to 2026-09-30.")
     first_day = parse_date_option(from_on, option="--from") if from_on else date.min
     last_day = parse_date_option(to_on, option="--to") if to_on else date.max
     if first_day > last_day:
         raise WrongUse("--from must not be after --to.")
-    if what == "study":
-        study = plan_study(first_day, last_day, key_file, with_treatment_programs=with_treatment_programs)
-        await _export_study(study, file, why, json=json)
-        return
+    return first_day, last_day
+
+
+async def _export_table(what: What, period: tuple[date, date], file: Path, why: str, *, json: bool) -> None:
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
     table = TABLES[what]
-    audit_subject = f"{what} from {first_day} to {last_day}" if from_on or to_on else what
+    audit_subject = what if period == (date.min, date.max) else f"{what} from {period[0]} to {period[1]}"
     written_count = 0
     skipped_count = 0
     async with store_to_change(settings) as store:
@@ -89,7 +99,7 @@ async def export(
             await store.write(lambda tx: operator_decision.record(tx, "export begun", audit_subject))
             writer = csv.writer(out)
             writer.writerow(table.header)
-            async for lines in _read_pages(store, table, (first_day, last_day), settings.programme):
+            async for lines in _read_pages(store, table, period, settings.programme):
                 exportable = [line for line in lines if line is not None]
                 writer.writerows(exportable)
                 written_count += len(exportable)
@@ -167,5 +177,8 @@ def create_private_file(file: Path) -> Iterator[IO[str]]:
             out.flush()
             os.fsync(out.fileno())
             partial_file.rename(file)
+        except (CancelledError, KeyboardInterrupt):
+            print_notice(f"The command was interrupted, so {file} was not created.")
+            raise
         finally:
             partial_file.unlink(missing_ok=True)
