@@ -105,7 +105,7 @@ async def test_old_definitions_are_brought_up_to_date(logins):
     await logins.replace_broker(definitions)
 
     problems = {"logins.missing": "later", "logins.outdated": "changed, reused", "logins.removed": "removed"}
-    assert await logins.examine() == (1, problems)
+    assert await logins.examine() == (1, problems | {"logins.unrecorded": "same"})
     plan = {"missing": ["later"], "outdated": ["changed", "reused"], "removed": ["removed"], "unrecorded": ["same"]}
     assert await logins.sync("--dry-run") == (0, plan)
     assert await logins.sync() == (0, plan)
@@ -142,6 +142,15 @@ async def test_a_login_whose_password_nobody_has_is_named(logins):
     assert await logins.sync() == (1, {"lost": ["old"]})
     await logins.run("password", "old")
     assert (await logins.sync(), await logins.list_working()) == ((0, {}), ["old"])
+
+
+@ONE_ENGINE
+async def test_the_doctor_warns_of_a_password_that_was_set_by_hand_until_it_is_recorded(logins):
+    await logins.add("elm", "oak")
+    await users.put_user(logins.management, logins.prefix + "elm", "set-by-hand")
+    assert await logins.examine() == (0, {"logins.unrecorded": "elm"})
+    assert await logins.sync() == (0, {"newer": ["elm"]})
+    assert await logins.examine() == (0, {})
 
 
 @ONE_ENGINE

@@ -22,6 +22,7 @@ _CHECKS: Mapping[str, tuple[Cause, ...]] = {
     "logins.missing": ("missing", "lost", "unpermitted"),
     "logins.outdated": ("outdated",),
     "logins.removed": ("removed",),
+    "logins.unrecorded": ("newer", "unrecorded"),
 }
 
 
@@ -69,7 +70,7 @@ def _compare_active_login(name: str, passwords: publishers.Passwords, user: Brok
 
 
 def build_findings(differences: Collection[Difference]) -> list[Finding]:
-    """Return the findings of `pmp doctor` for the differences that lock a pharmacy out, or let the wrong people in."""
+    """Return the findings of `pmp doctor` for the differences that can lock a pharmacy out, or let the wrong people in."""
     findings = []
     for check, causes in _CHECKS.items():
         if names := [difference.name for difference in differences if difference.cause in causes]:
