@@ -327,6 +327,15 @@ async def open_postgres(url: str, *, connections: int = 10, tls: ssl.SSLContext 
             max_size=connections,
             **options,
         )
+    except asyncpg.InvalidCatalogNameError:
+        raise Misconfigured(
+            f"{server} has no database with the name in PMP_STORE. Check the name, or create it."
+        ) from None
+    except asyncpg.InvalidPasswordError:
+        raise Misconfigured(
+            "PostgreSQL rejected the credentials in PMP_STORE: the user or the password is wrong. "
+            "If there is no password after the user, the one in PGPASSWORD is used."
+        ) from None
     except _LOGIN_ERRORS as error:
         raise Misconfigured(f"PostgreSQL {_LOGIN_REFUSED} ({type(error).__name__}).") from None
     except ConnectionError as error:

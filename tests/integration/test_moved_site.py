@@ -65,6 +65,9 @@ async def test_a_backup_from_right_after_the_move_is_recovered_completely(site, 
         assert site.counted.rows("SELECT no, ticket_id FROM tickets ORDER BY no") == numbers
         assert (await site.pmp("prove"))[0] == 0
 
+    site.store = str(Path(file).with_name("night.db"))
+    assert "moved to PostgreSQL" in (await site.pmp("recover", "--json"))[1]
+
 
 async def test_a_site_that_goes_back_can_still_be_recovered_from_its_old_backup(site, fresh_postgres_url):
     assert (await site.pmp("move", fresh_postgres_url))[0] == 0

@@ -208,7 +208,7 @@ async def test_a_wrong_url_or_setting_is_named(site):
     assert (await site.pmp("move", "other.db"))[0] == 2
     assert (await site.pmp("move", site.url, store=site.url))[0] == 78
     code, said = await site.pmp("move", f"{site.url}_missing")
-    assert (code, "credentials in the URL" in said) == (78, True)
+    assert (code, "no database with the name in the URL" in said) == (78, True)
 
 
 async def test_the_database_of_another_site_is_not_even_migrated(site_with_empty_target):

@@ -201,8 +201,8 @@ class RecoveryChain:
         elif self._strays:
             until = _format_time(min(self._strays.values()))
             text = (
-                f"The change records from {since} to {until} are missing, or the database was upgraded during that "
-                f"time. Changes made after {since} cannot be restored exactly."
+                f"The change records from {since} to {until} are missing, or the database was upgraded or moved to "
+                f"PostgreSQL during that time. Changes made after {since} cannot be restored exactly."
             )
             findings.append(RecoveryFinding("gap", text))
         elif not self.reaches_backup:

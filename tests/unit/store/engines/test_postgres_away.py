@@ -2,15 +2,33 @@
 
 from __future__ import annotations
 
+from unittest.mock import AsyncMock
+
+import asyncpg
 import pytest
 
-from messages.errors import StoreAway
+from messages.errors import Misconfigured, StoreAway
 from store.engines.postgres import _server_name, open_postgres
 
 
 async def test_the_error_names_the_server() -> None:
     """It has host and port, so an operator can find a wrong setting."""
     with pytest.raises(StoreAway, match=r"^PostgreSQL at 127\.0\.0\.1:1 is unreachable") as caught:
+        await open_postgres("postgresql://pmp:hidden@127.0.0.1:1/pmp")
+    assert "hidden" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("error", "cause"),
+    [
+        (asyncpg.InvalidPasswordError, "the user or the password is wrong"),
+        (asyncpg.InvalidCatalogNameError, "has no database with the name"),
+        (asyncpg.InsufficientPrivilegeError, "rejected the credentials"),
+    ],
+)
+async def test_a_rejected_login_names_its_cause(error, cause, monkeypatch):
+    monkeypatch.setattr(asyncpg, "connect", AsyncMock(side_effect=error("hidden")))
+    with pytest.raises(Misconfigured, match=cause) as caught:
         await open_postgres("postgresql://pmp:hidden@127.0.0.1:1/pmp")
     assert "hidden" not in str(caught.value)
 
