@@ -50,24 +50,29 @@ _POSTGRES = (
 
 async def growth(stage: Stage, size: Size) -> list[Row]:
     """Return the costs of a day on both stores, at a tenth of the fills and at all of them."""
-    return await _on_each_engine(_compare_sizes, stage, size)
+    tune_interpreter()  # as each process of the product does
+    return await on_each_engine(_compare_sizes, stage, size, _POSTGRES)
 
 
 async def reports_under_load(stage: Stage, size: Size) -> list[Row]:
     """Return how long patient reports take on both stores while files arrive."""
-    return await _on_each_engine(_measure_loads, stage, size)
+    tune_interpreter()
+    return await on_each_engine(_measure_loads, stage, size, _POSTGRES)
 
 
-async def _on_each_engine(
-    measure: Callable[[Stage, str | None, Size], Awaitable[list[Row]]], stage: Stage, size: Size
+async def on_each_engine(
+    measure: Callable[[Stage, str | None, Size], Awaitable[list[Row]]],
+    stage: Stage,
+    size: Size,
+    postgres_settings: Sequence[str] = (),
 ) -> list[Row]:
-    tune_interpreter()  # as each process of the product does
+    """Measure on SQLite, and then on a PostgreSQL server, whose URL is the second argument of ``measure``."""
     found = await measure(stage, None, size) if "sqlite" in size.engines else []
     if "postgres" in size.engines:
         with postgres_server(print) as server:
-            if server.node is not None:
+            if postgres_settings and server.node is not None:
                 async with open_store(load_settings(store=server.url)) as store:
-                    for setting in _POSTGRES:
+                    for setting in postgres_settings:
                         await change(store, f"ALTER SYSTEM SET {setting}")
                 server.node.stop()
                 server.node.start()

@@ -20,7 +20,7 @@ from unittest.mock import patch
 
 from bench.comparison import Reading, compare
 from bench.figures import Row, Size
-from bench.growth import store_and_project_files, temporary_site
+from bench.growth import on_each_engine, store_and_project_files, temporary_site
 from bench.histories import Site
 from bench.stage import Stage
 from bench.usage import peak_mib
@@ -30,7 +30,6 @@ from store.engines.sqlite import SqliteTransaction
 from store.operations import cross_check
 from tests.helpers.databases import change
 from tests.helpers.past_searches import add_past_searches
-from tests.helpers.postgres import postgres_server
 from workers.cli import main
 from workers.settings import load_settings
 
@@ -39,12 +38,7 @@ _REPORT_KEYS: Final = {"r1": base64.b64encode(bytes(32)).decode()}
 
 async def integrity(stage: Stage, size: Size) -> list[Row]:
     """Return each figure of both stores at a tenth of the searches, and at all of them."""
-    measure = _compare_versions if stage.other else _measure
-    rows = await measure(stage, None, size) if "sqlite" in size.engines else []
-    if "postgres" in size.engines:
-        with postgres_server(print) as server:
-            rows += await measure(stage, server.url, size)
-    return rows
+    return await on_each_engine(_compare_versions if stage.other else _measure, stage, size)
 
 
 async def _measure(stage: Stage, server: str | None, size: Size) -> list[Row]:

@@ -11,14 +11,13 @@ from typing import Final, NamedTuple
 
 from bench import state
 from bench.figures import Row, Size
-from bench.growth import temporary_site
+from bench.growth import on_each_engine, temporary_site
 from bench.histories import new_site
 from bench.stage import Stage
 from bench.usage import peak_mib
 from handlers.measures.quarters import Quarter
 from messages.errors import Misconfigured
 from tests.helpers.databases import change, rows
-from tests.helpers.postgres import postgres_server
 from workers.factory import now
 
 _FILLS_PER_PERSON: Final = 5.63
@@ -61,11 +60,7 @@ async def measures(stage: Stage, size: Size) -> list[Row]:
 
 async def study(stage: Stage, size: Size) -> list[Row]:
     """Export the last year from each database, with a tenth of the fills and with all of them."""
-    found = await _export_study(stage, None, size) if "sqlite" in size.engines else []
-    if "postgres" in size.engines:
-        with postgres_server(print) as server:
-            found += await _export_study(stage, server.url, size)
-    return found
+    return await on_each_engine(_export_study, stage, size)
 
 
 async def _export_study(stage: Stage, server: str | None, size: Size) -> list[Row]:
