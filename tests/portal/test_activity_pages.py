@@ -50,6 +50,8 @@ async def test_an_approval_is_taken_back_between_two_pages(portal, monkeypatch):
     officer = await (await portal.browser(person)).open("/requests/R-1")
     assert f"expires after {format_date(portal.today + timedelta(days=30))}" in officer.text
     await officer.press("Retrieve report")
+    assert f"was generated for {person.name} on" in officer.text
+    assert "Fill 1" in officer.text  # Cautions name fills by their numbers.
 
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/requests/R-1")
     assert doctor.name in (await admin.follow("Take back the approval")).text
