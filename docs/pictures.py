@@ -51,7 +51,7 @@ async def take_portal() -> None:
     with tempfile.TemporaryDirectory() as folder:
         async with browser() as opened, served_site(Path(folder), opened, is_in_process=True) as site:
             doctor = (await site.add_samples())["prescriber"]
-            page = await site.browser(viewport={"width": 1100, "height": 850})
+            page = await site.browser(viewport={"width": 1100, "height": 920})
             await page.goto("/sign-in")
             await fill(page, {"Email address": doctor.email, "Password": doctor.password})
             await press(page, "Sign in")
