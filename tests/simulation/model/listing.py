@@ -63,9 +63,10 @@ def _records(of: Parts, today: date) -> dict[str, int]:
     ]
     recent = [line for line in reporting.current_records() if today - timedelta(days=30) <= line.written_on <= today]
     overdue = [name for name in reporting.dispensers if reporting.days_overdue(name, today) > 5]
+    small = [name for name in overdue if reporting.has_low_volume(name, today)]
     return {
-        "Overdue submissions": sum(not reporting.has_low_volume(name) for name in overdue),
-        "Overdue submissions from low-volume dispensers": sum(map(reporting.has_low_volume, overdue)),
+        "Overdue submissions": len(overdue) - len(small),
+        "Overdue submissions from low-volume dispensers": len(small),
         "Submissions with uncorrected errors": len(late) + len(unreported),
         "New patient alerts": sum(reviewing.posted_on[one] == today - DAY for one in reviewing.alerts),
         "Denied patient searches": len({(who, why) for day, who, why in reviewing.refusals if day == today - DAY}),

@@ -334,10 +334,15 @@ class Reporting:
             self.unreported.append(Unreported("", name, today, is_failed_file=False))
         return has_skipped
 
-    def has_low_volume(self, name: str) -> bool:
-        """Return whether a dispenser has reported, but fewer than three fills on its days with fills (rule 42)."""
+    def has_low_volume(self, name: str, today: date) -> bool:
+        """Return whether an overdue dispenser has reported, but usually has fewer than three fills a day (rule 42)."""
         days = [line.filled_on for state, line in self.records.values() if state == "active" and line.dispenser == name]
-        return len(days) < 3 * len(set(days)) if days else bool(self.dispensers[name].zeros)
+        if not days:
+            return bool(self.dispensers[name].zeros)
+        first_missing_on = min(self._list_overdue_days(name, today)[0], self.dispensers[name].covered_to)
+        around_missing_days = [day for day in days if day >= first_missing_on - 56 * DAY]
+        newest = [day for day in around_missing_days if day > max(days) - 56 * DAY]
+        return all(len(fills) < 3 * len(set(fills)) for fills in (around_missing_days, newest))
 
     def days_overdue(self, name: str, today: date) -> int:
         """Count the business days since a dispenser's first missed deadline. An exemption pauses the follow-up."""
