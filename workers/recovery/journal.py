@@ -38,7 +38,7 @@ from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.consumer.unrecorded import is_unrecorded
 from workers.infrastructure.service_loop import FailureTracker
 from workers.recovery.change_records import ROWS_BYTES_MAX, ChangeRecord
-from workers.recovery.journal_publisher import CHANGE_RECORD_TYPE, JournalPublisher
+from workers.recovery.journal_publisher import CHANGE_RECORD_TYPE, JournalPublisher, confirm_no_journal
 from workers.recovery.recovery_chain import RecoveryChain
 
 log = structlog.get_logger("pmp.journal")
@@ -367,6 +367,7 @@ async def _read(
             # ``JOURNAL`` is the name of the stream. The message is returned as unroutable if the stream does not exist.
             await channel.default_exchange.publish(end_marker, JOURNAL)
         except PublishError:
+            await confirm_no_journal(channel)
             return False
     consumer_arguments: dict[str, datetime | str | int] = {"x-stream-offset": since or "first"}
 

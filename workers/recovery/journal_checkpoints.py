@@ -24,7 +24,7 @@ from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.topology import JOURNAL
 from workers.recovery.change_records import ChangeRecord
 from workers.recovery.journal import END_MARKER_TYPE
-from workers.recovery.journal_publisher import CHANGE_RECORD_TYPE
+from workers.recovery.journal_publisher import CHANGE_RECORD_TYPE, confirm_no_journal
 
 ANSWER_SECONDS: Final = 30.0
 """While a node of a cluster is silent, RabbitMQ needs up to 14 seconds to start a consumer of a stream."""
@@ -53,7 +53,11 @@ class JournalCheckpoints:
         checkpoint_id = secrets.token_hex(12)
         checkpoint = Message(b"", type=END_MARKER_TYPE, message_id=checkpoint_id, delivery_mode=DeliveryMode.PERSISTENT)
         async with _translate_errors(), asyncio.timeout(_CONFIRM_SECONDS), self._borrow_channel() as channel:
-            await channel.default_exchange.publish(checkpoint, JOURNAL)
+            try:
+                await channel.default_exchange.publish(checkpoint, JOURNAL)
+            except PublishError as error:
+                await confirm_no_journal(channel)
+                raise NoJournal from error
         return checkpoint_id
 
     async def place(self, publish_notes: Callable[[], Awaitable[int]]) -> Checkpoint:
@@ -174,7 +178,5 @@ async def _translate_errors() -> AsyncIterator[None]:
     try:
         with cancellation_as_broker_away():
             yield
-    except PublishError as error:
-        raise NoJournal from error
     except _CONNECTION_ERRORS as error:
         raise BrokerAway(f"The journal is not responding: {type(error).__name__}. {error}".rstrip()) from error

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 import aio_pika
+from aio_pika.abc import AbstractChannel
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, ChannelNotFoundEntity, PublishError
 from pamqp.commands import Basic
 
@@ -16,6 +17,29 @@ from workers.broker.topology import JOURNAL
 CHANGE_RECORD_TYPE: Final = "journal.note"
 """The type of a change record. Its routing key is the journal's name, which no sender's message can have."""
 _CONFIRM_SECONDS = 10.0
+_NO_SUCH_QUEUE: Final = "NOT_FOUND - no queue"
+"""RabbitMQ uses the same reply code for a queue that exists but is unavailable, so only the text tells them apart."""
+
+
+async def _is_declared(channel: AbstractChannel) -> bool:
+    """Return whether the virtual host has a journal, even an unavailable one. This may close the channel."""
+    try:
+        await channel.declare_queue(JOURNAL, passive=True, timeout=_CONFIRM_SECONDS)
+    except ChannelNotFoundEntity as error:
+        return _NO_SUCH_QUEUE not in str(error)
+    return True
+
+
+async def confirm_no_journal(channel: AbstractChannel) -> None:
+    """Make sure that RabbitMQ has returned a message because there is no journal. This may close the channel.
+
+    A broker that has just started accepts connections before its streams are ready, and returns their messages too.
+
+    Raises:
+        BrokerAway: the journal exists.
+    """
+    if await _is_declared(channel):
+        raise BrokerAway("RabbitMQ has the journal, but it is not ready yet.")
 
 
 class JournalPublisher:
@@ -35,34 +59,37 @@ class JournalPublisher:
         Raises:
             BrokerAway: it is unknown whether the journal has the change record.
         """
-        properties = Basic.Properties(
-            message_type=CHANGE_RECORD_TYPE, delivery_mode=aio_pika.DeliveryMode.PERSISTENT.value
-        )
         try:
             channel = await self._channel.open()
             with cancellation_as_broker_away():
-                if box:
-                    raw_channel = await channel.get_underlay_channel()
-                    await raw_channel.basic_publish(  # type: ignore[call-arg]  # only its abstract class lacks `wait`
-                        box,
-                        routing_key=JOURNAL,
-                        properties=properties,
-                        mandatory=True,
-                        timeout=_CONFIRM_SECONDS,
-                        wait=False,  # Do not wait for the socket to drain. The call still waits for the confirm.
-                    )
-                else:
-                    await channel.declare_queue(JOURNAL, passive=True, timeout=_CONFIRM_SECONDS)
-        except (PublishError, ChannelNotFoundEntity):
-            await self.close()
-            return False
+                has_journal = await _publish_record(channel, box) if box else await _is_declared(channel)
         # ``open`` raises Misconfigured if the login, the virtual host or a certificate is refused. That is treated as temporary,
         # because a broker that is restarting may refuse a valid login.
         except (AMQPError, ChannelInvalidStateError, OSError, Misconfigured) as error:
             await self.close()
             raise BrokerAway(f"RabbitMQ did not confirm the journal write: {type(error).__name__}.") from error
-        return True
+        if not has_journal:
+            await self.close()
+        return has_journal
 
     async def close(self) -> None:
         """Close the connection."""
         await self._channel.close()
+
+
+async def _publish_record(channel: AbstractChannel, box: bytes) -> bool:
+    properties = Basic.Properties(message_type=CHANGE_RECORD_TYPE, delivery_mode=aio_pika.DeliveryMode.PERSISTENT.value)
+    raw_channel = await channel.get_underlay_channel()
+    try:
+        await raw_channel.basic_publish(  # type: ignore[call-arg]  # only its abstract class lacks `wait`
+            box,
+            routing_key=JOURNAL,
+            properties=properties,
+            mandatory=True,
+            timeout=_CONFIRM_SECONDS,
+            wait=False,  # Do not wait for the socket to drain. The call still waits for the confirm.
+        )
+    except PublishError:
+        await confirm_no_journal(channel)
+        return False
+    return True

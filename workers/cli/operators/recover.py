@@ -140,7 +140,7 @@ async def _find_loss_in_continued_database(settings: Settings, store: Store) -> 
     with suppress(NoJournal):
         async with connected(require_broker_url(settings), timeout_seconds=10.0) as connection:
             checkpoints = JournalCheckpoints(connection)
-            await checkpoints.publish()  # Only publishing tells a missing journal from an unavailable one.
+            await checkpoints.publish()  # Unlike reading, this tells a missing journal from an unavailable one.
             await find_lost_commit(store, checkpoints, settings.private_keys())
     state = await store.read(comparison.read)
     head = await store.read(journal.head)
