@@ -3,7 +3,8 @@
 ``format1`` is from the code before release 0.1.0 (73ce432), ``format2`` from release 0.1.0 (e17a9e0),
 ``format3`` from release 0.2.0 (171360f), ``format4`` from release 0.3.0 (f2ab0e34),
 ``format5`` from release 0.4.0 (aa76e4ff), ``format6`` from release 0.5.0 (1a8482bf),
-``format7`` from release 0.6.0 (024839ec), and ``format8`` from release 0.7.0 (553dcf2f).
+``format7`` from release 0.6.0 (024839ec), ``format8`` from release 0.7.0 (553dcf2f),
+and ``format9`` from release 0.8.0 (a8af9513).
 
     @pytest.mark.parametrize("name", STORES)
     async def test_something(name, empty_store_url, tmp_path):  # runs on both engines
