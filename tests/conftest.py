@@ -24,9 +24,9 @@ from tests.helpers.databases import create_tables
 from tests.helpers.declared import undeclared, watch_handlers
 from tests.helpers.open_sockets import left_open, watch_event_loops
 from tests.helpers.postgres import Database, postgres_with_template
-from tests.helpers.servers import fresh_database, fresh_vhost, shared_server
+from tests.helpers.servers import announced_rabbitmq, fresh_database, fresh_vhost, shared_server
 from workers.local.private import Say
-from workers.local.rabbitmq import Broker, private_rabbitmq
+from workers.local.rabbitmq import Broker
 
 pytest_plugins = ["tests.helpers.serverless"]
 
@@ -149,7 +149,7 @@ def run_folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="session")
 def rabbitmq(say: Say, run_folder: Path) -> Iterator[Broker]:
     """Provide the RabbitMQ of the test run. A test that stops a broker starts its own."""
-    with shared_server(run_folder, "rabbitmq", private_rabbitmq(say)) as broker:
+    with shared_server(run_folder, "rabbitmq", announced_rabbitmq(say)) as broker:
         yield broker
 
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import base64
 import fcntl
+import json
 import os
 import pickle
 import time
+import urllib.error
 import urllib.request
 import uuid
 from collections.abc import Callable, Iterator
@@ -18,6 +20,8 @@ from subprocess import PIPE, STDOUT
 from typing import Any, TypeVar
 from unittest.mock import patch
 from urllib.parse import urlsplit, urlunsplit
+
+from tenacity import retry, retry_if_exception, stop_after_delay, wait_fixed
 
 from messages.errors import Misconfigured
 from tests.helpers.postgres import Database, own_database
@@ -54,6 +58,15 @@ def shared_server(folder: Path, name: str, started: AbstractContextManager[Serve
                 stack.callback(address.unlink)
                 stack.callback(fcntl.flock, users, fcntl.LOCK_EX)
         yield server
+
+
+@contextmanager
+def announced_rabbitmq(say: Say) -> Iterator[Broker]:
+    """Provide a broker whose management API is ready, and print its version."""
+    with private_rabbitmq(say) as broker:
+        overview = json.loads(ask_management(broker, "GET", "/api/overview"))
+        say(f"RabbitMQ version: {overview['rabbitmq_version']}")
+        yield broker
 
 
 @contextmanager
@@ -94,6 +107,15 @@ async def rabbitmqctl(node: Node, *argv: str) -> None:
     assert process.returncode == 0, said.decode()
 
 
+def _is_server_error(error: BaseException) -> bool:
+    if not isinstance(error, urllib.error.HTTPError) or error.code < 500:
+        return False
+    error.close()
+    return True
+
+
+# RabbitMQ 4 accepts connections a few seconds before its management API works.
+@retry(retry=retry_if_exception(_is_server_error), wait=wait_fixed(0.2), stop=stop_after_delay(30), reraise=True)
 def ask_management(broker: Broker, method: str, path: str, body: bytes | None = None) -> bytes:
     """Return the answer of the management API. A refusal raises an error."""
     if broker.management_url is None:

@@ -44,9 +44,10 @@ _CONNECT_SECONDS = 3.5
 """How long to wait for a node if another one can be tried. That is enough for TCP to repeat a lost packet twice."""
 ANSWER_BYTES_MAX = 64 * 1024 * 1024
 """More than any virtual host of the workers can list."""
-ATTEMPTS_MAX = 4
+ATTEMPTS_MAX = 7
+"""The API answers with 5xx for about a second while a virtual host is created or removed, and for several seconds after
+RabbitMQ 4 has started on a busy machine. The pauses between seven attempts add up to about 11 seconds."""
 FIRST_PAUSE_SECONDS = 0.2
-"""While a virtual host is created or removed, the API answers with 5xx for about a second."""
 _REASON_END_LENGTH = 250
 """A long reason repeats the rejected value between the error and its cause, so only its two ends are shown."""
 
