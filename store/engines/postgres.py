@@ -399,9 +399,14 @@ def _enable_keepalive(connection: asyncpg.Connection[Any]) -> asyncpg.Connection
     tcp_socket = connection._transport.get_extra_info("socket")
     if tcp_socket.family != socket.AF_UNIX:
         tcp_socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        tcp_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _SILENT_SECONDS // 2)
-        tcp_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, _SILENT_SECONDS // 4)
-        tcp_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _SILENT_SECONDS * 1000)
+        options = {
+            "TCP_KEEPIDLE": _SILENT_SECONDS // 2,
+            "TCP_KEEPINTVL": _SILENT_SECONDS // 4,
+            "TCP_USER_TIMEOUT": _SILENT_SECONDS * 1000,
+        }
+        for name, value in options.items():
+            if hasattr(socket, name):  # macOS has only the second option.
+                tcp_socket.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
     return connection
 
 

@@ -94,6 +94,14 @@ async def test_every_session_has_time_limits(fresh_postgres_url: str) -> None:
             assert await connection.fetchval("SELECT current_setting($1)", name) not in {"0", "7200"}
 
 
+async def test_a_system_without_the_tcp_options_of_linux_connects(fresh_postgres_url, monkeypatch):
+    """macOS lacks these two."""
+    monkeypatch.delattr("socket.TCP_KEEPIDLE")
+    monkeypatch.delattr("socket.TCP_USER_TIMEOUT")
+    async with opened(fresh_postgres_url) as store:
+        assert await store.write(claim) == 1
+
+
 async def test_a_session_ended_by_the_server_causes_store_away(fresh_postgres_url: str) -> None:
     """Our transaction paused for too long. It runs again, and the message is not blamed."""
     async with opened(fresh_postgres_url, idle_in_transaction_session_timeout="200") as store:
