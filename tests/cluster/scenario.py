@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 import shutil
 import signal
 import socket
@@ -104,7 +103,7 @@ class Cluster:
         """Run the command ``pmp`` on app2 and return its output. With ``may_fail``, any exit code will do if there is output."""
         process = await asyncio.create_subprocess_exec(
             *self.machines["app2"].command(_PMP, *argv),
-            env=os.environ | self.site.variables, stdout=asyncio.subprocess.PIPE,
+            env=self.site.environment, stdout=asyncio.subprocess.PIPE,
         )  # fmt: skip
         output, _ = await process.communicate()
         if process.returncode and not (may_fail and output):

@@ -1,6 +1,5 @@
 """No process keeps anything from a round of its periodic tasks."""
 
-import os
 from collections import Counter
 from datetime import datetime, timedelta
 
@@ -32,7 +31,7 @@ FAILURE_EVENTS = ("part_failed", "service_away", "check_failed")
 async def start_every_process(site):
     folder, portal = site.folder, f"127.0.0.1:{free_port()}"
     (folder / "watched").mkdir()
-    variables = os.environ | site.variables | {
+    variables = site.environment | {
         census.FOLDER: str(folder), "PMP_MANAGEMENT_URL": site.management_url, "PMP_HANDLER_SECONDS": "600",
         "PMP_PORTAL_LISTEN": portal, "PMP_PORTAL_URL": f"http://{portal}", "PMP_PORTAL_DOCUMENTS": str(folder / "documents"),
         "PMP_SFTP_SPOOL": str(folder / "spool"), "PMP_SFTP_HOST_KEY": str(folder / "host-key"),

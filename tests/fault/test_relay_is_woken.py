@@ -1,7 +1,5 @@
 """A relay in a process of its own sends answers and emails without its poll."""
 
-import os
-
 from tests.fault.wire import proxy_to, through
 from tests.helpers import site as site_process
 from tests.helpers.forked import Forked
@@ -27,7 +25,7 @@ async def test_the_worker_wakes_the_relay_also_after_a_lost_connection(site):
     async with proxy_to(site.amqp_url) as line, Publisher(site.amqp_url, app_id="portal") as portal:
         log, variables = (
             site.folder / "log",
-            os.environ | site.variables | {"PMP_AMQP_URL": through(line, site.amqp_url)},
+            site.environment | {"PMP_AMQP_URL": through(line, site.amqp_url)},
         )
         relay = Forked(f"{__name__}:relay_without_poll", ["relay"], variables, stdout=log, stderr=log)
         site.processes.append(relay)

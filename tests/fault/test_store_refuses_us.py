@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -117,7 +116,7 @@ async def test_a_store_that_refuses_us_at_the_start_is_the_sites_fault(
     await ask("REVOKE ALL ON SCHEMA public FROM public")
     await ask(broken)
     site = site_on(rabbitmq, amqp_url, tmp_path, url)
-    code, _, errors = await run_pmp(["scheduler"], os.environ | site.variables, seconds=30)
+    code, _, errors = await run_pmp(["scheduler"], site.environment, seconds=30)
     assert code == 78
     assert sentence in errors
     assert "hunter2" not in errors

@@ -148,6 +148,11 @@ class Site:
             "PMP_PROGRAMME__MAILS_PER_RECIPIENT_HOUR": "1000000",  # all tickets of a test come from one person
         } | self.more
 
+    @property
+    def environment(self) -> dict[str, str]:
+        """Return all variables of the processes. A developer's own management API is meant only for the tests themselves."""
+        return {name: value for name, value in os.environ.items() if name != "PMP_MANAGEMENT_URL"} | self.variables
+
     def settings(self) -> Settings:
         """Return the same settings for this process."""
         return load_settings(
@@ -174,7 +179,7 @@ class Site:
 
         ``struck``: see tests/fault/struck.py.
         """
-        variables = os.environ | self.variables | ({"PMP_AMQP_URL": amqp_url} if amqp_url else {})
+        variables = self.environment | ({"PMP_AMQP_URL": amqp_url} if amqp_url else {})
         module = "tests.helpers.site" if struck is None else "tests.fault.struck"
         variables["STRUCK"] = struck or ""
         file = self.folder / "log"
@@ -223,12 +228,12 @@ class Site:
     async def pmp(self, *argv: str) -> tuple[int, str]:
         """Run the command ``pmp``. Return its exit code and output."""
         if self.forks:
-            code, said, errors = await run_pmp(argv, os.environ | self.variables)
+            code, said, errors = await run_pmp(argv, self.environment)
             sys.stderr.write(errors)
             return code, said
         process = await asyncio.create_subprocess_exec(
             sys.executable, "-c", "import sys; from workers.cli import main; sys.exit(main())", *argv,
-            env=os.environ | self.variables, stdout=asyncio.subprocess.PIPE,
+            env=self.environment, stdout=asyncio.subprocess.PIPE,
         )  # fmt: skip
         output, _ = await asyncio.wait_for(process.communicate(), 120)
         return process.returncode or 0, output.decode()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 from collections.abc import AsyncIterator
 from pathlib import Path
 from urllib.parse import urlsplit, urlunsplit
@@ -42,7 +41,7 @@ def wrong(amqp_url: str, what: str) -> str:
 @pytest.mark.parametrize("what", ["login", "virtual host"])
 async def test_a_role_that_is_refused_at_the_start_ends_with_78(site: Site, role: str, what: str) -> None:
     """The error names the wrong part of the address. It does not contain the password."""
-    variables = os.environ | site.variables | {"PMP_AMQP_URL": wrong(site.amqp_url, what)}
+    variables = site.environment | {"PMP_AMQP_URL": wrong(site.amqp_url, what)}
     code, _, errors = await run_pmp([role], variables, cwd=site.folder, seconds=30)
     assert code == 78
     assert f"RabbitMQ {_REJECTIONS[what]} in the AMQP URL" in errors

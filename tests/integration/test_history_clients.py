@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 import shutil
 import sys
 from collections.abc import AsyncIterator
@@ -52,11 +51,11 @@ async def site(rabbitmq: Broker, amqp_url: str, tmp_path: Path) -> AsyncIterator
 async def run(site: Site, *command: str, said: str = "", cwd: Path | None = None) -> tuple[int, str]:
     """Run a command as a person does. Return its exit code and all that it printed."""
     if command[: len(PMP)] == PMP and not said:
-        code, out, errors = await run_pmp(command[len(PMP) :], os.environ | site.variables, cwd=cwd)
+        code, out, errors = await run_pmp(command[len(PMP) :], site.environment, cwd=cwd)
         return code, errors + out
     process = await asyncio.create_subprocess_exec(
         *command, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
-        env=os.environ | site.variables | {"AMQP_URL": site.amqp_url}, cwd=cwd,
+        env=site.environment | {"AMQP_URL": site.amqp_url}, cwd=cwd,
     )  # fmt: skip
     output, _ = await process.communicate(said.encode())
     return process.returncode or 0, output.decode()

@@ -44,7 +44,7 @@ class Printed:
 
 async def pmp(system: RunningSystem, *argv: str) -> Printed:
     """Run a command as Ana. Its output must not name a patient."""
-    shown = Printed(*await run_pmp(argv, os.environ | system.site.variables | {"PMP_OPERATOR": "ana"}, seconds=30))
+    shown = Printed(*await run_pmp(argv, system.site.environment | {"PMP_OPERATOR": "ana"}, seconds=30))
     assert UNSPEAKABLE not in shown.out + shown.err
     return shown
 

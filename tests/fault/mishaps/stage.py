@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import os
 import re
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
@@ -43,7 +42,7 @@ class Stage:
         folder = self.site.folder
         own = {clock.FOLDER: str(folder), clock.WRONG_BY: str(clock_wrong_by.total_seconds())}
         out, errors = (folder / f"{name}-{next(self._numbers)}" for name in ("out", "errors"))
-        variables = os.environ | self.site.variables | own
+        variables = self.site.environment | own
         process = Forked(f"{clock.__name__}:main", words, variables, stdout=out, stderr=errors, cwd=folder)
         self.site.processes.append(process)
         self._logs[process.pid] = out, errors

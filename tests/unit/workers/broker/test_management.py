@@ -43,13 +43,12 @@ def _no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def test_a_stumble_is_asked_again() -> None:
-    """Three in a row are got over."""
-    with answering(500, 503, 500, 200) as url:
+    """RabbitMQ 4 answers so for several seconds after its start."""
+    with answering(500, 503, 500, 500, 500, 500, 200) as url:
         assert await Management(url, "/").ask("GET", "queues") == b"{}"
 
 
 async def test_an_api_that_stays_broken_is_away() -> None:
-    """The fourth is its last word."""
     with answering(500) as url, pytest.raises(BrokerAway, match="500"):
         await Management(url, "/").ask("GET", "queues")
 
