@@ -1,0 +1,1 @@
+"""Play one piece of work without servers, and fail one of its effects."""

@@ -1,0 +1,141 @@
+"""Fail each commit, journal write, publish, email and acknowledgment in turn. The end must be that of a run without a fault."""
+
+import asyncio
+import json
+import re
+import sqlite3
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import replace
+from datetime import timedelta
+from functools import partial
+from importlib import resources
+from itertools import product
+
+import pytest
+
+from handlers.program.publishers import Publishers
+from messages.envelope import JSON, Envelope
+from messages.message import GROUPS
+from tests.conformance.rights import people, trying
+from tests.fault.every_commit.doubles import JOURNAL_KEYS, Fault
+from tests.fault.every_commit.run import Run, Work
+from tests.helpers import work_for_sweeps
+from tests.helpers.databases import change, sqlite_store
+from tests.simulation.stage import load_drugs
+from workers.factory import use_patient_secret
+from workers.recovery.change_records import ChangeRecordWriter
+
+pytestmark = pytest.mark.long
+
+SENDERS = Publishers({"portal": ("*",), "gateway": ("dispensation.*",)}, speaks_for={"portal": GROUPS})
+PROGRAMME = replace(people.PROGRAMME, publishers=SENDERS)
+
+
+def envelope(kind, body, sender="portal", content_type=JSON):
+    body = re.sub(rb"2026(-?)11(?=-?[0-3]\d)", rb"2026\g<1>05", body)  # The samples are later than the helpers' clock.
+    return Envelope(kind, kind, sender, body, content_type, "", trying.NOW, reply_to=f"{sender}.replies")
+
+
+def sample(kind, sender="portal"):
+    return envelope(kind, json.dumps(trying.sample(kind)).encode(), sender)
+
+
+def sent_by(person, kind, field):
+    return envelope(kind, trying.message_of(kind, field, person).model_dump_json(exclude_none=True).encode())
+
+
+def registration():
+    kind = "registration.submitted"
+    form = trying.sample(kind)
+    seal = partial(PROGRAMME.vault.sealing_key.seal, sender="portal", kind=kind, message_id=kind, sealed_at=trying.NOW)
+    return envelope(kind, json.dumps(form | {"password": seal("Right-Horse-7")}).encode())
+
+
+def asap_file():
+    kind = "dispensation.file_submitted"
+    return envelope(
+        kind, resources.files("messages.samples").joinpath(f"{kind}.dat").read_bytes(), "gateway", "text/x-asap"
+    )
+
+
+MESSAGES = {
+    "registration": lambda: {0: [registration()]},
+    "approval": lambda: {0: [sent_by("admin", "approval.administrator_decided", "administrator")]},
+    "dispensation": lambda: {
+        0: [sample("dispenser.registered")],
+        1: [sample("dispensation.record_submitted", "gateway")],
+    },
+    "ticket": lambda: {0: [sample("ticket.opened")]},
+    # The answer is tried, deferred again, and finally woken by its ticket.
+    "deferred message": lambda: {1: [sent_by("admin", "ticket.answered", "actor")], 4: [sample("ticket.opened")]},
+    "file": lambda: {0: [sample("dispenser.registered")], 1: [asap_file()]},
+}
+
+
+@pytest.fixture
+def play(tmp_path):
+    """Provide a function that plays work on a copy of ``pmp.db``. It returns the effects and the end."""
+    with ThreadPoolExecutor(1) as threads, closing(sqlite3.connect(":memory:", cached_statements=2000)) as copy:
+        copy.row_factory = sqlite3.Row
+
+        async def play(work, fault=None):
+            with closing(sqlite3.connect(tmp_path / "pmp.db")) as original:
+                original.backup(copy)
+            run = Run(work, copy, threads, fault)
+            return await run.play(), run.describe_end()
+
+        yield play
+
+
+async def create_site(folder, fill):
+    async with sqlite_store(folder / "pmp.db") as store:
+        await fill(store)
+        await load_drugs(store, trying.NOW)
+        await use_patient_secret(store)
+        journal = ChangeRecordWriter(
+            store, JOURNAL_KEYS, lambda: trying.NOW, lambda _: asyncio.sleep(0, True), is_on=True
+        )
+        await journal.flush()
+
+
+async def bring_people(store):
+    await people.bring_everybody(store)
+    role = people.ROLES["registry"]  # It requires no documents, so the applicant can be approved.
+    await change(store, f"UPDATE registrations SET role = '{role}' WHERE registration_id = 'applicant'")
+
+
+async def check_every_fault(play, work):
+    """Check that no fault changes the end. Return the end of the run without a fault."""
+    effects, clean = await play(work)
+    _, clean_later = await play(replace(work, begins_at=work.begins_at + timedelta(seconds=7)))
+    varying = {name for name in clean if clean[name] != clean_later[name]}  # These have times or random values.
+    assert all("." in name for name in varying), "only a column's values may vary"
+    assert (clean["unacknowledged"], clean["unsent"], clean["missing from the journal"]) == (0, [], set())
+
+    differences = {}
+    for effect, mode in product(effects, ("lost", "unconfirmed", "crash")):
+        fault = Fault(effect, mode)
+        reached, end = await play(work, fault)
+        assert effect in reached
+        if differing := [name for name in clean | end if name not in varying and clean.get(name) != end.get(name)]:
+            differences[fault] = {name: (clean.get(name), end.get(name)) for name in differing[:3]}
+    assert differences == {}
+    return clean
+
+
+@pytest.mark.parametrize("name", MESSAGES)
+async def test_a_message_takes_effect_once_whatever_fails(name, play, tmp_path):
+    await create_site(tmp_path, bring_people)
+    arrivals = MESSAGES[name]()
+    end = await check_every_fault(play, Work(PROGRAMME, trying.NOW, arrivals))
+    assert end["replies"] == {(message.message_id, "accepted") for batch in arrivals.values() for message in batch}
+
+
+@pytest.mark.parametrize(
+    ("job", "email"), [("password_expiry", "account.password_expiring"), ("review_due", "review.due")]
+)
+async def test_a_reminder_is_sent_once_whatever_fails(job, email, play, tmp_path):
+    await create_site(tmp_path, partial(work_for_sweeps.fill, users=10))
+    end = await check_every_fault(play, Work(work_for_sweeps.PROGRAMME, work_for_sweeps.NOW, job=job))
+    assert {count for (name, _), count in end["emails"].items() if name.startswith(email)} == {1}, end["emails"]
