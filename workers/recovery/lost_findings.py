@@ -29,7 +29,10 @@ _MESSAGE_FINDINGS = {
     "not_reconciled": "These lost messages could not be repeated safely, and are dead letters to review",
     "not_done": "These lost messages had been accepted, but were now rejected in whole or in part, or are still waiting",
     "no_copy": "These lost messages are no longer in the journal, so their senders must resend them",
-    "not_searched": "These lost requests for data are in the audit trail again, but are missing from the search audit",
+    "not_searched": (
+        "These lost requests for data are in the audit trail again, but are missing from the search audit. They no longer "
+        "count as reviews, so tell the administrators that these prescribers may be listed for reviews that they did make"
+    ),
 }
 
 
