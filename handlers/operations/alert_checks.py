@@ -50,6 +50,10 @@ _INTEGRITY_CHECK_LATE = timedelta(hours=26)
 _UPLOAD_ALERTS: Final[Mapping[str, Urgency]] = {"uploads_wait": "now", "uploads_unfinished": "today"}
 """The alerts that SFTP servers report, with their urgency."""
 _INTAKE_ALERTS: Final = frozenset({"intake_blocked", "queues_unchecked"})
+_UNROUTED_ADVICE: Final = (
+    "Confirmed messages are not reaching the workers. Run `pmp topology declare`, and then bring the messages back: "
+    "with a journal, stop all processes and run `pmp recover`, and without one, replay the dead letters."
+)
 _CHANNEL_LABELS = {"mail": ("email", "emails"), "event": ("event", "events"), "answer": ("reply", "replies")}
 _HELD_STATES: Final = {
     "held": ("on hold", "The message may already have been delivered, so resending it could create a duplicate."),
@@ -125,7 +129,7 @@ def _check_intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Op
     for failure in reversed(_list_confirmed_failures(status)):
         key = parse_alert_key(failure.part)
         earliest[key.alert, key.subject] = failure
-    for (name, _check), failure in earliest.items():
+    for (name, check), failure in earliest.items():
         since = f"The problem started {format_age(failure.since_at, status.seen_at)} ago."
         if name == "queues_unchecked":
             detail = (
@@ -134,7 +138,8 @@ def _check_intake(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[Op
             )
             yield OperatorAlert(name, "today", failure.error, detail, "pmp doctor")
         elif name == "intake_blocked":
-            yield OperatorAlert(name, "now", failure.error, f"{since} Incoming messages may be rejected.", "pmp doctor")
+            effect = _UNROUTED_ADVICE if check == "routing" else "Incoming messages may be rejected."
+            yield OperatorAlert(name, "now", failure.error, f"{since} {effect}", "pmp doctor")
 
 
 def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:

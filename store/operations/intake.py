@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-Check = Literal["broker", "queues", "http", "unchecked"]
+Check = Literal["broker", "routing", "queues", "http", "unchecked"]
 
 _FIRST_WORD = "intake"
 

@@ -79,7 +79,7 @@ async def test_a_database_that_was_not_used_since_gets_the_lost_rows_back(primar
     standby = await primary.standby()
     await primary.open_ticket("a")
     code, out = await standby.site.pmp("prove")
-    assert (code, "`pmp recover`" in " ".join(out.split()), "no messages were lost" in out) == (1, True, False)
+    assert (code, "`pmp recover`" in " ".join(out.split()), "OK: no message" in out) == (1, True, False)
     assert await standby.recover() == {}
     assert await rows(standby.store, "SELECT * FROM outbox WHERE channel = 'event'") == await rows(
         primary.store, "SELECT * FROM outbox WHERE channel = 'event'"

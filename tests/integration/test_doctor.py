@@ -23,7 +23,7 @@ from workers.broker.doctor import Examination, examine, refuse_to_start
 from workers.broker.findings import Finding, Severity
 from workers.broker.management import Management, parse_vhost
 from workers.broker.snapshot import QueueState
-from workers.broker.topology import DEAD, EVENTS, FILES, INBOUND, UNROUTED, plan_topology
+from workers.broker.topology import DEAD, EVENTS, FILES, INBOUND, JOURNAL, UNROUTED, plan_topology
 from workers.local.rabbitmq import Broker
 
 PLAN = plan_topology(["mail", "dispensation"])
@@ -345,7 +345,27 @@ async def test_without_management_the_doctor_says_what_it_cannot_see(site: Site)
     """AMQP alone shows a sound broker as far as it can, and the rest as not looked at."""
     findings = await examine(PLAN, site.amqp_url, None, AT_ONCE)
     assert [finding.id for finding in findings if finding.severity != "good"] == ["management.absent"]
+    assert named(findings, "queue", MAIL).sentence == "pmp.mail exists."
     refuse_to_start(findings)
+
+
+async def test_beside_a_journal_a_missing_queue_or_binding_loses_messages(site: Site) -> None:
+    """The journal's copy counts as routed, so pmp.unrouted gets nothing."""
+    await declare(site.amqp_url, site.management, PLAN, journal=True)
+    await site.channel.queue_delete(MAIL)
+    await site.unbound(FILES, INBOUND, "dispensation.file_submitted")
+    for queue in (RECORDS, JOURNAL):  # After an upgrade, neither has the binding of a new message type.
+        await site.unbound(queue, INBOUND, "dispensation.zero_reported")
+    findings = await site.examined(AT_ONCE)
+    without_management = await examine(PLAN, site.amqp_url, None, AT_ONCE)
+    for lost in (
+        named(findings, "queue.missing", MAIL),
+        named(findings, "binding.missing", FILES),
+        named(without_management, "queue.missing", MAIL),
+    ):
+        assert (lost.severity, "`pmp recover`" in lost.sentence) == (LOSES, True)
+    unrouted = named(findings, "binding.missing", RECORDS)
+    assert (unrouted.severity, "`pmp recover`" in unrouted.sentence) == (FAULT, False)
 
 
 async def test_without_management_what_is_missing_is_still_found(site: Site) -> None:

@@ -11,7 +11,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from workers.broker.definitions import CANARY_KEY_PREFIX
-from workers.broker.findings import Finding, Severity, finding
+from workers.broker.findings import Finding, Severity, as_journal_only, finding
+from workers.broker.routing import list_journal_only_bindings, list_missing_bindings
 from workers.broker.snapshot import BrokerState, PolicyState, QueueState
 from workers.broker.topology import (
     DEAD,
@@ -110,11 +111,13 @@ def _compare_exchanges(plan: Plan, broker: BrokerState) -> Iterator[Finding]:
 
 def _find_missing_bindings(plan: Plan, broker: BrokerState) -> Iterator[Finding]:
     actual_bindings = broker.queue_bindings
-    for binding in plan.bindings:
+    journal_only = list_journal_only_bindings(plan, actual_bindings)
+    for binding in list_missing_bindings(plan, actual_bindings):
         both_ends_exist = binding.queue in broker.queues and binding.exchange in broker.exchanges
-        if both_ends_exist and binding not in actual_bindings:
+        if both_ends_exist:
             check = _MISSING_BINDING_CHECKS.get(binding.exchange, "binding.missing")
-            yield finding(check, binding.queue, exchange=binding.exchange, key=binding.routing_key)
+            missing = finding(check, binding.queue, exchange=binding.exchange, key=binding.routing_key)
+            yield as_journal_only(missing) if binding in journal_only else missing
     missing_for_journal = set(journal_bindings(plan)) - actual_bindings
     if JOURNAL in broker.queues and missing_for_journal:
         routing_keys = sorted(binding.routing_key for binding in missing_for_journal)
@@ -154,10 +157,12 @@ def _compare_alternate(broker: BrokerState) -> Iterator[Finding]:
 
 
 def _compare_queues(plan: Plan, broker: BrokerState, handler_seconds: float) -> Iterator[Finding]:
+    journal_only = {binding.queue for binding in list_journal_only_bindings(plan, broker.queue_bindings)}
     for queue in plan.queues:
         state = broker.queues.get(queue.name)
         if state is None:
-            yield finding("queue.missing", queue.name)
+            missing = finding("queue.missing", queue.name)
+            yield as_journal_only(missing) if queue.name in journal_only else missing
             continue
         yield from _compare_queue(queue, state)
         if not state.is_policy_known:

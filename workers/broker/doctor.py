@@ -61,8 +61,9 @@ async def examine(
             )
     # Each queue and exchange without a problem gets a "good" finding.
     faulty_names = {result.subject for result in findings if result.severity != "good"}
-    findings += [finding("queue", queue.name) for queue in plan.queues if queue.name not in faulty_names]
-    findings += [finding("exchange", exchange.name) for exchange in plan.exchanges if exchange.name not in faulty_names]
+    verified = "exists" if management is None else "is configured correctly"
+    for check, parts in (("queue", plan.queues), ("exchange", plan.exchanges)):
+        findings += [finding(check, part.name, verified=verified) for part in parts if part.name not in faulty_names]
     return worst_first(findings)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from importlib import resources
 from typing import Literal
@@ -42,6 +42,12 @@ def finding(check: str, subject: str, severity: Severity | None = None, **facts:
         default_severity = "loses_messages" if subject in {DEAD, UNROUTED, INBOUND} else "fault"
     sentence = f"{effect} {action}".strip().format(name=subject, **facts)
     return Finding(check, severity or default_severity, subject, sentence)
+
+
+def as_journal_only(missing: Finding) -> Finding:
+    """Return the finding of a missing queue or binding as it applies if the journal still gets the messages."""
+    loss = finding("journal.only", missing.subject)
+    return replace(missing, severity=loss.severity, sentence=f"{missing.sentence} {loss.sentence}")
 
 
 @cache

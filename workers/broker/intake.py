@@ -1,6 +1,7 @@
-"""Check regularly that RabbitMQ accepts messages. What it refuses never reaches the store, so no other check would notice.
+"""Check regularly that RabbitMQ accepts messages and routes them to our queues.
 
-Each check reports a text to ``FailureTracker``, which raises an operator alert, or None, which clears it.
+A message that it refuses or does not route never reaches the store, so no other check would notice. Each check reports a text
+to ``FailureTracker``, which raises an operator alert, or None, which clears it.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ import asyncio
 import secrets
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote
 
@@ -23,6 +25,7 @@ from workers.broker.channel import PublishingChannel
 from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.definitions import CANARY_PREFIX
 from workers.broker.management import Management
+from workers.broker.routing import is_queue_missing, list_missing_bindings
 from workers.broker.snapshot import QueueState
 from workers.broker.topology import plan_topology
 from workers.infrastructure.service_loop import FailureTracker
@@ -52,15 +55,24 @@ class _QueueUsage(QueueState):
 _QUEUE_USAGE_LIST = TypeAdapter(tuple[_QueueUsage, ...])
 
 
+@dataclass(frozen=True, slots=True)
+class _MissingQueue:
+    name: str
+
+
+_ProbeResult = Mapping[str, int] | _MissingQueue | str
+"""The number of ready messages in each queue, the first missing queue, or a description of another failure."""
+
+
 class IntakeCheck:
-    """Publishes a test message and looks for full queues. ``failures`` takes the results to the store."""
+    """Publishes a test message, and looks for missing routes and full queues. ``failures`` takes the results to the store."""
 
     def __init__(self, amqp_url: str, management: Management | None, failures: FailureTracker) -> None:
         self._management = management
         self._failures = failures
         self._channel = PublishingChannel(amqp_url, name="pmp intake check", prepare=self._declare_sink)
         self._sink = ""
-        self._pending_probe: asyncio.Task[Mapping[str, int] | str] | None = None
+        self._pending_probe: asyncio.Task[_ProbeResult] | None = None
         """A probe that hangs is kept instead of restarted, because RabbitMQ does not notice when a blocked connection closes."""
 
     async def run_once(self) -> int:
@@ -75,12 +87,16 @@ class IntakeCheck:
             )
             return 0
         self._pending_probe = None
-        depths_or_failure = probe.result()
-        if isinstance(depths_or_failure, str):
-            await self._report("broker", depths_or_failure)
+        result = probe.result()
+        if isinstance(result, str):
+            await self._report("broker", result)
+            return 0
+        await self._report("broker", None)
+        if isinstance(result, _MissingQueue):
+            await self._report("routing", f"The queue {result.name} is missing")
         else:
-            await self._report("broker", None)
-            await self._check_queues(depths_or_failure)
+            await self._check_bindings()
+            await self._check_queues(result)
         return 0
 
     async def close(self) -> None:
@@ -95,8 +111,8 @@ class IntakeCheck:
         self._sink = CANARY_PREFIX + secrets.token_hex(8)
         await channel.declare_queue(self._sink, exclusive=True, arguments={"x-max-length": 0})
 
-    async def _probe_broker(self) -> Mapping[str, int] | str:
-        """Publish a test message. Return the number of ready messages in each queue, or a description of the failure."""
+    async def _probe_broker(self) -> _ProbeResult:
+        """Publish a test message, and count the ready messages in each queue."""
         depths = {}
         try:
             with cancellation_as_broker_away():
@@ -106,8 +122,10 @@ class IntakeCheck:
                 for queue in plan_topology().queues:  # These are all the queues that the workers need.
                     try:
                         declared = await channel.declare_queue(queue.name, passive=True)
-                    except ChannelNotFoundEntity:
-                        return f"The queue {queue.name} is missing"
+                    except ChannelNotFoundEntity as refusal:
+                        if is_queue_missing(refusal):
+                            return _MissingQueue(queue.name)
+                        return f"The queue {queue.name} is unavailable"
                     depths[queue.name] = declared.declaration_result.message_count or 0
         except PmpError as error:  # Our own errors have texts that are written for operators.
             return str(error).removesuffix(".")
@@ -115,6 +133,18 @@ class IntakeCheck:
             await self._channel.close()
             return f"RabbitMQ did not accept a test message ({type(error).__name__})"
         return depths
+
+    async def _check_bindings(self) -> None:
+        """Report the queues that lack a binding. Only the management API shows bindings."""
+        if self._management is None:
+            await self._report("routing", None)
+            return
+        try:
+            bindings = await self._management.list_queue_bindings()
+        except PmpError:  # Nothing is known, so an alert neither begins nor ends.
+            return
+        queues = ", ".join(sorted({binding.queue for binding in list_missing_bindings(plan_topology(), bindings)}))
+        await self._report("routing", f"These queues are missing a binding: {queues}" if queues else None)
 
     async def _check_queues(self, depths: Mapping[str, int]) -> None:
         """Report the queues that are nearly full, and the long ones whose size in bytes is unknown."""

@@ -34,9 +34,10 @@ from workers.broker.snapshot import (
     PolicyState,
     QueueState,
     State,
+    select_queue_bindings,
     with_computed_policies,
 )
-from workers.broker.topology import Policy, Version
+from workers.broker.topology import Binding, Policy, Version
 from workers.infrastructure.retry import retrying
 
 TIMEOUT_SECONDS = 10.0
@@ -159,6 +160,10 @@ class Management:
         )
         # For a queue without statistics, the effective policy is computed from the lists of policies.
         return with_computed_policies(state)
+
+    async def list_queue_bindings(self) -> frozenset[Binding]:
+        """Return the bindings that lead to queues. Unlike the statistics, they do not lag."""
+        return select_queue_bindings(await self._get_list(BindingState, f"bindings/{quote(self.vhost, safe='')}"))
 
     async def nodes(self) -> tuple[str, ...] | None:
         """Return the names of the cluster's nodes, also of those that are down. None if this user may not list them."""

@@ -23,8 +23,9 @@ from aiormq.exceptions import ChannelAccessRefused
 
 from workers.broker.comparison import missing_exchange
 from workers.broker.definitions import CANARY_KEY_PREFIX, CANARY_PREFIX
-from workers.broker.findings import Finding, finding
-from workers.broker.topology import MESSAGE_PRIORITY, Plan
+from workers.broker.findings import Finding, as_journal_only, finding
+from workers.broker.routing import is_queue_missing
+from workers.broker.topology import JOURNAL, MESSAGE_PRIORITY, Plan
 
 Question = Callable[[AbstractChannel], Awaitable[object]]
 
@@ -38,7 +39,7 @@ _CANARY_ERRORS: tuple[tuple[type[Exception], str], ...] = (
 
 
 async def find_missing(connection: AbstractConnection, plan: Plan, seconds: float) -> list[Finding]:
-    """Return the planned exchanges and queues that do not exist."""
+    """Return the planned exchanges and queues that do not exist, and the queues that are unavailable."""
     findings = []
     for exchange in plan.exchanges:
         error = await _try_request(connection, seconds, methodcaller("get_exchange", exchange.name))
@@ -46,9 +47,17 @@ async def find_missing(connection: AbstractConnection, plan: Plan, seconds: floa
             findings.append(missing_exchange(exchange.name))
     for queue in plan.queues:
         error = await _try_request(connection, seconds, methodcaller("get_queue", queue.name))
-        if isinstance(error, ChannelNotFoundEntity):
-            findings.append(finding("queue.missing", queue.name))
+        if is_queue_missing(error):
+            missing = finding("queue.missing", queue.name)
+            is_journaled = not queue.terminal and await _has_journal(connection, seconds)
+            findings.append(as_journal_only(missing) if is_journaled else missing)
+        elif isinstance(error, ChannelNotFoundEntity):
+            findings.append(finding("queue.unavailable", queue.name))
     return findings
+
+
+async def _has_journal(connection: AbstractConnection, seconds: float) -> bool:
+    return not is_queue_missing(await _try_request(connection, seconds, methodcaller("get_queue", JOURNAL)))
 
 
 async def find_unreadable(connection: AbstractConnection, plan: Plan, seconds: float) -> list[Finding]:

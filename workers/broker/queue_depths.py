@@ -9,6 +9,7 @@ from aio_pika.exceptions import AMQPError, ChannelNotFoundEntity
 
 from messages.errors import BrokerAway
 from workers.broker.connection import connected
+from workers.broker.routing import is_queue_missing
 from workers.broker.topology import plan_topology
 
 if TYPE_CHECKING:
@@ -34,7 +35,7 @@ async def depths(amqp_url: str, management: Management | None) -> tuple[Depth, .
     AMQP counts only messages that no consumer holds. The management API counts all, but its numbers can be five seconds old.
 
     Raises:
-        BrokerAway: the broker does not answer.
+        BrokerAway: the broker does not answer, or a queue is unavailable.
         Misconfigured: a URL, password or virtual host is wrong.
     """
     names = [queue.name for queue in plan_topology().queues]
@@ -67,7 +68,9 @@ async def _count_over_amqp(url: str, names: list[str]) -> list[Depth]:
                 try:
                     declared = (await channel.declare_queue(name, passive=True)).declaration_result
                     counts.append(Depth(name, depth=declared.message_count, consumers=declared.consumer_count))
-                except ChannelNotFoundEntity:
+                except ChannelNotFoundEntity as refusal:
+                    if not is_queue_missing(refusal):
+                        raise BrokerAway(f"The queue {name} is unavailable.") from refusal
                     counts.append(Depth(name, depth=None, consumers=None))
                 else:
                     await channel.close()

@@ -8,7 +8,7 @@ They can be turned off.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Annotated, Literal
 
@@ -163,11 +163,16 @@ class BrokerState:
     @property
     def queue_bindings(self) -> frozenset[Binding]:
         """The bindings that lead to queues."""
-        return frozenset(
-            Binding(binding.source, binding.destination, binding.routing_key)
-            for binding in self.bindings
-            if binding.destination_type == "queue"
-        )
+        return select_queue_bindings(self.bindings)
+
+
+def select_queue_bindings(bindings: Iterable[BindingState]) -> frozenset[Binding]:
+    """Return the bindings that lead to queues, in the form of the plan."""
+    return frozenset(
+        Binding(binding.source, binding.destination, binding.routing_key)
+        for binding in bindings
+        if binding.destination_type == "queue"
+    )
 
 
 def with_computed_policies(broker: BrokerState) -> BrokerState:

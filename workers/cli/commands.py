@@ -35,7 +35,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "health": ("operators.health:health", "Summarize the operator alerts in one line, for Nagios."),
         "messages": ("operators.messages:messages", "Find messages by type, sender, state and time."),
         "trace": ("operators.status:trace", "Show the history of a message, ticket, registration or file."),
-        "reconcile": ("operators.status:reconcile", "Check that no message was lost or processed twice."),
+        "reconcile": ("operators.status:reconcile", "Check that no received message was lost or processed twice."),
         "prove": ("operators.integrity_check:prove", "Run a full integrity check."),
         "backup": ("operators.integrity_check:backup", "Back up the SQLite database while the system is running."),
         "recover": ("operators.recover:recover", "Bring a restored backup up to date from the journal."),

@@ -12,13 +12,12 @@ from pamqp.commands import Basic
 from messages.errors import BrokerAway, Misconfigured
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import cancellation_as_broker_away
+from workers.broker.routing import is_queue_missing
 from workers.broker.topology import JOURNAL
 
 CHANGE_RECORD_TYPE: Final = "journal.note"
 """The type of a change record. Its routing key is the journal's name, which no sender's message can have."""
 _CONFIRM_SECONDS = 10.0
-_NO_SUCH_QUEUE: Final = "NOT_FOUND - no queue"
-"""RabbitMQ uses the same reply code for a queue that exists but is unavailable, so only the text tells them apart."""
 
 
 async def _is_declared(channel: AbstractChannel) -> bool:
@@ -26,7 +25,7 @@ async def _is_declared(channel: AbstractChannel) -> bool:
     try:
         await channel.declare_queue(JOURNAL, passive=True, timeout=_CONFIRM_SECONDS)
     except ChannelNotFoundEntity as error:
-        return _NO_SUCH_QUEUE not in str(error)
+        return not is_queue_missing(error)
     return True
 
 

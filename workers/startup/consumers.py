@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field, replace
+from itertools import groupby
 from typing import Any
 
 from messages.message import families
@@ -18,7 +19,7 @@ from workers.backlog.report_consumer import ReportConsumer
 from workers.backlog.sender_batches import LEASE_SECONDS, SenderBatches
 from workers.broker.connection import get_kind, to_envelope
 from workers.broker.delivery_buffer import Delivered
-from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, map_family_queues
+from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, find_queue, map_family_queues
 from workers.consumer.attempt import Attempt, Dead
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine, to_deliveries
@@ -39,6 +40,18 @@ _SLOW_PREFETCH = 16
 A password takes 0.1 s to hash, on a busy machine 1 s. With so few, replies come soon, and no batch reaches the time limit."""
 _SLOW_BYTES = 8 * 1024 * 1024
 """A file may have 15 MiB. Above this limit further bodies wait on the disk."""
+_DELIVERY_LIMIT = Dead(
+    Reason("delivery_limit", "The worker stopped too many times while processing this message."), origin="broker"
+)
+
+
+def _explain_unrouted(delivered: Delivered) -> Dead:
+    """Return why no queue got a message. If one should have, the site is at fault, and an operator can replay the message."""
+    queue = find_queue(delivered.routing_key)
+    if queue == UNROUTED:
+        text = "No queue accepts this message type. Check the type property and the routing key."
+        return Dead(Reason("unknown_kind", text, field="type", is_senders_mistake=True), origin="unrouted")
+    return Dead(Reason("not_routed", f"The queue {queue} or one of its bindings was missing."), origin="unrouted")
 
 
 @dataclass(slots=True)
@@ -67,16 +80,11 @@ class ConsumerBuilder:
         # A family is the first word of a message type, such as ``ticket``. Each has one or more queues.
         all_queues = {queue for family in families() for queue in map_family_queues(family)}
         queues = all_queues - {RECORDS_QUEUE, *BULK_QUEUES}
-        delivery_limit_reason = Reason(
-            "delivery_limit", "The worker stopped too many times while processing this message."
-        )
-        text = "No queue accepts this message type. Check the type property and the routing key."
-        unrouted = Reason("unknown_kind", text, field="type", is_senders_mistake=True)
         return [
             *(self._build_consumer(self._build_settings(queue), self._process) for queue in sorted(queues)),
             self.build_submission_consumer(RECORDS_QUEUE, turns=None, wake_backlog=wake_backlog),
-            self._build_dead_letter_consumer(DEAD, Dead(delivery_limit_reason, origin="broker")),
-            self._build_dead_letter_consumer(UNROUTED, Dead(unrouted, origin="unrouted")),
+            self._build_dead_letter_consumer(DEAD, lambda _: _DELIVERY_LIMIT),
+            self._build_dead_letter_consumer(UNROUTED, _explain_unrouted),
         ]
 
     def bulk(self) -> list[QueueConsumer]:
@@ -124,15 +132,15 @@ class ConsumerBuilder:
             reads_alone=is_files,
         )
 
-    def _build_dead_letter_consumer(self, queue: str, dead: Dead) -> QueueConsumer:
-        """Return a consumer that stores every message as a dead letter, with the reason in ``dead``."""
+    def _build_dead_letter_consumer(self, queue: str, explain: Callable[[Delivered], Dead]) -> QueueConsumer:
+        """Return a consumer that stores every message as a dead letter, with the reason that ``explain`` gives."""
 
         async def store(batch: Sequence[Delivered]) -> None:
-            envelopes = [to_envelope(delivered) for delivered in batch]
-            # With ``is_counted``, any stored count of the message's earlier attempts is deleted with this outcome.
-            await self.processor.store_decision(
-                Attempt(envelopes, received_at=self.processor.clock(), is_counted=True), dead
-            )
+            for dead, deliveries in groupby(batch, explain):
+                envelopes = [to_envelope(delivered) for delivered in deliveries]
+                # With ``is_counted``, any stored count of the message's earlier attempts is deleted with this outcome.
+                attempt = Attempt(envelopes, received_at=self.processor.clock(), is_counted=True)
+                await self.processor.store_decision(attempt, dead)
 
         return self._build_consumer(replace(self._build_settings(queue), prefetch=50), store)
 

@@ -17,7 +17,8 @@ from messages.message import kinds as all_kinds
 from workers.broker import declare as declaring
 from workers.broker.definitions import VHOST, build_permissions, list_permission_warnings, without_temporary_queues
 from workers.broker.findings import remedy
-from workers.broker.management import parse_vhost
+from workers.broker.management import Management, parse_vhost
+from workers.broker.routing import list_journal_only_bindings
 from workers.broker.topology import Plan, plan_topology
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, DryRun, load_site_settings, require_broker_url
 from workers.cli.installers.claim import claim
@@ -117,6 +118,8 @@ async def declare(
     url = require_broker_url(settings)
     topology = plan_topology()
     management = build_management_client(settings)
+    if management is not None:
+        await _warn_of_journal_only_messages(management, topology)
     if dry_run:
         changes = await declaring.changes(management, topology, journal=journal)
     else:
@@ -129,6 +132,16 @@ async def declare(
     print_line(
         f"{format_count(len(changes), 'change')}." if changes else "Nothing to change: the topology is up to date."
     )
+
+
+async def _warn_of_journal_only_messages(management: Management, topology: Plan) -> None:
+    """Name the remedy for messages that no work queue got. Declaring ends their alert, but does not bring them back."""
+    bindings = list_journal_only_bindings(topology, await management.list_queue_bindings())
+    if queues := ", ".join(sorted({binding.queue for binding in bindings})):
+        print_notice(
+            f"warning: A queue or binding was missing, so only the journal has the recent messages for {queues}. "
+            "To bring them back, stop all processes afterward and run `pmp recover`."
+        )
 
 
 @topology_app.command

@@ -122,7 +122,7 @@ def _find_broker_alerts(queues: Sequence[Depth], error: PmpError | None) -> Iter
             "queues_missing",
             urgency="now",
             text=text,
-            detail="Messages cannot be sent to these queues.",
+            detail="No worker gets their messages.",
             command="pmp topology declare",
         )
 
@@ -302,10 +302,10 @@ def _format_attempt(attempt: PastAttempt) -> str:
 
 
 async def reconcile(*, json: AsJson = False) -> int:
-    """Check that no message was lost or processed twice, and that each message's changes are still in the database.
+    """Check that no received message was lost or processed twice, and that its changes are still in the database.
 
     This compares the inbox, deferred messages, dead letters, outbox and audit trail. To check the audit trail itself,
-    run `pmp audit verify`.
+    run `pmp audit verify`. To check that RabbitMQ delivers every message to a worker, run `pmp doctor`.
 
     Exit code 1: a problem was found.
     """
@@ -350,7 +350,8 @@ def print_reconciliation(reconciliation: Reconciliation, queues: Sequence[Depth]
     if not is_clean:
         print_line("Problems were found. See the details above.")
     elif queues:
-        print_line("OK: no messages were lost or processed twice.")
+        print_wrapped("OK: no message that a worker received was lost or processed twice.")
+        print_wrapped("Not checked: whether every message reaches a worker. `pmp doctor` checks the routing.")
     else:
         print_line("OK in the database. The queues were not checked.")
 

@@ -136,7 +136,7 @@ def test_missing_queues_are_told_with_one_cure(store: Path, pmp: Pmp, monkeypatc
     monkeypatch.setattr("workers.broker.queue_depths.depths", shown)
     out = pmp("status")[1]
     assert (
-        "Queues are missing: pmp.ticket, pmp.mail. Messages cannot be sent to these queues. → `pmp topology declare`"
+        "Queues are missing: pmp.ticket, pmp.mail. No worker gets their messages. → `pmp topology declare`"
         in out
     )
     del queues[:2]
