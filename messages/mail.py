@@ -14,10 +14,14 @@ from messages.rights import allow
 from messages.values.formats import Format
 
 __all__ = [
+    "UNDEFINED_STATUS",
     "MailAddressRestored",
     "MailBounced",
     "MailStatus",
     "Permanence",
+    "correct_status",
+    "is_about_sender",
+    "is_about_sender_alone",
     "is_mailbox_gone",
     "is_unknown_to_microsoft",
 ]
