@@ -126,7 +126,7 @@ class _DispenserData(_RegistryChange):
     ncpdp: OrBlank[Ncpdp] = None
     name: Line
     dispenser_kind: Literal["pharmacy", "practitioner", "veterinarian"]
-    facility: Literal["institutional", "treatment_programme", "licensed_facility"] | None = None
+    facility: Literal["institutional", "treatment_programme", "licensed_facility", "none"] | None = None
     contact_email: Email
     further_contacts: Annotated[tuple[Email, ...], Items(FURTHER_CONTACTS_MAX)] | None = None
     contact_phone: OrBlank[Phone] = None
@@ -144,7 +144,8 @@ class DispenserRegistered(_DispenserData):
 
     If a dispenser with the same DEA, NPI or NCPDP number exists, all of its data is replaced, except that ``further_contacts``
     and ``closed_weekdays`` are kept if you omit them. Set ``is_new`` to true to return an error instead. ``facility`` determines
-    which reporting exemptions apply (rule 43).
+    which reporting exemptions apply (rule 43), and affects the protection of a treatment program as in ``dispenser.changed``. If
+    either site is a treatment program, a registration with another entry's NPI and a different DEA number is rejected.
 
     ``submitters`` lists the RabbitMQ users that are authorized to submit records for the dispenser. If the list is empty, only
     users created with ``pmp publishers add`` remain authorized.
@@ -172,8 +173,9 @@ class DispenserChanged(_DispenserData, AboutDispenser):
     A number that you replace remains a former number of the dispenser, so that its records stay together after a sale (rule 48).
     If a replaced or former number never belonged to the dispenser, list it in ``wrong_numbers``.
 
-    Omitting ``facility`` clears it. The reply has a ``warning`` if the change lets law enforcement see stored fills that were
-    hidden as a treatment program's (rule 98).
+    Omitting ``facility`` clears it, but a treatment program's fills stay hidden from law enforcement (rule 98). To decide that the
+    dispenser is not a program, set ``facility`` to ``none`` or to another type. The reply has a ``warning`` if that decision is
+    still open, or if it reveals stored fills.
     """
 
     refusals = codes(

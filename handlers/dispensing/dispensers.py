@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from datetime import date, timedelta
 
@@ -16,7 +16,8 @@ from handlers.dispensing.gaps import (
     restore_gaps_of_wrong_entry,
     update_gaps,
 )
-from handlers.dispensing.revealed_fills import describe_revealed_fills, find_hidden_numbers
+from handlers.dispensing.revealed_fills import describe_revealed_fills
+from handlers.dispensing.treatment_programs import apply_facility, is_protected, is_undecided, protect_exempt_dispenser
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.program.dates import format_long_date
 from handlers.registry import handles
@@ -32,9 +33,14 @@ from messages.dispenser import (
 from messages.message import normalize_address
 from store.dispensing import dispensers, number_holders, publishers, reported_days, submissions
 from store.dispensing.dispensers import Dispenser
+from store.dispensing.treatment_statuses import PROGRAM
 
 UNKNOWN = Defer("dispenser_unknown", "No dispenser is registered with this number.")
 _DAY = timedelta(days=1)
+_UNDECIDED_WARNING = (
+    "This dispenser may be an opioid treatment program, so its fills stay hidden from law enforcement until that is decided. "
+    "Set the facility type to opioid treatment program, to another type, or to none."
+)
 
 
 @handles(DispenserRegistered)
@@ -48,20 +54,21 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     if len({holder.dispenser for holder in holders.values()}) > 1:
         raise Refuse("number_taken", "These identifiers belong to more than one registered dispenser.", field="dea")
     existing = next(iter(holders.values()), None) or await _find_by_former_numbers(context)
+    await _refuse_second_site(context, holders)
     key = await _choose_key(context) if existing is None else existing.dispenser
     # Keep the submitters that were added with ``pmp publishers add``, because the message does not list them.
     added_submitters = await publishers.load_dispenser_publishers(context.tx, key)
     submitters = tuple(dict.fromkeys((*message.submitters, *added_submitters)))
     dispenser = replace(_build_dispenser(message, key, existing), submitters=submitters)
     await refuse_own_contact(context, dispenser)  # Administrators may not add themselves as contacts.
-    hidden = await find_hidden_numbers(context.tx, [existing] if existing else [])
+    hidden = await _find_hidden_numbers(context, existing)
     # ``track_contacts`` records how the block changes the contacts, and notifies the previous ones.
     async with track_contacts(context, [key], administrator=message.administrator):
         await dispensers.register_dispenser(context.tx, dispenser, on=context.today, seq=context.seq)
         brings = await _announce_registration(context, dispenser, existing)
     await restore_gaps_of_former_veterinarian(context, dispenser, existing)
     result: dict[str, JsonValue] = {"dispenser": dispensers.choose_public_number(dispenser)}
-    warnings = [await describe_revealed_fills(context.tx, key, hidden.get(key, ()))]
+    warnings = [await _update_protection(context, existing, dispenser, hidden)]
     if not submitters:
         warnings.append(
             "No submitter is authorized to report for this dispenser. List its broker users in the submitters field (rule 61)."
@@ -84,7 +91,7 @@ async def _changed(context: HandlerContext[DispenserChanged]) -> Done:
     await refuse_own_contact(context, dispenser)
     (before,) = (await dispensers.lock_histories(context.tx, [existing.dispenser])).values()
     await _check_wrong_numbers(context, existing, dispenser)
-    hidden = await find_hidden_numbers(context.tx, [existing])
+    hidden = await _find_hidden_numbers(context, existing)
     async with track_contacts(context, [existing.dispenser], administrator=context.message.administrator):
         if context.message.reopens:
             if context.message.was_mistake:  # The dispenser then does not start again from today.
@@ -100,8 +107,40 @@ async def _changed(context: HandlerContext[DispenserChanged]) -> Done:
     if context.message.was_mistake:
         await restore_gaps_of_wrong_entry(context, dispenser, before, is_reopened=context.message.reopens)
     await update_gaps(context, dispenser)
-    warning = await describe_revealed_fills(context.tx, existing.dispenser, hidden.get(existing.dispenser, ()))
+    warning = await _update_protection(context, existing, dispenser, hidden)
     return Done({"warning": warning} if warning else None, brings=brings)
+
+
+async def _refuse_second_site(context: HandlerContext[DispenserRegistered], holders: Mapping[str, Dispenser]) -> None:
+    """Keep a treatment program's second site from replacing the entry that has their shared NPI (rule 48)."""
+    message = context.message
+    holder = holders.get("npi")
+    if holder is None or not (holder.dea and message.dea) or holder.dea == message.dea:
+        return
+    if message.facility == PROGRAM or await is_protected(context.tx, [holder.dea]):
+        text = (
+            "This NPI belongs to a dispenser with another DEA number. Register another site of a treatment program without "
+            "the shared NPI. After a sale, change the existing entry with dispenser.changed."
+        )
+        raise Refuse("number_taken", text, field="npi")
+
+
+async def _find_hidden_numbers(context: AnyContext, existing: Dispenser | None) -> set[str]:
+    """Return the protected ones among the numbers that the dispenser has before or after the message."""
+    numbers = set(_list_numbers(context.message).values())
+    if existing is not None:
+        numbers.update(existing.numbers, existing.shared_numbers)
+    return await number_holders.find_treatment_numbers(context.tx, numbers)
+
+
+async def _update_protection(
+    context: AnyContext, before: Dispenser | None, after: Dispenser, hidden_before: Collection[str]
+) -> str:
+    """Apply what the message says about being a treatment program, and return a warning or an empty text (rule 98)."""
+    await apply_facility(context.tx, context.message.facility, before, after, hidden_before)
+    if await is_undecided(context.tx, after):
+        return _UNDECIDED_WARNING
+    return await describe_revealed_fills(context.tx, after.dispenser, hidden_before)
 
 
 async def _check_wrong_numbers(context: HandlerContext[DispenserChanged], before: Dispenser, after: Dispenser) -> None:
@@ -171,7 +210,7 @@ def _build_dispenser(
         dispenser=key,
         name=message.name,
         kind=message.dispenser_kind,
-        facility=message.facility or "",
+        facility="" if message.facility is None or message.facility == "none" else message.facility,
         dea=message.dea or "",
         npi=message.npi or "",
         ncpdp=message.ncpdp or "",
@@ -247,6 +286,7 @@ async def exemption_declared(context: HandlerContext[DispenserExemptionDeclared]
         to_on=message.to_on,
         seq=context.seq,
     )
+    await protect_exempt_dispenser(context.tx, existing.dispenser, message.exemption)
     await update_gaps(context, existing)
     context.publish("dispenser.exemption_declared", {"dispenser": existing.dispenser, "exemption": message.exemption})
     return DONE

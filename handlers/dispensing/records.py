@@ -33,6 +33,7 @@ from handlers.dispensing.register_checks import (
     OUTDATED,
     REPORTED_TWICE,
     UNKNOWN_VOIDED,
+    PharmacyRegistration,
     RegisterChecks,
     get_unknown_revision_finding,
     load_register_checks,
@@ -40,6 +41,7 @@ from handlers.dispensing.register_checks import (
 )
 from handlers.dispensing.revised_quantities import find_revised_quantities
 from handlers.dispensing.submissions import defer_until_registered
+from handlers.dispensing.treatment_programs import protect_records
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.registry import handles
 from messages.asap.severities import CheckRules
@@ -93,6 +95,7 @@ async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcom
     for record, finding in await _find_duplicates(valid):
         outcomes[record.context.seq] = record.add_warning(outcomes[record.context.seq], finding)
     accepted = [record for record in valid if isinstance(outcomes[record.context.seq], Done)]
+    await protect_records(contexts[0].tx, ((record.source, [record.content]) for record in accepted if record.source))
     await batch.update_dispensers(accepted, {seq: _get_verdict(outcome) for seq, outcome in outcomes.items()})
     return [outcomes[context.seq] for context in contexts]
 
@@ -113,6 +116,7 @@ class CheckedRecord:
     """The day on which the message was sent."""
     dispensed_on: str = ""
     """The day sold, else filled."""
+    source: PharmacyRegistration | None = None
 
     @property
     def registrant(self) -> tuple[Registrant, str, int]:
@@ -219,7 +223,14 @@ class _Batch:
             content = copy_with_flags(content, flags, " ".join(fault.check for fault in faults))
         made_on = context.policy.local_date(created_at)
         return CheckedRecord(
-            context, content, faults, self._rules, dispenser=registration.known, made_on=made_on, dispensed_on=day
+            context,
+            content,
+            faults,
+            self._rules,
+            dispenser=registration.known,
+            made_on=made_on,
+            dispensed_on=day,
+            source=registration,
         )
 
     async def update_dispensers(self, accepted: Sequence[CheckedRecord], verdicts: Mapping[int, JsonValue]) -> None:

@@ -23,11 +23,12 @@ from messages.asap.severities import CheckRules
 from messages.asap.validation_errors import Finding
 from messages.asap.values import Pharmacy
 from store.contract import Transaction
-from store.dispensing import dispensers, drugs
+from store.dispensing import dispensers, drugs, treatment_statuses
 from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser, Facility
 from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.drugs import Drug
+from store.dispensing.treatment_statuses import PROGRAM, UNDECIDED, Status
 
 LATE = "late"
 NOT_REPORTABLE = "not_reportable"
@@ -75,6 +76,8 @@ class PharmacyRegistration:
     may_be_exempt: bool = False
     """Whether its records must be checked for exemptions (rule 43)."""
     closed_weekdays: tuple[int, ...] = ()
+    is_program: bool = False
+    """Whether its records must be protected as a treatment program's (rule 98)."""
 
     @property
     def is_unknown(self) -> bool:
@@ -100,8 +103,10 @@ class RegisterChecks:
         today: date,
         policy: Policy,
         contact: str = "",
+        statuses: Mapping[str, Status] | None = None,
     ) -> None:
         self._register = register
+        self._statuses = statuses or {}
         self._table = table
         self._today = today
         self._policy = policy
@@ -120,15 +125,15 @@ class RegisterChecks:
         if self._register is None and not declared_type:
             return _UNCHECKED_SOURCE
         facility = FACILITY_OF_TYPE.get(declared_type, "")
-        if self._register is None:
-            return PharmacyRegistration(
-                None, facility, None, KIND_OF_TYPE.get(declared_type, "pharmacy"), bool(facility)
-            )
-        dispenser = self._find_dispenser(numbers)
+        dispenser = None if self._register is None else self._find_dispenser(numbers)
         if dispenser is None:
-            return PharmacyRegistration(
-                None, facility, self._unknown, KIND_OF_TYPE.get(declared_type, "pharmacy"), bool(facility)
-            )
+            return self._build_unregistered(declared_type, facility)
+        is_protected = dispenser.facility == PROGRAM or self._statuses.get(dispenser.dispenser) in UNDECIDED
+        if (is_protected or facility == PROGRAM) and _has_other_dea_number(numbers, dispenser):
+            # The sites of a program often share an NPI, so this is more likely another site than a sale.
+            return self._build_unregistered(declared_type, PROGRAM)
+        if facility == PROGRAM and self._is_denied(dispenser):
+            facility = ""
         facility = dispenser.facility or facility
         finding = None
         if sender not in dispenser.submitters:
@@ -136,9 +141,19 @@ class RegisterChecks:
         elif self._has_conflicting_numbers(numbers, dispenser):
             finding = Finding("R21.numbers", "PHA03")  # PHA03 is the pharmacy's DEA number.
         may_be_exempt = bool(facility or dispenser.exemptions)
+        is_program = is_protected or facility == PROGRAM
         return PharmacyRegistration(
-            dispenser, facility, finding, dispenser.kind, may_be_exempt, dispenser.closed_weekdays
+            dispenser, facility, finding, dispenser.kind, may_be_exempt, dispenser.closed_weekdays, is_program
         )
+
+    def _build_unregistered(self, declared_type: str, facility: Facility) -> PharmacyRegistration:
+        finding = None if self._register is None else self._unknown
+        kind = KIND_OF_TYPE.get(declared_type, "pharmacy")
+        return PharmacyRegistration(None, facility, finding, kind, bool(facility), is_program=facility == PROGRAM)
+
+    def _is_denied(self, dispenser: Dispenser) -> bool:
+        """Return whether it was decided that the dispenser is not a treatment program."""
+        return dispenser.facility != PROGRAM and self._statuses.get(dispenser.dispenser) == "denied"
 
     def check_submitter(self, dispenser: str, sender: str) -> Finding | None:
         """Return a finding if this sender may not report for the dispenser (rule 61)."""
@@ -166,7 +181,10 @@ class RegisterChecks:
         """Return whether a number differs from the dispenser's registered one, or belongs to another dispenser."""
         assert self._register is not None
         registered_numbers = (dispenser.dea, dispenser.npi, dispenser.ncpdp)
-        for number, registered_number in zip(numbers, registered_numbers, strict=True):
+        dea, npi, ncpdp = numbers
+        if dea and dea == dispenser.dea and not dispenser.npi:
+            npi = ""  # Several sites may share an NPI, which only one entry can have.
+        for number, registered_number in zip((dea, npi, ncpdp), registered_numbers, strict=True):
             if not number or number == registered_number or number in dispenser.former_numbers:
                 continue
             if registered_number or number in self._register:
@@ -222,6 +240,8 @@ class RegisterChecks:
 
     def _exemption(self, content: Content, detail: Detail, source: PharmacyRegistration) -> str | None:
         declared = source.known.find_exemption_reason(detail.dispensed_on) if source.known else None
+        if declared == "treatment" and source.known and self._is_denied(source.known):
+            declared = None
         return declared or find_exemption(
             source.facility,
             patient_location=detail.location,
@@ -283,7 +303,8 @@ async def load_register_checks(
     policy = programme.policy
     register = await dispensers.load_by_number(tx, numbers)
     table = await drugs.load_by_ndc(tx, {product for product in products if _is_ndc(product, policy)})
-    return RegisterChecks(register, table, today, policy, programme.contact)
+    statuses = await treatment_statuses.load_statuses(tx, {one.dispenser for one in (register or {}).values()})
+    return RegisterChecks(register, table, today, policy, programme.contact, statuses)
 
 
 async def load_checks_and_registrations(
@@ -300,6 +321,11 @@ async def load_checks_and_registrations(
         for pharmacy in pharmacies
     ]
     return checks, sources
+
+
+def _has_other_dea_number(numbers: Sequence[str], dispenser: Dispenser) -> bool:
+    dea = numbers[0]
+    return bool(dea and dispenser.dea) and dea not in dispenser.numbers
 
 
 def _dispenser_type(pharmacy: Pharmacy) -> str:

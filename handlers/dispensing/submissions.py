@@ -39,6 +39,7 @@ from handlers.dispensing.repeats import SettledPharmacies, backdate_to_first_att
 from handlers.dispensing.reports import build_outcome, build_result, mail_reports
 from handlers.dispensing.revised_quantities import find_duplicates
 from handlers.dispensing.salvage import SalvagedFile, SalvagedPharmacy
+from handlers.dispensing.treatment_programs import protect_records
 from handlers.dispensing.voided_files import take_back_days
 from handlers.outcomes import Defer, Done
 from handlers.registry import handles
@@ -126,6 +127,7 @@ async def store_submission(
     counts = [settled.counts(index) for index in range(len(sources))]
     checked.relocate(await locate_runs(tx, checked.runs, sources))
     await _store_runs(context, submission.rules, checked, counts)
+    await protect_records(tx, ((sources[run.pharmacy], run.contents) for run in checked.runs))
     # Searches can then find the patients at once, before the background projection has indexed their records.
     await unprojected_patients.add(tx, submission.patients, seq=context.seq)
     if submission_type == "void":

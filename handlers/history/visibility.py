@@ -17,8 +17,8 @@ from store.contract import Transaction
 from store.dispensing import number_holders
 
 TREATMENT_PROGRAM_NOTICE: Final = (
-    "Reports for law enforcement never include the records of opioid treatment programs (42 CFR Part 2). "
-    "Every such report says so, whether or not any records were left out."
+    "Reports for law enforcement leave out the records of dispensers that the pharmacy registry or their own records identify "
+    "as opioid treatment programs (42 CFR Part 2). Every such report says so, whether or not any records were left out."
 )
 
 

@@ -94,9 +94,6 @@ def _choose_number(record: SentRecord, stored: _StoredFills) -> str | None:
         return content.dispenser
     if candidates := _list_candidates(record, stored):
         return max(candidates).number
-    if dispenser.facility == "treatment_programme" and content.dispenser not in dispenser.numbers:
-        # Under a number that the register lacks, investigators would see the fill (rule 98).
-        return dispenser.numbers[0]
     return content.dispenser
 
 

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from store.contract import Row, Transaction
+from store.dispensing import treatment_statuses
 from store.fields import build_from_row
 
 
@@ -58,14 +59,31 @@ async def replace_numbers(tx: Transaction, dispenser: str, numbers: Collection[s
     Call this before its entry in the register changes.
     """
     entry = await tx.row("number_holders.entry", dispenser=dispenser)
+    # Only the registry's own word stays with a number that is given up. A later decision can still overrule a mere claim.
+    was_listed_as_program = await treatment_statuses.load_status(tx, dispenser) in ("exemption", "omitted")
     before = {entry["dea"], entry["npi"], entry["ncpdp"]} - {""} if entry else set()
     for number in sorted(set(numbers) - before):
+        await _inherit_protection(tx, number, dispenser)
         await _take(tx, number, dispenser, seq)
     if entry is None:
         return set(numbers)
     for number in sorted(before - set(numbers)):
-        await _give_up(tx, number, dispenser, entry["facility"])
+        await _give_up(
+            tx, number, dispenser, treatment_statuses.PROGRAM if was_listed_as_program else entry["facility"]
+        )
     return {*numbers, *(await load_histories(tx, [dispenser]))[dispenser].identifying}
+
+
+async def _inherit_protection(tx: Transaction, number: str, dispenser: str) -> None:
+    """Keep a number protected that was unregistered until now, or that the dispenser takes back."""
+    await treatment_statuses.inherit_claim(tx, number, dispenser)
+    if await tx.row("number_holders.given_up_by_program", number=number, dispenser=dispenser):
+        await treatment_statuses.set_status(tx, dispenser, "omitted")
+
+
+async def keep_protected(tx: Transaction, number: str, dispenser: str) -> None:
+    """Store that a dispenser was a treatment program when it gave up this number."""
+    await tx.run("number_holders.keep_protected", number=number, dispenser=dispenser)
 
 
 async def _take(tx: Transaction, number: str, dispenser: str, seq: int) -> None:
@@ -161,6 +179,9 @@ async def load_aliases(tx: Transaction, numbers: Collection[str]) -> Mapping[str
 
 async def find_treatment_numbers(tx: Transaction, numbers: Collection[str]) -> set[str]:
     """Return those of these numbers under which an opioid treatment program may have records (rule 98).
+
+    This is the only definition of a program's records. It covers the dispensers that the registry has as programs, those whose
+    status is undecided, and any number with a record that is marked as a program's, unless a decision has overruled the mark.
 
     A program's former number stays among them after another dispenser has registered it, because the program's software may
     still be using it.

@@ -47,20 +47,38 @@ WHERE d.dispenser = :number AND d.state = 'active' AND :owner = coalesce(
     (SELECT n.dispenser FROM dispenser_numbers AS n WHERE n.number = d.dispenser))
 LIMIT 1
 
+-- name: keep_protected
+UPDATE number_holders SET facility = 'treatment_programme' WHERE number = :number AND dispenser = :dispenser
+
+-- name: given_up_by_program
+SELECT since_seq FROM number_holders
+WHERE number = :number AND dispenser = :dispenser AND state = 'held' AND facility = 'treatment_programme' LIMIT 1
+
 -- name: treatment_programs sqlite
--- Rule 98: Those of these numbers that a treatment program has, or under which one may have records from earlier times.
+-- Rule 98: The protected ones among these numbers. Each holder of a number gives 1 if it is or may be a program, 0 if it was
+-- decided not to be one, and otherwise NULL. If no holder gives an answer, the marks of the records do.
 SELECT asked.value AS number FROM json_each(:numbers) AS asked
-WHERE (SELECT d.facility FROM dispenser_numbers AS n CROSS JOIN dispensers AS d
-        WHERE n.number = asked.value AND d.dispenser = n.dispenser) = 'treatment_programme'
-    OR (SELECT count(*) FROM number_holders AS h WHERE h.number = asked.value AND h.state = 'held'
-        AND 'treatment_programme' IN (h.facility, (SELECT d.facility FROM dispensers AS d WHERE d.dispenser = h.dispenser))) > 0
+WHERE (SELECT s.status FROM treatment_statuses AS s WHERE s.dispenser = '' AND s.number = asked.value) = 'records'
+    OR coalesce(
+        (SELECT max(CASE
+            WHEN 'treatment_programme' IN (holder.facility, (SELECT d.facility FROM dispensers AS d WHERE d.dispenser = holder.dispenser)) THEN 1
+            ELSE (SELECT CASE s.status WHEN 'denied' THEN 0 ELSE 1 END FROM treatment_statuses AS s
+                WHERE s.dispenser = holder.dispenser AND s.number = '') END)
+        FROM (SELECT n.dispenser, '' AS facility FROM dispenser_numbers AS n WHERE n.number = asked.value
+            UNION ALL SELECT h.dispenser, h.facility FROM number_holders AS h WHERE h.number = asked.value AND h.state = 'held') AS holder),
+        (SELECT 1 FROM dispensations AS r WHERE r.dispenser = asked.value AND r.marks LIKE '%exempt:treatment%' LIMIT 1)) = 1
 
 -- name: treatment_programs postgres
 SELECT asked.value AS number FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)) AS asked(value)
-WHERE (SELECT d.facility FROM dispenser_numbers AS n CROSS JOIN dispensers AS d
-        WHERE n.number = asked.value AND d.dispenser = n.dispenser) = 'treatment_programme'
-    OR (SELECT count(*) FROM number_holders AS h WHERE h.number = asked.value AND h.state = 'held'
-        AND 'treatment_programme' IN (h.facility, (SELECT d.facility FROM dispensers AS d WHERE d.dispenser = h.dispenser))) > 0
+WHERE (SELECT s.status FROM treatment_statuses AS s WHERE s.dispenser = '' AND s.number = asked.value) = 'records'
+    OR coalesce(
+        (SELECT max(CASE
+            WHEN 'treatment_programme' IN (holder.facility, (SELECT d.facility FROM dispensers AS d WHERE d.dispenser = holder.dispenser)) THEN 1
+            ELSE (SELECT CASE s.status WHEN 'denied' THEN 0 ELSE 1 END FROM treatment_statuses AS s
+                WHERE s.dispenser = holder.dispenser AND s.number = '') END)
+        FROM (SELECT n.dispenser, '' AS facility FROM dispenser_numbers AS n WHERE n.number = asked.value
+            UNION ALL SELECT h.dispenser, h.facility FROM number_holders AS h WHERE h.number = asked.value AND h.state = 'held') AS holder),
+        (SELECT 1 FROM dispensations AS r WHERE r.dispenser = asked.value AND r.marks LIKE '%exempt:treatment%' LIMIT 1)) = 1
 
 -- name: fills sqlite
 -- The records of some fills, with their owners. Each item of the JSON list has the columns of the key without the quantity.
