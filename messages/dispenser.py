@@ -127,6 +127,8 @@ class _DispenserData(_RegistryChange):
     name: Line
     dispenser_kind: Literal["pharmacy", "practitioner", "veterinarian"]
     facility: Literal["institutional", "treatment_programme", "licensed_facility", "none"] | None = None
+    keeps_protection: bool | None = None
+    """If true, ``facility`` is stored, but does not end the protection of a possible treatment program (rule 98)."""
     contact_email: Email
     further_contacts: Annotated[tuple[Email, ...], Items(FURTHER_CONTACTS_MAX)] | None = None
     contact_phone: OrBlank[Phone] = None
@@ -173,9 +175,9 @@ class DispenserChanged(_DispenserData, AboutDispenser):
     A number that you replace remains a former number of the dispenser, so that its records stay together after a sale (rule 48).
     If a replaced or former number never belonged to the dispenser, list it in ``wrong_numbers``.
 
-    Omitting ``facility`` clears it, but a treatment program's fills stay hidden from law enforcement (rule 98). To decide that the
-    dispenser is not a program, set ``facility`` to ``none`` or to another type. The reply has a ``warning`` if that decision is
-    still open, or if it reveals stored fills.
+    Omitting ``facility`` clears it, but a treatment program's fills stay hidden from law enforcement (rule 98). To decide that
+    it is not a program, set ``facility`` to ``none`` or to another type. The reply has a ``warning`` if that decision is
+    still open, or if it reveals stored fills. With ``keeps_protection``, ``facility`` is stored, but decides nothing.
     """
 
     refusals = codes(

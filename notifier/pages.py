@@ -36,6 +36,7 @@ PAGES: Mapping[str, str] = MappingProxyType(
         "admin_change": "/admin/changes/{reference}",
         "admin_requests": "/admin/requests",
         "admin_pharmacy": "/admin/pharmacies/{reference}",
+        "admin_new_pharmacy": "/admin/pharmacies/new?number={reference}",
         "admin_file": "/admin/pharmacies/files/{reference}",
         "admin_sender": "/admin/pharmacies/senders/{reference}",
         "admin_patients": "/admin/patients",

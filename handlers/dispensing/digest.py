@@ -23,12 +23,53 @@ from handlers.dispensing.volume import VolumeFall, find_volume_falls
 from handlers.drugs.unknown_drugs import unknown_drugs
 from handlers.program.dates import format_count
 from messages.values.date_display import format_date
-from store.dispensing import dispensers, submissions
+from store.dispensing import dispensers, submissions, treatment_statuses
 from store.dispensing.submissions import RegisterRejections, UncorrectedSubmission
 
 _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
 _TASK_DAILY_FILLS_MIN = 3
 """A dispenser with only one or two fills on its reported days most likely had none on its missing days."""
+_PROTECTION_REASONS = {
+    "records": "its own records say that it is a treatment program",
+    "exemption": "it was given the exemption of a treatment program",
+    "omitted": "it was listed as a treatment program until its entry was changed",
+}
+
+
+@digest_section(
+    19,
+    "Possible opioid treatment programs",
+    "Law enforcement cannot see any fills of these dispensers. Find out whether each one is an opioid treatment program, and "
+    "record the answer under “Edit details” on its page.",
+    page="admin_pharmacy",
+)
+async def _possible_programs(context: DigestContext) -> SectionRows:
+    """Return the registered dispensers that are protected only until an administrator decides (rule 98)."""
+    entries = []
+    for program in await treatment_statuses.load_undecided(context.tx):
+        if program.name:
+            reason = _PROTECTION_REASONS[program.status]
+            text = reason.capitalize() if context.includes_today else f"{program.name}: {reason}"
+            entries.append(DigestEntry(text, reference=program.number, name=program.name))
+    return first_rows(entries)
+
+
+@digest_section(
+    20,
+    "Possible opioid treatment programs that are not registered",
+    "Law enforcement cannot see the fills under these numbers, because they seem to be a treatment program's. Add each "
+    "dispenser to the pharmacy registry, or add the number to its existing entry.",
+    page="admin_new_pharmacy",
+)
+async def _unregistered_programs(context: DigestContext) -> SectionRows:
+    """Return the protected numbers that the registry lacks (rule 98)."""
+    numbers = [program.number for program in await treatment_statuses.load_undecided(context.tx) if not program.name]
+    return first_rows(
+        [
+            DigestEntry("not in the pharmacy registry", reference=number, name=f"Pharmacy ID {number}")
+            for number in numbers
+        ]
+    )
 
 
 @digest_section(

@@ -17,7 +17,7 @@ from handlers.dispensing.gaps import (
     update_gaps,
 )
 from handlers.dispensing.revealed_fills import describe_revealed_fills
-from handlers.dispensing.treatment_programs import apply_facility, is_protected, is_undecided, protect_exempt_dispenser
+from handlers.dispensing.treatment_programs import apply_decision, is_protected, is_undecided, protect_exempt_dispenser
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.program.dates import format_long_date
 from handlers.registry import handles
@@ -137,7 +137,8 @@ async def _update_protection(
     context: AnyContext, before: Dispenser | None, after: Dispenser, hidden_before: Collection[str]
 ) -> str:
     """Apply what the message says about being a treatment program, and return a warning or an empty text (rule 98)."""
-    await apply_facility(context.tx, context.message.facility, before, after, hidden_before)
+    decision = None if context.message.keeps_protection else context.message.facility
+    await apply_decision(context.tx, decision, before, after, hidden_before)
     if await is_undecided(context.tx, after):
         return _UNDECIDED_WARNING
     return await describe_revealed_fills(context.tx, after.dispenser, hidden_before)

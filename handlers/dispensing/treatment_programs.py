@@ -13,7 +13,7 @@ from store.contract import Transaction
 from store.dispensing import number_holders, treatment_statuses
 from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser
-from store.dispensing.treatment_statuses import MARK, PROGRAM, UNDECIDED
+from store.dispensing.treatment_statuses import PROGRAM, TREATMENT_MARK, UNDECIDED
 
 
 async def is_protected(tx: Transaction, numbers: Collection[str]) -> bool:
@@ -37,7 +37,9 @@ async def protect_records(tx: Transaction, runs: Iterable[tuple[PharmacyRegistra
     dispensers = set()
     numbers = set()
     for source, contents in runs:
-        stored_under = {content.dispenser for content in contents if source.is_program or MARK in content.marks}
+        stored_under = {
+            content.dispenser for content in contents if source.is_program or TREATMENT_MARK in content.marks
+        }
         if stored_under and source.known is not None:
             dispensers.add(source.known.dispenser)
             stored_under.difference_update(source.known.numbers, source.known.shared_numbers)
@@ -48,14 +50,14 @@ async def protect_records(tx: Transaction, runs: Iterable[tuple[PharmacyRegistra
         await treatment_statuses.add_claim(tx, number=number)
 
 
-async def apply_facility(
+async def apply_decision(
     tx: Transaction, facility: str | None, before: Dispenser | None, after: Dispenser, hidden_before: Collection[str]
 ) -> None:
-    """Apply the ``facility`` of a registry message, after the entry has been stored.
+    """Apply the facility type that a registry message has decided on, if any, after the entry has been stored.
 
     ``hidden_before`` has those of the dispenser's old and new numbers that were protected before the message.
     """
-    if facility == PROGRAM:
+    if after.facility == PROGRAM:
         return
     if facility is None:
         if before is not None and before.facility == PROGRAM:

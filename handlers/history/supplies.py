@@ -23,8 +23,9 @@ from handlers.reviews.shared_numbers import AttributedRow, separate_prescribers
 from handlers.reviews.supply import LOOKBACK_DAYS, Supply, build_supply, find_report_date, may_count
 from handlers.reviews.treatments import add_days
 from store.contract import Row, Transaction
-from store.dispensing import drugs
+from store.dispensing import drugs, number_holders
 from store.dispensing.drugs import Drug, DrugLookup
+from store.dispensing.treatment_statuses import TREATMENT_MARK
 from store.history import fills
 from store.reviews.treatments import PatientRecord, RecordKey
 
@@ -127,7 +128,8 @@ async def load_patient_fills(
     ]
     attributed = await _attribute_prescribers(tx, relevant)
     drug_data = await _load_drug_data(tx, relevant)
-    dispensed = _build_fills(attributed, drug_data, today, policy)
+    programs = await _find_marked_programs(tx, relevant)
+    dispensed = _build_fills(attributed, drug_data, programs, today, policy)
     return PatientFills(
         supplies=dispensed[:count_in_period],
         complete_to=loaded.complete_to,
@@ -195,12 +197,13 @@ async def build_fills_from_rows(
     """Return the fills in these rows, in the same order. The rows may belong to many patients."""
     records = await _attribute_prescribers(tx, [(read_patient_record(row), row) for row in rows])
     drug_data = await _load_drug_data(tx, records)
+    programs = await _find_marked_programs(tx, records)
     records_by_patient: dict[str, list[RecordAndRow]] = {}
     for record, row in records:
         records_by_patient.setdefault(record.patient_key, []).append((record, row))
     fills_by_key = {}
     for patient_records in records_by_patient.values():
-        for fill in _build_fills(patient_records, drug_data, today, policy):
+        for fill in _build_fills(patient_records, drug_data, programs, today, policy):
             fills_by_key[fill.record.key] = fill
     return [fills_by_key[record.key] for record, _ in records]
 
@@ -231,8 +234,14 @@ async def _load_drug_data(tx: Transaction, records: Iterable[RecordAndRow]) -> D
     return await drugs.look_up_drugs(tx, product_ids)
 
 
+async def _find_marked_programs(tx: Transaction, records: Iterable[RecordAndRow]) -> set[str]:
+    """Return the numbers whose records are rightly marked as a treatment program's. A decision can overrule a mark (rule 98)."""
+    numbers = {record.dispenser for record, row in records if TREATMENT_MARK in row["marks"]}
+    return await number_holders.find_treatment_numbers(tx, numbers) if numbers else set()
+
+
 def _build_fills(
-    records: Sequence[RecordAndRow], drug_data: DrugLookup, today: date, policy: Policy
+    records: Sequence[RecordAndRow], drug_data: DrugLookup, programs: Collection[str], today: date, policy: Policy
 ) -> list[Dispensed]:
     """Return one patient's fills, in the order of the records. An early refill may start when the previous supply ends."""
     parsed = [(record, row, read_original(row["original"])) for record, row in records]
@@ -243,7 +252,7 @@ def _build_fills(
             submitted_fields,
             drug_data,
             min(today, find_report_date(row, policy.zone)),  # A date of sale cannot be later than this.
-            flags=row["marks"],
+            flags=row["marks"] if record.dispenser in programs else row["marks"].replace(TREATMENT_MARK, ""),
             reported_at=row["said_at"],
             revision=row["revision"],
         )

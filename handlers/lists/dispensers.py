@@ -11,6 +11,7 @@ from handlers.context import AnyContext
 from handlers.dispensing.coverage import estimate_daily_fills
 from handlers.dispensing.deadlines import check_overdue, find_unprocessed_day
 from handlers.dispensing.senders import configured_senders, is_sender
+from handlers.dispensing.treatment_programs import is_undecided
 from handlers.dispensing.zero_days import describe_zero_days
 from handlers.lists import owners
 from handlers.lists.reading import computed_list, newest_first, oldest_first, row_to_model
@@ -135,6 +136,7 @@ async def _describe_dispenser(
         closed_weekdays=[WEEKDAYS[weekday] for weekday in dispenser.closed_weekdays],
         daily_fills=(round(estimate_daily_fills(reporting_status)) or None) if is_single else None,
         zero_report_days=await describe_zero_days(context, reporting_status) if is_single else None,
+        may_be_treatment_program=await is_undecided(tx, dispenser) if is_single else None,
     )
 
 

@@ -26,6 +26,7 @@ from messages.values.date_display import format_date
 from messages.values.sentences import join_with_and
 from store.contract import Transaction
 from store.dispensing import number_holders
+from store.dispensing.treatment_statuses import TREATMENT_MARK
 from store.measures import reading
 from store.measures.reading import QuarterRecord, Window
 from store.reviews.treatments import to_month_number
@@ -80,7 +81,6 @@ class StudyReader:
         self._rows = 0
         self._left_out = 0
         self._not_assessed = 0
-        self._flagged_as_treatment = 0
         self._fills_by_month: Counter[int] = Counter()
         self._patients_by_group: dict[tuple[str, str, str], list[str]] = defaultdict(list)
         """The first patients of each age, sex and ZIP area: just enough to tell whether the group is small."""
@@ -129,6 +129,8 @@ class StudyReader:
         shown = [stored for stored in records if stored.record.dispenser not in withheld_numbers]
         withheld = [stored for stored in records if stored.record.dispenser in withheld_numbers]
         self._left_out += sum(len(fills) for _, fills in self._select_fills(withheld, page))
+        if not self._study.has_treatment_programs:
+            shown = [_drop_overruled_mark(stored) for stored in shown]
 
         for is_animal, selected in self._select_fills(shown, page):
             if is_animal:  # Many veterinarians report the owner's birth date and sex.
@@ -148,7 +150,7 @@ class StudyReader:
                     policy=self._policy,
                     us_states=self._study.us_states,
                 )
-                self._count(row, parsed, is_animal=is_animal)
+                self._count(row, is_animal=is_animal)
                 yield row
 
     def _select_fills(
@@ -168,10 +170,9 @@ class StudyReader:
             if selected:
                 yield is_animal, selected
 
-    def _count(self, row: StudyRow, parsed: ParsedSupply, *, is_animal: bool) -> None:
+    def _count(self, row: StudyRow, *, is_animal: bool) -> None:
         self._rows += 1
         self._not_assessed += bool(row.not_assessed)
-        self._flagged_as_treatment += parsed.supply.is_from_program
         if not is_animal:
             group = self._patients_by_group[row.age, row.sex, row.zip3]
             if len(group) <= _SMALL_GROUP_MAX and row.patient not in group:
@@ -203,12 +204,11 @@ class StudyReader:
             yield f"Dispensing data is missing for {join_with_and(months)}."
         if self._policy.first_day > period.first_on:
             yield f"Reviews are unknown for prescriptions written before {format_date(self._policy.first_day)}."
-        if self._flagged_as_treatment and not self._study.has_treatment_programs:
-            yield (
-                f"The file has {format_count(self._flagged_as_treatment, 'fill')} reported as addiction treatment by a "
-                "dispenser that is not registered as an opioid treatment program. Check the pharmacy registry before you "
-                "share the file."
-            )
+
+
+def _drop_overruled_mark(stored: QuarterRecord) -> QuarterRecord:
+    """Return an unprotected record without a treatment program's mark, which a decision must have overruled (rule 98)."""
+    return stored._replace(marks=stored.marks.replace(TREATMENT_MARK, "")) if TREATMENT_MARK in stored.marks else stored
 
 
 def _drop_later_months(window: Window) -> Window:

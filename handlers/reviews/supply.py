@@ -33,6 +33,7 @@ from store.contract import Row, parse_timestamp
 from store.dispensing.drugs import Drug, DrugLookup
 from store.dispensing.extracts import restore_real_time
 from store.dispensing.repeats import RecordVersion
+from store.dispensing.treatment_statuses import TREATMENT_MARK
 from store.reviews.treatments import PatientRecord, RecordKey
 
 SOLD_DAYS_MAX: Final = 90
@@ -48,8 +49,6 @@ _SCHEDULED_DAYS_MAX: Final = 186
 """A longer supply of another scheduled drug is questionable. Its prescription expires after six months (21 CFR 1306.22)."""
 _DOUBTED_DAYS: Final = 30
 """A questionable supply counts for the customary month. Its other days prove nothing."""
-_TREATMENT_MARK: Final = "exempt:treatment"
-"""The flag on a stored record that an opioid treatment program dispensed."""
 _STATUS_FIELD: Final = "DSP01"
 _PRODUCT_TYPE_FIELD: Final = "DSP07"
 _UNIT_FIELD: Final = "DSP11"
@@ -338,7 +337,7 @@ def build_supply(
             dose = _calculate_compound_dose(record, read_ingredients(text), fields(_UNIT_FIELD), drug_table)
     elif drugs:
         dose = _calculate_opioid_dose(drugs[0], record.quantity, fields(_UNIT_FIELD), record.days_supply)
-    is_from_program = _TREATMENT_MARK in flags
+    is_from_program = TREATMENT_MARK in flags
     if is_from_program and _is_methadone(drugs):
         # The CDC's factors do not apply to addiction treatment. The dose is given in milligrams, as for buprenorphine.
         # Dividing the MME by the factor gives the milligrams back. The field for milligrams is named after buprenorphine.
@@ -379,7 +378,7 @@ def build_alert_supply(
     ``reported_at`` is the time of the record's transaction, which distinguishes a revision from the record that it supersedes.
     """
     is_exempt_or_animal = not record.has_duty
-    if is_exempt_or_animal and (_TREATMENT_MARK not in row["marks"] or is_animal(row["species"])):
+    if is_exempt_or_animal and (TREATMENT_MARK not in row["marks"] or is_animal(row["species"])):
         return None
     text = row["original"]
     supply = build_supply(

@@ -64,7 +64,8 @@ class ListedDispenser(Shown):
 
     It owes no submission through ``covered_to``, except for its ``gaps``. While it is overdue, it has ``missing_from``
     and ``days_overdue``, in business days. The latest ``closings`` (of errors), ``contact_changes``, ``zero_report_days``
-    and ``daily_fills`` (its usual number on a day that has any) are included with ``only``.
+    and ``daily_fills`` (its usual number on a day that has any) are included with ``only``. So is ``may_be_treatment_program``,
+    which is true while its fills are hidden from law enforcement only until an administrator decides (rule 98).
     """
 
     number: str
@@ -92,6 +93,7 @@ class ListedDispenser(Shown):
     closed_weekdays: tuple[str, ...] = ()
     daily_fills: int | None = None
     zero_report_days: ZeroReportDays | None = None
+    may_be_treatment_program: bool | None = None
 
 
 class UncorrectedFile(Shown):

@@ -16,7 +16,7 @@ from store.fields import build_from_row
 
 PROGRAM: Final = "treatment_programme"
 """The facility type of a treatment program."""
-MARK: Final = "exempt:treatment"
+TREATMENT_MARK: Final = "exempt:treatment"
 """The mark of a record that a program dispensed to treat opioid dependence (rule 43)."""
 
 Status = Literal["records", "exemption", "omitted", "denied"]

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import date, timedelta
 
 import pytest
 
 from messages.dispensation import DispensationFileSubmitted
-from store.dispensing import publishers
+from messages.dispenser import DispenserExemptionDeclared
+from store.dispensing import publishers, treatment_statuses
 from tests.helpers.databases import rows
 from tests.portal.people import made_up
 from tests.portal.pharmacies import Pharmacy, pharmacy
 
 VET = {"Name": "Élan <b>Animal</b> Clinic", "Type": "Veterinarian", "Email address": "vet@example.org"}
+NOT_A_PROGRAM = "This dispenser is not an opioid treatment program"
 
 
 @pytest.fixture
@@ -27,6 +29,11 @@ async def submit(portal, own, *records):
 
 async def today(browser):
     return (await browser.open("/admin/today")).text
+
+
+async def list_program_tasks(browser):
+    await browser.open("/admin/today/possible-opioid-treatment-programs")
+    return [link.get("href") for link in browser.main.all("a")]
 
 
 async def test_a_veterinarian_is_added_reports_and_loses_access_when_removed(portal, admin):
@@ -208,9 +215,41 @@ async def test_a_treatment_program_s_fills_are_not_revealed_silently(portal, adm
     own, new_dea = await pharmacy(portal, submitters=("test",)), made_up().form["dea_number"]
     await submit(portal, own, own.record("1"))
     browser, form = await portal.browser(admin), f"/admin/pharmacies/{own.dea}/change"
-    for facility, is_revealed in (("Opioid treatment program", False), ("None of these", True)):
-        await (await browser.open(form)).press("Save changes", {"Facility type": facility})
-        assert ("Warning: Law enforcement can now see" in browser.text) is is_revealed
+    await (await browser.open(form)).press("Save changes", {"Facility type": "Opioid treatment program"})
+    assert "Warning" not in browser.text
+    assert "law enforcement can see this dispenser’s past and future fills" in (await browser.open(form)).text
+    await browser.press("Save changes", {NOT_A_PROGRAM: True})
+    assert browser.errors[0].endswith("select another facility type.")
+    await browser.press("Save changes", {NOT_A_PROGRAM: False, "Facility type": "None of these"})
+    assert "confirm that this is not" in browser.errors[0]
+    await browser.press("Save changes", {NOT_A_PROGRAM: True})
+    assert "Warning: Law enforcement can now see" in browser.text
     await (await browser.open(form)).press("Save changes", {"DEA number": new_dea})
     await (await browser.follow("Edit details")).press("Save changes", {"Former numbers": [own.dea]})
     assert "must void those records first" in browser.text
+
+
+@pytest.mark.parametrize("answer", [{"Facility type": "Opioid treatment program"}, {NOT_A_PROGRAM: True}])
+async def test_only_an_answer_ends_the_task_of_a_possible_treatment_program(portal, admin, answer):
+    own, browser = await pharmacy(portal), await portal.browser(admin)
+    link = f"/admin/pharmacies/{own.dea}"
+    await browser.open(f"{link}/change")
+    exemption = DispenserExemptionDeclared(dispenser=own.dea, exemption="treatment", from_on=date(2026, 1, 1))
+    await portal.site.publisher.ask(exemption)
+    await browser.press("Save changes", {"Facility type": "Hospital or long-term care pharmacy"})
+    assert "may be an opioid treatment program" in browser.text
+    assert link in await list_program_tasks(browser)
+    await (await browser.open(link)).follow("Record whether it is a treatment program")
+    await browser.press("Save changes", answer)
+    assert "may be an opioid treatment program" not in browser.text
+    assert link not in await list_program_tasks(browser)
+
+
+async def test_the_task_of_an_unregistered_treatment_program_leads_to_its_registration(portal, admin):
+    browser, dea = await portal.browser(admin), made_up().form["dea_number"]
+    await portal.store.write(lambda tx: treatment_statuses.add_claim(tx, number=dea))
+    await (await browser.open("/admin/today")).follow(f"Pharmacy ID {dea}")
+    await browser.press("Add pharmacy", VET | {"Facility type": "Other licensed health care facility"})
+    assert browser.path == f"/admin/pharmacies/{dea}"
+    assert "may be an opioid treatment program" in browser.text
+    assert f"Pharmacy ID {dea}" not in await today(browser)

@@ -62,7 +62,14 @@ EXPECTED = {
     "enter": (PUBLIC, "one-time link"),
 }
 """Who may open each page, and words of its heading. Without words, the page must show the number in its address."""
-NOT_IN_EMAILS = {"admin_patients", "admin_proposal", "admin_pharmacy", "admin_file", "admin_sender"}
+NOT_IN_EMAILS = {
+    "admin_patients",
+    "admin_proposal",
+    "admin_pharmacy",
+    "admin_new_pharmacy",
+    "admin_file",
+    "admin_sender",
+}
 """The page Today links to these."""
 AFTER_THE_DECISION = dict.fromkeys(("documents", "question", "supervisors"), "registration") | {
     "delegate_request": "no action needed"

@@ -302,11 +302,11 @@ async def test_a_sold_pharmacy_keeps_its_code_and_a_sold_program_stays_out(expor
     assert "pharmacy registry" not in capsys.readouterr().err
 
 
-async def test_a_treatment_fill_of_an_unregistered_program_gets_a_warning(exporter, store, capsys):
+async def test_a_treatment_fill_of_an_unregistered_program_is_left_out(exporter, store, capsys):
     await bring(store, fill(1, quarter.METHADONE, 2, 7, 0))
     await change(store, "UPDATE dispensations SET marks = 'exempt:treatment'")
-    await exporter.export()
-    assert "has 1 fill reported as addiction treatment" in capsys.readouterr().err
+    assert await exporter.export(json=True) == []
+    assert json.loads(capsys.readouterr().out)["left_out"] == 1
 
 
 async def test_patients_with_fewer_than_ten_alike_are_counted(exporter, store, capsys):

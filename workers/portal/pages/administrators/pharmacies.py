@@ -85,7 +85,7 @@ def _build_number_field(name: str, label: str, advice: str) -> Text:
     return Text(name, label, is_optional=True, is_short=True, errors=errors)
 
 
-_DETAIL_FIELDS: Final[Sequence[Field | Group]] = (
+_TYPE_FIELDS: Final[Sequence[Field]] = (
     Text("name", "Name", errors={"missing": "Enter the name of the pharmacy or practice."}),
     Choice("dispenser_kind", "Type", options=_KINDS, errors={"missing": "Select the type of dispenser."}),
     Choice(
@@ -93,11 +93,20 @@ _DETAIL_FIELDS: Final[Sequence[Field | Group]] = (
         "Facility type",
         options=_FACILITIES,
         hint="The facility types listed below are exempt from some reporting requirements.",
-        hints={
-            "treatment_programme": "Law enforcement cannot see its fills, but can if you later select another type."
-        },
+        hints={"treatment_programme": "Law enforcement cannot see its fills."},
         errors={"missing": "Select a facility type or “None of these”."},
     ),
+)
+_NOT_A_PROGRAM_FIELD: Final = Checkbox(
+    "is_not_program",
+    "This dispenser is not an opioid treatment program",
+    hint="If you check this box, law enforcement can see this dispenser’s past and future fills, with the patients’ names, and "
+    "study exports will include them. A disclosure cannot be taken back. If you also replace a number, the fills under the "
+    "old number stay hidden.",
+    is_optional=True,
+    is_sent=False,
+)
+_DETAIL_FIELDS: Final[Sequence[Field | Group]] = (
     Group(
         "Identifiers (enter at least one)",
         _build_number_field(
@@ -152,12 +161,25 @@ def _validate_details(form: Form) -> dict[str, Any]:
     """Require at least one number. Return the message fields whose values differ from the form's."""
     if form.is_posted and not any(form.values[name] for name in _FIELD_BY_LENGTH.values()):
         form.fail("Enter a DEA number, an NPI or an NCPDP number.", "dea")
-    facility = form.values.get("facility")
     return {
-        "facility": None if facility == "none" else facility,
+        "keeps_protection": not form.values.get("is_not_program"),
         "further_contacts": form.values.get("further_contacts") or [],
         "closed_weekdays": form.values.get("closed_weekdays") or [],
     }
+
+
+def _validate_decision(form: Form, pharmacy: ListedDispenser) -> None:
+    """Require that the facility type and the statement that the dispenser is not a treatment program agree."""
+    if not form.is_valid:
+        return
+    is_program = form.values["facility"] == "treatment_programme"
+    is_denied = form.values.get("is_not_program")
+    if is_program and is_denied:
+        form.fail("Uncheck this box, or select another facility type.", "is_not_program")
+    elif pharmacy.facility == "treatment_programme" and not (is_program or is_denied):
+        form.fail(
+            "To change the facility type, confirm that this is not an opioid treatment program.", "is_not_program"
+        )
 
 
 @page("/admin/pharmacies", "administer")
@@ -207,7 +229,8 @@ async def add_pharmacy(context: RequestContext) -> Response:
         # As support staff, the user may read any ticket.
         ticket = await context.read_one("open_tickets", ListedTicket, ticket_number, acting="staff")
         initial |= read_registration_request(ticket)
-    form = Form(context, *_DETAIL_FIELDS, *([senders_field] if options else []), button="Add pharmacy", initial=initial)
+    fields = [*_TYPE_FIELDS, *_DETAIL_FIELDS, *([senders_field] if options else [])]
+    form = Form(context, *fields, button="Add pharmacy", initial=initial)
     submitters = [portal_login, *(form.values.get("submitters") or ())]
     # With ``is_new``, a number that is already registered is rejected instead of having its data replaced.
     if answer := await form.send(DispenserRegistered, **_validate_details(form), submitters=submitters, is_new=True):
@@ -277,8 +300,11 @@ async def change_pharmacy(context: RequestContext) -> Response:
         is_multiple=True,
         is_optional=True,
     )
-    fields = [*reopen_fields, *_DETAIL_FIELDS, *([wrong_numbers] if pharmacy.former_numbers else [])]
+    is_protected = pharmacy.facility == "treatment_programme" or pharmacy.may_be_treatment_program
+    type_fields = [*_TYPE_FIELDS, *([_NOT_A_PROGRAM_FIELD] if is_protected else [])]
+    fields = [*reopen_fields, *type_fields, *_DETAIL_FIELDS, *([wrong_numbers] if pharmacy.former_numbers else [])]
     form = Form(context, *fields, shown_contacts, button="Save changes", initial=initial)
+    _validate_decision(form, pharmacy)
     if form.is_posted and _has_outdated_contacts(form, pharmacy):
         form.fail(
             "The contacts were changed after you opened this page. The current contacts are now shown. Please review "
@@ -290,7 +316,7 @@ async def change_pharmacy(context: RequestContext) -> Response:
     if answer := await form.send(DispenserChanged, **_validate_details(form), dispenser=pharmacy.number):
         number = form.values["dea"] or form.values["npi"] or form.values["ncpdp"]
         changed = await context.read_one("dispensers", ListedDispenser, number)
-        if answer.result:
+        if answer.result and not changed.may_be_treatment_program:  # The page itself warns of an open decision.
             notice = f"Warning: {answer.result['warning']} Your changes have been saved."
             return _redirect_to_pharmacy(context, changed, notice)
         return _redirect_to_pharmacy(
