@@ -43,12 +43,13 @@ from messages.message import (
     Result,
     ShortLine,
     codes,
+    from_text,
     publishes,
 )
 from messages.patient import IdentifyingFacts
 from messages.registration import Applicant, MediaType, Sha256
 from messages.rights import allow
-from messages.values.typed import read_phone_with_remark
+from messages.values.typed import normalize_identifier, read_phone_with_remark
 
 __all__ = [
     "BATCH_RANGES_MAX",
@@ -82,6 +83,7 @@ __all__ = [
     "ImportedReview",
     "ImportedRows",
     "LenientRow",
+    "MissingLink",
     "PharmacyMonth",
     "PlannedInvitations",
     "RefusedRow",
@@ -145,6 +147,8 @@ class StartedImport(Result):
 
     seq: int
     """This message's sequence number. Batches with a lower number were handled before this import began."""
+    last_fills_seq: int = 0
+    """The sequence number of the sender's last batch of fills before this import, or 0."""
 
 
 class RefusedRow(Result):
@@ -168,6 +172,13 @@ class FillsContained(Result):
     """The primary registered identifier of each pharmacy that the rows identify by another one."""
 
 
+class MissingLink(Result):
+    """A delegate relationship that an earlier import created, and that an extract lacks."""
+
+    delegate_id: str
+    supervisor_id: str
+
+
 class ImportedRows(Result):
     """The outcome of a batch. Each row is stored, unchanged (`repeated`) or rejected (`refused`)."""
 
@@ -185,6 +196,10 @@ class ImportedRows(Result):
     """How many fills have an NDC that is not in the drug table. Null without a drug table, and for other rows."""
     older: int | None = None
     """How many of the unchanged licenses were ignored, because a more recent status is on file. Null for other rows."""
+    superseded: int = 0
+    """How many of the `repeated` rows were not applied, because the database has data that takes precedence."""
+    missing_links: tuple[MissingLink, ...] = ()
+    """The reply to `missing_since_seq`, with at most 5,000 relationships."""
 
 
 # The reason is in this message and not in the batches, whose IDs are hashes of their content. So a run with another reason still
@@ -241,7 +256,7 @@ class Batch(Message):
     can_refusal_lapse: ClassVar[bool] = True
     """Whether a rejected row may be accepted later, for example once its account exists. Each run then retries it."""
     can_warning_lapse: ClassVar[bool] = False
-    """Whether warnings describe the current state instead of the batch's effect. Each run then checks again."""
+    """Whether the reply describes the current state instead of the batch's effect. Each run then sends the batch anew."""
 
 
 class TableBatch(Batch):
@@ -285,6 +300,24 @@ class LenientRow(Part):
         return row
 
 
+_FACILITY_SPELLINGS: Final = {
+    "none": ("None of these", "Not a treatment program"),
+    "institutional": ("Hospital or long-term care pharmacy",),
+    "treatment_programme": ("treatment_program", "OTP", "Opioid treatment program", "Opioid treatment programme"),
+    "licensed_facility": ("Other licensed health care facility",),
+}
+"""The other spellings of each type of facility, including the labels in the portal."""
+_FACILITY_BY_SPELLING: Final = {
+    normalize_identifier(spelling): facility
+    for facility, spellings in _FACILITY_SPELLINGS.items()
+    for spelling in (facility, *spellings)
+}
+_Facility = Annotated[
+    Literal["institutional", "treatment_programme", "licensed_facility", "none"],
+    from_text(lambda text: _FACILITY_BY_SPELLING.get(normalize_identifier(text), text)),
+]
+
+
 class ImportedDispenser(LenientRow):
     """A dispenser, with its closing date and one exemption. Use additional rows for additional exemptions."""
 
@@ -293,7 +326,7 @@ class ImportedDispenser(LenientRow):
     ncpdp: Ncpdp | None = None
     name: Line
     dispenser_kind: Literal["pharmacy", "practitioner", "veterinarian"]
-    facility: Literal["institutional", "treatment_programme", "licensed_facility"] | None = None
+    facility: OrBlank[_Facility] = None
     submitters: Annotated[tuple[ShortLine, ...], Items(50)] = ()
     contact_email: Email | None = None
     contact_phone: Phone | None = None
@@ -305,8 +338,8 @@ class ImportedDispenser(LenientRow):
 
     @classmethod
     def can_lack(cls, name: str, cells: Mapping[str, Any]) -> bool:
-        """Never drop part of an exemption. Without its end date it would be permanent, and no later import changes it."""
-        return not name.startswith("exempt") and super().can_lack(name, cells)
+        """Never drop the facility, which may protect patients, or part of an exemption, which would make it permanent."""
+        return not name.startswith(("facility", "exempt")) and super().can_lack(name, cells)
 
     @model_validator(mode="after")
     def _require_an_identifier(self) -> Self:
@@ -329,8 +362,13 @@ class ImportedDispenser(LenientRow):
 
 
 class ImportDispensers(TableBatch):
-    """Imports or updates dispensers. Existing identifiers, addresses, submitters and closing dates are never removed."""
+    """Imports or updates dispensers (rule 130).
 
+    An omitted field keeps the stored value. A value that was changed in this system is kept too, with a warning. The
+    ``facility`` ``none`` clears the type of facility, but a row that would end a treatment program's protection is rejected.
+    """
+
+    can_warning_lapse = True
     sample = (
         '{"rows": [{"dea": "FE1234563", "name": "Example Pharmacy", "dispenser_kind": "pharmacy", '
         '"contact_email": "pharmacy@example.org"}]}'
@@ -467,7 +505,15 @@ class ImportDelegates(TableBatch):
     can_warning_lapse = True
     sample = '{"rows": [{"delegate_id": "U-1003", "supervisor_id": "U-1002", "linked_on": "2022-05-06"}]}'
 
-    rows: Annotated[tuple[ImportedLink, ...], Items(ROWS_MAX, least=1)]
+    rows: Annotated[tuple[ImportedLink, ...], Items(ROWS_MAX)]
+    missing_since_seq: _Seq | None = None
+    """Instead of importing rows, list the imported relationships that are in effect, but in no batch since this message."""
+
+    @model_validator(mode="after")
+    def _require_rows_or_question(self) -> Self:
+        if bool(self.rows) == (self.missing_since_seq is not None):
+            raise ValueError("requires either at least one row or missing_since_seq")
+        return self
 
 
 class ImportedReview(Part):
@@ -523,6 +569,8 @@ class ImportFills(TableBatch):
     A new row is rejected if one of them, or a batch with the same time, has the same record key for another drug or
     patient.
     """
+    keeps_voids_before_seq: _Seq | None = None
+    """For a batch that is applied again: a fill stays voided if a message before the one with this number voided it."""
 
     @model_validator(mode="after")
     def _check_consistency(self) -> Self:

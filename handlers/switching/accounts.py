@@ -11,17 +11,17 @@ from datetime import date, datetime
 from typing import Final
 
 from handlers.accounts.numbers import add_dea_number
-from handlers.accounts.states import CREDENTIAL_NAMES
-from handlers.accounts.suspensions import CREDENTIAL_CAUSES, record_account_change, update_credential_suspensions
+from handlers.accounts.suspensions import record_account_change, update_credential_suspensions
 from handlers.accounts.validity import assess_validity
 from handlers.context import AnyContext, Context, HandlerContext
-from handlers.outcomes import Outcome, Refuse
+from handlers.outcomes import Done, Outcome, Refuse
 from handlers.program.roles import Role, Roles
 from handlers.registration.form import find_impossible_values, validate_form
 from handlers.registry import handles
-from handlers.switching.tally import RowRefused, Warnings, store_row_by_row
+from handlers.switching.account_differences import iter_differences
+from handlers.switching.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from messages.errors import FieldFault
-from messages.import_ import ImportAccounts, ImportDelegates, ImportedAccount, ImportedLink
+from messages.import_ import ROWS_MAX, ImportAccounts, ImportDelegates, ImportedAccount, ImportedLink, ImportedRows
 from messages.message import normalize_address
 from messages.registration import Applicant
 from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_cells
@@ -44,6 +44,7 @@ _ESSENTIAL_FIELD_GROUPS: Final = (
 """An open account needs one field of each group that its role requires. Its access and its duties depend on them."""
 _PLACEHOLDER_SUFFIXES: Final = ("NA", "NONE", "NULL")
 """Any letters can be a suffix, but these would turn the prescriber's DEA number into one that no pharmacy reports."""
+_LINK_STATES: Final = {"asked": "is pending", "refused": "was declined", "ended": "was removed"}
 _PLACEHOLDER_NAME_TEXT: Final = "is a placeholder, not a name"
 _UNMATCHED_LICENSE_TEXT: Final = "does not match any license, so a revocation would not suspend this account"
 _UNCHECKED_LICENSE_TEXT: Final = (
@@ -136,7 +137,7 @@ async def import_accounts(contexts: Sequence[HandlerContext[ImportAccounts]]) ->
 
 
 async def _find_account_warnings(context: AnyContext, rows: Mapping[int, ImportedAccount]) -> Warnings:
-    """Yield what each account lacks, and how the licenses have affected it. Repeated rows get warnings too."""
+    """Yield what each account lacks. Repeated rows get warnings too."""
     tx = context.tx
     roles = context.programme.roles
     has_licenses = await imports.has_licenses(tx)
@@ -150,23 +151,10 @@ async def _find_account_warnings(context: AnyContext, rows: Mapping[int, Importe
         if "csp" in roles.named(account.role).credentials and "csp" not in held_kinds:
             text = _UNMATCHED_LICENSE_TEXT if has_licenses else _UNCHECKED_LICENSE_TEXT
             yield position, FieldFault(field="csp_number", code="unmatched", text=text)
-        if row.state in _OPEN_STATES and row.state != account.state:
-            yield position, await _describe_state_change(context, row, account.state)
 
 
-async def _describe_state_change(context: AnyContext, row: ImportedAccount, current_state: str) -> FieldFault:
-    """Return the warning that an account has another state than its row, naming a lapsed credential if that is the cause."""
-    suspension_causes = await suspensions.list_causes(context.tx, row.account_id)
-    # ``CREDENTIAL_CAUSES`` maps each kind of credential to its cause of suspension, and ``CREDENTIAL_NAMES`` to its display name.
-    lapsed_names = [CREDENTIAL_NAMES[kind] for kind, cause in CREDENTIAL_CAUSES.items() if cause in suspension_causes]
-    reason = f", because its {lapsed_names[0]} is inactive or has expired" if lapsed_names else ""
-    return FieldFault(
-        field="state", code="changed", text=f"is {row.state}, but the account is {current_state} in this system{reason}"
-    )
-
-
-async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
-    """Validate and store one account. Return False if it was imported before.
+async def _store_account(context: AnyContext, row: ImportedAccount) -> AcceptedRow:
+    """Validate and store one account, or compare the row with the account if that exists.
 
     All checks come before the first write, because rejecting a row does not roll anything back.
     """
@@ -175,7 +163,7 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
     registration = await registrations.get(tx, account_id)  # An account has the same ID as its registration.
     if registration is not None:
         await _check_is_repetition(context, row, registration)
-        return False
+        return AcceptedRow(is_changed=False, differences=await _list_differences(context, row))
     if errors := find_account_errors(row, context.programme.roles, context.today):
         raise RowRefused(errors[0].field, errors[0].text)
     row, _ = _drop_impossible_values(row, context.today)
@@ -200,7 +188,14 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> bool:
     if row.state != "active":
         await _store_inactive_state(context, row, approved_at)
     await apply_silently(context, await credentials.list_for_account(tx, account_id))
-    return True
+    return AcceptedRow(is_changed=True, differences=await _list_differences(context, row))
+
+
+async def _list_differences(context: AnyContext, row: ImportedAccount) -> list[FieldFault]:
+    account = await accounts.get(context.tx, row.account_id)
+    assert account is not None
+    cleaned_row, _ = _drop_impossible_values(row, context.today)
+    return [difference async for difference in iter_differences(context, cleaned_row, account)]
 
 
 async def _check_numbers_unused(context: AnyContext, dea_numbers: Iterable[str]) -> None:
@@ -238,10 +233,10 @@ async def _check_is_repetition(context: AnyContext, row: ImportedAccount, regist
         raise RowRefused(
             "account_id", "already exists with a different email address. An import does not change existing accounts"
         )
-    if account.state == "active" and row.state != "active":
+    if account.state in _OPEN_STATES and row.state not in ("active", account.state):
         raise RowRefused(
             "state",
-            "does not match the existing account, which is active. "
+            f"does not match the existing account, which is {account.state}. "
             "An import does not change existing accounts, so make this change in the portal",
         )
 
@@ -284,7 +279,18 @@ async def apply_silently(context: Context, held: Iterable[HeldCredential]) -> No
 @handles(ImportDelegates, bulk=True)
 async def import_delegates(contexts: Sequence[HandlerContext[ImportDelegates]]) -> list[Outcome]:
     """Store each link as approved on its old day. The days until the supervisor's next confirmation begin now (rule 23)."""
-    return await store_row_by_row(contexts, store=_store_link, finish=_find_link_warnings)
+    outcomes: list[Outcome] = []
+    for context in contexts:
+        if context.message.missing_since_seq is None:
+            outcomes += await store_row_by_row([context], store=_store_link, finish=_find_link_warnings)
+        else:
+            outcomes.append(await _list_missing_links(context, context.message.missing_since_seq))
+    return outcomes
+
+
+async def _list_missing_links(context: AnyContext, since_seq: int) -> Done:
+    links = await imports.list_missing_links(context.tx, since_seq, limit=ROWS_MAX)
+    return Done(ImportedRows(seq=context.seq, stored=0, repeated=0, refused=(), missing_links=links).as_json())
 
 
 async def _find_link_warnings(context: AnyContext, rows: Mapping[int, ImportedLink]) -> Warnings:
@@ -303,8 +309,10 @@ async def _find_link_warnings(context: AnyContext, rows: Mapping[int, ImportedLi
                 )
 
 
-async def _store_link(context: AnyContext, row: ImportedLink) -> bool:
-    """Validate and store one link. Return False if the two accounts have or had one."""
+async def _store_link(context: AnyContext, row: ImportedLink) -> AcceptedRow:
+    """Validate and store one link, unless the two accounts have or had one."""
+    # Even if the row is rejected, the extract does not lack this link.
+    await imports.mark_link_listed(context.tx, row.delegate_id, row.supervisor_id, seq=context.seq)
     delegate_role = await load_account_role(context, row.delegate_id, field="delegate_id")
     if not delegate_role.is_delegate:
         raise RowRefused("delegate_id", "is not a delegate account")
@@ -316,9 +324,14 @@ async def _store_link(context: AnyContext, row: ImportedLink) -> bool:
     if row.linked_on > context.today:
         raise RowRefused("linked_on", "is in the future")
     linked_at = context.policy.day_begins(row.linked_on)
-    return await imports.insert_link(
-        context.tx, row.delegate_id, row.supervisor_id, linked_at=linked_at, now=context.now
-    )
+    ids = (row.delegate_id, row.supervisor_id)
+    if await imports.insert_link(context.tx, *ids, linked_at=linked_at, now=context.now, seq=context.seq):
+        return AcceptedRow(is_changed=True)
+    state = await imports.load_link_state(context.tx, *ids)
+    if state == "approved":
+        return AcceptedRow(is_changed=False)
+    text = f"was not linked, because this delegate relationship {_LINK_STATES[state]} in this system"
+    return AcceptedRow(is_changed=False, differences=[FieldFault(field="delegate_id", code="changed", text=text)])
 
 
 async def load_account_role(context: AnyContext, account_id: str, *, field: str) -> Role:

@@ -4,55 +4,67 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import partial
+from datetime import timedelta
+from typing import Any, Final
 
 from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.contact_changes import track_contacts
-from handlers.dispensing.dispensers import choose_closed_weekdays, find_contradicting_fill
-from handlers.dispensing.gaps import restore_gaps_of_former_veterinarian, update_gaps
-from handlers.dispensing.revealed_fills import describe_revealed_fills, find_hidden_numbers
+from handlers.dispensing.gaps import restore_gaps, restore_gaps_of_former_veterinarian, update_gaps
 from handlers.outcomes import Outcome
-from handlers.program.dates import format_long_date
 from handlers.registry import handles
-from handlers.switching.tally import RowRefused, Warnings, store_row_by_row
+from handlers.switching.dispenser_updates import plan_update, read_entry_values
+from handlers.switching.exemptions import check_exemption, store_exemption
+from handlers.switching.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from messages.errors import FieldFault
 from messages.import_ import ImportDispensers, ImportedDispenser
-from store.dispensing import dispensers
+from store.dispensing import dispensers, edited_values, publishers
 from store.dispensing.dispensers import Dispenser
 from store.switching import imports
+
+_OTHER_DEA: Final = (
+    "does not match the registered dispenser with the same NPI or NCPDP number. If that dispenser was sold, enter its new DEA "
+    "number in the portal. If this is another site, leave the shared number out of this row, because only one "
+    "dispenser can have it"
+)
+_FORMER_NUMBER: Final = "is a former number of a registered dispenser. Use that dispenser's current number"
+_ENDS_PROTECTION: Final = (
+    "would let law enforcement see the fills of an opioid treatment program, which an import never does. If this dispenser is "
+    "not a treatment program, an administrator must change its facility type in the portal"
+)
+_EDITED: Final = "was not applied, because the value was changed in this system. Use the portal to change it again"
+_REMOVED_SUBMITTER: Final = "has a submitter that was not added, because that would undo a change in this system"
+_MISSING_EMAIL: Final = (
+    "is missing, so this dispenser will not receive emails and cannot sign in to the "
+    "portal until you import an email address"
+)
 
 
 # With ``bulk``, the handler gets several messages at once and returns the outcome of each.
 @handles(ImportDispensers, bulk=True)
 async def import_dispensers(contexts: Sequence[HandlerContext[ImportDispensers]]) -> list[Outcome]:
-    """Store each dispenser. What was added here stays: its submitters, its closing and its exemptions."""
+    """Store each dispenser. What was added or changed here stays."""
     outcomes: list[Outcome] = []
     for context in contexts:
         numbers = {number for row in context.message.rows for number in _list_numbers(row)}
         registered = await dispensers.load_by_number(context.tx, numbers) or {}
-        warn = partial(_warn, registered, await find_hidden_numbers(context.tx, registered.values()))
+        keys = {dispenser.dispenser for dispenser in registered.values()}
+        await imports.lock_dispensers(context.tx, keys)
         # ``track_contacts`` records in each dispenser's history how the batch changed its contacts. A number can itself be a key.
-        async with track_contacts(context, numbers | {dispenser.dispenser for dispenser in registered.values()}):
+        async with track_contacts(context, numbers | keys):
             outcomes += await store_row_by_row(
-                [context], store=_store_dispenser, provides=_list_prerequisites, finish=warn
+                [context], store=_store_dispenser, provides=_list_prerequisites, finish=_warn_of_missing_email
             )
     return outcomes
 
 
-async def _warn(
-    registered: Mapping[str, Dispenser],
-    hidden: Mapping[str, set[str]],
-    context: AnyContext,
-    rows: Mapping[int, ImportedDispenser],
-) -> Warnings:
-    """Yield the warnings about a stored batch. ``registered`` and ``hidden`` are from before it was stored."""
+async def _warn_of_missing_email(context: AnyContext, rows: Mapping[int, ImportedDispenser]) -> Warnings:
+    """Yield a warning for each dispenser that has no email address, either in its row or from before."""
     for position, row in rows.items():
-        for key in sorted({registered[number].dispenser for number in _list_numbers(row) if number in registered}):
-            if warning := await describe_revealed_fills(context.tx, key, hidden.get(key, ())):
-                text = f"is not treatment_programme. {warning.removesuffix('.')}"
-                yield position, FieldFault(field="facility", code="not_valid", text=text)
-    async for missing_email in _warn_of_missing_email(context, rows):
-        yield missing_email
+        if row.contact_email:
+            continue
+        stored = await dispensers.get(context.tx, _list_numbers(row)[0])
+        if stored is not None and not stored.contact_email:
+            yield position, FieldFault(field="contact_email", code="missing", text=_MISSING_EMAIL)
 
 
 def _list_prerequisites(row: ImportedDispenser) -> list[str]:
@@ -60,72 +72,63 @@ def _list_prerequisites(row: ImportedDispenser) -> list[str]:
     return [f"dispenser:{number}" for number in _list_numbers(row)]
 
 
-async def _warn_of_missing_email(context: AnyContext, rows: Mapping[int, ImportedDispenser]) -> Warnings:
-    """Yield a warning for each dispenser that has no email address, either in its row or from before."""
-    text = (
-        "is missing, so this dispenser will not receive emails and cannot sign in to the "
-        "portal until you import an email address"
-    )
-    for position, row in rows.items():
-        if row.contact_email:
-            continue
-        stored = await dispensers.get(context.tx, _list_numbers(row)[0])
-        if stored is not None and not stored.contact_email:
-            yield position, FieldFault(field="contact_email", code="missing", text=text)
-
-
 def _list_numbers(row: ImportedDispenser) -> list[str]:
     return [number for number in (row.dea, row.npi, row.ncpdp) if number]
 
 
-async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> bool:
-    """Register a dispenser, or update the one that has one of its numbers. Return whether anything changed."""
-    tx = context.tx
+async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> AcceptedRow:
+    """Register a dispenser, or update the one that has one of its numbers."""
     existing = await _find_existing(context, row)
-    await _check_exemption(context, row, existing)
-    dispenser = replace(_build_dispenser(row), closed_weekdays=choose_closed_weekdays(row.closed_weekdays, existing))
-    closed_on = row.closed_on
-    is_changed = True
-    if existing is not None:
-        details = await imports.dispenser_details(tx, existing.dispenser)  # An ordinary lookup leaves these out.
-        existing = replace(existing, contact_phone=details.contact_phone)
-        dispenser = _merge_with_existing(dispenser, existing)
-        closed_on = closed_on or details.closed_on
-        is_changed = dispenser != existing or closed_on != details.closed_on
-    else:
-        dispenser = replace(dispenser, dispenser=await dispensers.choose_key(tx, _list_numbers(row), seq=context.seq))
-    key = dispenser.dispenser
-    if is_changed:
-        # This inserts or updates the dispenser, and reopens it if it was closed. ``seq`` is the batch's message number.
-        await dispensers.register_dispenser(tx, dispenser, on=context.today, seq=context.seq)
-        if closed_on is not None:
-            await dispensers.close(tx, key, closed_on=closed_on, today=context.today)
-    # An exemption is a period in which the dispenser need not report, and ``row.exemption`` is its reason.
-    if (
-        row.exemption
-        and row.exempt_from_on
-        and not await dispensers.has_exemption(tx, key, row.exemption, row.exempt_from_on)
-    ):
-        await dispensers.exempt(
-            tx, key, reason=row.exemption, from_on=row.exempt_from_on, to_on=row.exempt_to_on, seq=context.seq
-        )
-        is_changed = True
+    if existing is None:
+        await _register(context, row)
+        return AcceptedRow(is_changed=True)
+    _check_protection(row, existing)
+    await check_exemption(context, row, existing)
+    return await _update(context, row, existing)
+
+
+async def _register(context: AnyContext, row: ImportedDispenser) -> None:
+    tx = context.tx
+    key = await dispensers.choose_key(tx, _list_numbers(row), seq=context.seq)
+    empty_values: dict[str, Any] = dict.fromkeys(("facility", "dea", "npi", "ncpdp", "contact_email"), "")
+    dispenser = Dispenser(dispenser=key, submitters=row.submitters, **empty_values | read_entry_values(row))
+    await dispensers.register_dispenser(tx, dispenser, on=context.today, seq=context.seq)
+    if row.closed_on is not None:
+        await imports.close_dispenser(tx, key, row.closed_on)
+    await store_exemption(context, row, dispenser)
+
+
+async def _update(context: AnyContext, row: ImportedDispenser, existing: Dispenser) -> AcceptedRow:
+    """Apply a row to a registered dispenser, and bring the days that it owes up to date."""
+    tx, key = context.tx, existing.dispenser
+    details = await imports.dispenser_details(tx, key)  # An ordinary lookup leaves these out.
+    existing = replace(existing, contact_phone=details.contact_phone)
+    update = plan_update(row, existing, details.closed_on, await edited_values.lock(tx, key))
+    dispenser = update.dispenser
+    if dispenser != existing:
+        await dispensers.change_by_import(tx, dispenser, seq=context.seq)
+        for sender in dispenser.submitters[len(existing.submitters) :]:
+            await publishers.allow(tx, sender, key)
+    if update.closed_on is not None and update.closed_on != details.closed_on:
+        await imports.close_dispenser(tx, key, update.closed_on)
+        if details.closed_on is not None and details.closed_on < update.closed_on:
+            await restore_gaps(context, dispenser, details.closed_on + timedelta(days=1), update.closed_on)
+    exemption = await store_exemption(context, row, dispenser)
     await restore_gaps_of_former_veterinarian(context, dispenser, existing)
-    if is_changed and existing is not None and existing.has_gaps:
+    is_changed = dispenser != existing or update.closed_on != details.closed_on or exemption.is_changed
+    if is_changed and existing.has_gaps:
         await update_gaps(context, dispenser)
-    return is_changed
+    return AcceptedRow(is_changed, [*map(_describe_kept_column, update.kept_columns), *exemption.differences])
 
 
-async def _check_exemption(context: AnyContext, row: ImportedDispenser, existing: Dispenser | None) -> None:
-    """Reject a row whose exemption contradicts stored fills, unless the exemption was recorded before they arrived."""
-    if not (existing and row.exemption and row.exempt_from_on):
-        return
-    last_day = await find_contradicting_fill(context, existing, row.exemption, row.exempt_from_on, row.exempt_to_on)
-    if last_day and not await dispensers.has_exemption(
-        context.tx, existing.dispenser, row.exemption, row.exempt_from_on
-    ):
-        text = f"must be after {format_long_date(last_day)}, because the dispenser has reported fills for that day"
-        raise RowRefused("exempt_from_on", text)
+def _describe_kept_column(column: str) -> FieldFault:
+    return FieldFault(field=column, code="changed", text=_REMOVED_SUBMITTER if column == "submitters" else _EDITED)
+
+
+def _check_protection(row: ImportedDispenser, existing: Dispenser) -> None:
+    """Reject a row that says that a treatment program is none (rule 98)."""
+    if existing.facility == "treatment_programme" and row.facility not in (None, existing.facility):
+        raise RowRefused("facility", _ENDS_PROTECTION)
 
 
 async def _find_existing(context: AnyContext, row: ImportedDispenser) -> Dispenser | None:
@@ -136,42 +139,10 @@ async def _find_existing(context: AnyContext, row: ImportedDispenser) -> Dispens
     # An outdated list must not register a pharmacy that was sold a second time.
     if not by_key and first_number in by_number:
         field = next(name for name in ("dea", "npi", "ncpdp") if getattr(row, name) == first_number)
-        raise RowRefused(field, "is a former number of a registered dispenser. Use that dispenser's current number")
+        raise RowRefused(field, _FORMER_NUMBER)
     if len(by_key) > 1:
         raise RowRefused("", "These identifiers belong to more than one dispenser")
     existing = next(iter(by_key.values()), None)
     if existing is not None and existing.dea and row.dea and existing.dea != row.dea:
-        raise RowRefused("dea", "does not match the existing dispenser with the same NPI or NCPDP number")
+        raise RowRefused("dea", _FORMER_NUMBER if row.dea in existing.former_numbers else _OTHER_DEA)
     return existing
-
-
-def _build_dispenser(row: ImportedDispenser) -> Dispenser:
-    return Dispenser(
-        dispenser=_list_numbers(row)[0],
-        name=row.name,
-        kind=row.dispenser_kind,
-        facility=row.facility or "",
-        dea=row.dea or "",
-        npi=row.npi or "",
-        ncpdp=row.ncpdp or "",
-        contact_email=row.contact_email or "",
-        submitters=row.submitters,
-        contact_phone=row.contact_phone or "",
-    )
-
-
-def _merge_with_existing(imported: Dispenser, existing: Dispenser) -> Dispenser:
-    """Return the imported dispenser with the existing one's key, and with everything that was added in this system."""
-    return replace(
-        imported,
-        dispenser=existing.dispenser,
-        submitters=tuple(dict.fromkeys((*existing.submitters, *imported.submitters))),
-        covered_to=existing.covered_to,
-        exemptions=existing.exemptions,
-        further_contacts=existing.further_contacts,
-        # An empty cell may have been unreadable. If the number were erased, the pharmacy's submissions would not count.
-        dea=imported.dea or existing.dea,
-        npi=imported.npi or existing.npi,
-        ncpdp=imported.ncpdp or existing.ncpdp,
-        contact_email=imported.contact_email or existing.contact_email,
-    )

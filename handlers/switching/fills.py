@@ -49,6 +49,7 @@ from store.dispensing import dispensations, other_numbers, registrants, unprojec
 from store.dispensing.dispensations import Content, copy_with_flags
 from store.dispensing.extracts import IMPORTED, backdate_extract_time, restore_real_time
 from store.dispensing.registrants import Registrant, read_registrant
+from store.fill_rows import FillKey
 
 _REQUIRED_FIELD_RULES: Mapping[str, str] = MappingProxyType(
     {
@@ -265,7 +266,10 @@ async def _store_batch(context: HandlerContext[ImportFills, ParsedFills]) -> Out
     for run in batch.runs:
         contents = _flag_contents(run, checks, registrations[run.pharmacy], context.message.exemptions)
         rows += _build_rows(run, contents, dispenser=numbers[run.pharmacy][0])
-    tally = await _store_rows(context, rows)
+    applicable_rows = await _drop_superseded_rows(context, rows)
+    tally = await _store_rows(context, applicable_rows)
+    tally.superseded = len(rows) - len(applicable_rows)
+    tally.repeated += tally.superseded
     # Searches can then find the patients at once, before the background projection has indexed their records.
     await unprojected_patients.add(context.tx, batch.patients, seq=context.seq)
 
@@ -288,6 +292,25 @@ def _build_rows(run: Run, contents: Iterable[Content], *, dispenser: str) -> Ite
     for position, content in zip(run.lines, contents, strict=True):
         renumbered = content if content.dispenser == dispenser else content._replace(dispenser=dispenser)
         yield FillRow(position, run.status, renumbered)
+
+
+async def _drop_superseded_rows(
+    context: HandlerContext[ImportFills, ParsedFills], rows: Sequence[FillRow]
+) -> Sequence[FillRow]:
+    """Return the rows of a repeated batch, except those whose fill was voided since, or has a later version."""
+    repeated_from_seq = context.message.keeps_voids_before_seq
+    if repeated_from_seq is None:
+        return rows
+    last_versions = await dispensations.lock_last_versions(context.tx, {row.content.identity for row in rows})
+
+    def is_superseded(row: FillRow) -> bool:
+        last = last_versions.get(FillKey._make(row.content.identity))
+        if last is None:
+            return False
+        undoes_void = row.status != "void" and not last.is_active and last.said.seq < repeated_from_seq
+        return undoes_void or last.said.at > row.content.said_at
+
+    return [row for row in rows if not is_superseded(row)]
 
 
 async def _store_rows(context: HandlerContext[ImportFills, ParsedFills], rows: Sequence[FillRow]) -> Tally:

@@ -15,8 +15,8 @@ from functools import lru_cache
 from typing import Final, Literal, NamedTuple
 
 from messages.message import normalize_address
-from store.contract import Row, Transaction
-from store.dispensing import number_holders, reported_days, reporting_gaps
+from store.contract import Row, Transaction, Value
+from store.dispensing import edited_values, number_holders, reported_days, reporting_gaps
 from store.dispensing.number_holders import NumberHistory
 from store.dispensing.reporting_gaps import Gap
 from store.fields import build_from_row, read_count, run_with_attribute_parameters
@@ -153,11 +153,12 @@ async def register_dispenser(tx: Transaction, dispenser: Dispenser, *, on: date,
 
     Its additional contacts stay. The day through which it has reported changes only if it had closed.
     """
-    await _put_numbers(tx, dispenser, seq)
-    await run_with_attribute_parameters(
-        tx, "dispensers.put", dispenser, submitters=json.dumps(dispenser.submitters), registered_on=on, seq=seq
-    )
-    await _put_closed_weekdays(tx, dispenser)
+    async with edited_values.track(tx, dispenser.dispenser):
+        await _put_numbers(tx, dispenser, seq)
+        await run_with_attribute_parameters(
+            tx, "dispensers.put", dispenser, submitters=json.dumps(dispenser.submitters), registered_on=on, seq=seq
+        )
+        await _put_closed_weekdays(tx, dispenser)
     await tx.run("dispensers.forget_submitters", dispenser=dispenser.dispenser)
     await tx.insert_all(
         "dispensers.put_submitter", [(sender, dispenser.dispenser) for sender in sorted({*dispenser.submitters})]
@@ -166,6 +167,12 @@ async def register_dispenser(tx: Transaction, dispenser: Dispenser, *, on: date,
 
 async def change(tx: Transaction, dispenser: Dispenser, *, seq: int) -> None:
     """Store the name, kind, numbers, first contact, phone number and closed weekdays of a registered dispenser."""
+    async with edited_values.track(tx, dispenser.dispenser):
+        await change_by_import(tx, dispenser, seq=seq)
+
+
+async def change_by_import(tx: Transaction, dispenser: Dispenser, *, seq: int) -> None:
+    """Do the same as ``change``, but let a later import replace the new values."""
     await _put_numbers(tx, dispenser, seq)
     await run_with_attribute_parameters(tx, "dispensers.change", dispenser, seq=seq)
     await _put_closed_weekdays(tx, dispenser)
@@ -187,7 +194,8 @@ async def set_additional_contacts(tx: Transaction, dispenser: Dispenser) -> None
     """Replace the contacts that a dispenser has in addition to its first one."""
     key = dispenser.dispenser
     additional = dispenser.contacts[1:]
-    await tx.run("dispensers.set_further_contacts", dispenser=key, further_contacts=json.dumps(additional))
+    async with edited_values.track(tx, key):
+        await tx.run("dispensers.set_further_contacts", dispenser=key, further_contacts=json.dumps(additional))
     await tx.run("dispensers.forget_further_contacts", dispenser=key)
     await tx.insert_all("dispensers.put_further_contact", [(normalize_address(address), key) for address in additional])
 
@@ -289,8 +297,17 @@ async def exempt(tx: Transaction, dispenser: str, *, reason: str, from_on: date,
 
 async def has_exemption(tx: Transaction, dispenser: str, reason: str, from_on: date) -> bool:
     """Return whether this exemption was ever stored, even if it has been ended before its first day."""
-    key = {"dispenser": dispenser, "from_on": from_on.isoformat(), "reason": _encode_reason(reason)}
-    return await tx.row("dispensers.has_exemption", **key, ends_with_fill=int(reason == NOTHING_TO_REPORT)) is not None
+    return await tx.row("dispensers.has_exemption", **build_exemption_key(dispenser, reason, from_on)) is not None
+
+
+def build_exemption_key(dispenser: str, reason: str, from_on: date) -> dict[str, Value]:
+    """Return the columns by which an import recognizes an exemption."""
+    return {
+        "dispenser": dispenser,
+        "from_on": from_on.isoformat(),
+        "reason": _encode_reason(reason),
+        "ends_with_fill": int(reason == NOTHING_TO_REPORT),
+    }
 
 
 def _encode_reason(reason: str) -> str:
@@ -318,12 +335,16 @@ async def close(
     """
     days = {"closed_on": closed_on.isoformat(), "today": today.isoformat()}
     flags = {"corrects": int(corrects), "stops_reminders": int(stops_reminders)}
-    return await tx.run("dispensers.close", dispenser=dispenser, **days, **flags) > 0
+    is_stored = await tx.run("dispensers.close", dispenser=dispenser, **days, **flags) > 0
+    if is_stored:
+        await edited_values.add(tx, dispenser, "closed_on")
+    return is_stored
 
 
 async def cancel_closing(tx: Transaction, dispenser: str) -> None:
     """Remove the closing day of a dispenser."""
-    await tx.run("dispensers.cancel_closing", dispenser=dispenser)
+    async with edited_values.track(tx, dispenser):
+        await tx.run("dispensers.cancel_closing", dispenser=dispenser)
 
 
 async def count_reporting(tx: Transaction) -> int:

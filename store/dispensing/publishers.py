@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final, Literal, NamedTuple
 
 from store.contract import Transaction
+from store.dispensing import edited_values
 from store.paging import SortColumn, paged
 
 State = Literal["unknown", "active", "removed"]
@@ -123,6 +124,7 @@ async def disallow(tx: Transaction, name: str, dispensers: Collection[str]) -> N
     """Stop a broker user from reporting for these registered dispensers."""
     for dispenser in sorted(dispensers):
         await _set_submitter(tx, dispenser, name, is_allowed=False)
+        await edited_values.add(tx, dispenser, edited_values.name_submitter(name))
 
 
 async def delete(tx: Transaction, name: str) -> None:

@@ -19,8 +19,8 @@ VALUES (:account_id, :document, :document, :media_type, :size_bytes, :sha256, :l
 
 -- name: link
 -- Changes 0 rows if the two have or had a link here.
-INSERT INTO delegate_links (delegate_id, supervisor_id, state, asked_at, decided_at)
-VALUES (:delegate_id, :supervisor_id, 'approved', :linked_at, :linked_at)
+INSERT INTO delegate_links (delegate_id, supervisor_id, state, asked_at, decided_at, imported_at, listed_seq)
+VALUES (:delegate_id, :supervisor_id, 'approved', :linked_at, :linked_at, :linked_at, :seq)
 ON CONFLICT (delegate_id, supervisor_id) DO NOTHING
 
 -- name: start_roster
@@ -40,3 +40,40 @@ SELECT 1 AS is_known FROM reviews
 WHERE patient_key = :patient_key AND reviewed_on = :reviewed_on AND reviewed_at = :reviewed_at
     AND reviewer_id = :reviewer_id AND prescriber_id = :prescriber_id AND part = :part
 LIMIT 1
+
+-- name: close_dispenser
+UPDATE dispensers SET closed_on = :closed_on WHERE dispenser = :dispenser
+
+-- name: exemption
+-- The latest exemption with this reason and first day, even if it has been ended before that day.
+SELECT no, to_on, imported_to_on FROM dispenser_exemptions
+WHERE dispenser = :dispenser AND from_on = :from_on AND reason = :reason AND ends_with_fill = :ends_with_fill
+ORDER BY no DESC LIMIT 1
+
+-- name: end_exemption
+UPDATE dispenser_exemptions SET to_on = :to_on, imported_to_on = :to_on,
+    is_shortened = CASE WHEN reason <> '' AND to_on > :to_on THEN 1 ELSE is_shortened END
+WHERE no = :no
+
+-- name: exempt
+INSERT INTO dispenser_exemptions (dispenser, reason, from_on, to_on, imported_to_on, ends_with_fill, seq)
+VALUES (:dispenser, :reason, :from_on, :to_on, :to_on, :ends_with_fill, :seq)
+
+-- name: list_link
+UPDATE delegate_links SET listed_seq = :seq
+WHERE delegate_id = :delegate_id AND supervisor_id = :supervisor_id
+
+-- name: link_state
+SELECT state FROM delegate_links WHERE delegate_id = :delegate_id AND supervisor_id = :supervisor_id
+
+-- name: unlisted_links
+-- The links that are in effect only because of an import, and that no message has listed since this one.
+SELECT delegate_id, supervisor_id FROM delegate_links
+WHERE state = 'approved' AND asked_at = imported_at AND listed_seq < :seq ORDER BY listed_seq, no LIMIT :most
+
+-- name: suspension
+SELECT until_on FROM suspensions WHERE account_id = :account_id AND cause = :cause AND ended_at IS NULL
+
+-- name: last_fills
+SELECT seq FROM inbox WHERE kind = 'import.fills' AND state = 'done' AND sender = :sender
+ORDER BY received_at DESC, seq DESC LIMIT 1

@@ -9,7 +9,7 @@ from pathlib import Path
 from messages.dispenser import DispenserRegistered
 from tests.helpers import records
 from tests.helpers.databases import rows
-from tests.helpers.vendor import spreadsheet
+from tests.helpers.vendor import rows_in, spreadsheet
 from tests.portal.in_process import DirectPublisher
 from workers.cli.importing import commands
 from workers.cli.importing.run import Options
@@ -55,9 +55,29 @@ class Operator:
         )
         self.portal.clock.later(seconds=1)
         code = await commands.fills(file, options=options, **flags)
-        self.told = json.loads(re.search(r"^\{$.*?^\}$", self.capsys.readouterr().out, re.MULTILINE | re.DOTALL)[0])
+        self.told = self._read_json()
         self.notes = " ".join(self.told["snapshot"]["notes"])
         return code, self.told["snapshot"]["lacking"], self.told["snapshot"]["withdrawn"]
+
+    async def imports_table(self, name, *table, **flags):
+        """Import another table. Return the columns of its warnings, and those of its rejected rows."""
+        file = spreadsheet(self.folder / f"{name}.csv", table)
+        self.portal.clock.later(seconds=1)
+        self.code = await getattr(commands, name)(file, options=Options(why="The switch", json=True), **flags)
+        self.told = self._read_json()
+        self.warnings = [row["warning"] for file in self.told["warning_files"] for row in rows_in(file)]
+        self.reasons = [row["refused_reason"] for file in self.told["refused_files"] for row in rows_in(file)]
+        return tuple(sorted(text.partition(":")[0] for text in texts) for texts in (self.warnings, self.reasons))
+
+    @property
+    def counts(self):
+        """Return the counts of the last import that are not zero."""
+        return {
+            name: self.told[name] for name in ("stored", "repeated", "superseded", "skipped") if self.told.get(name)
+        }
+
+    def _read_json(self):
+        return json.loads(re.search(r"^\{$.*?^\}$", self.capsys.readouterr().out, re.MULTILINE | re.DOTALL)[0])
 
     async def sends(self, message):
         return await self.publisher.ask(message, timeout_seconds=30)

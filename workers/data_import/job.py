@@ -8,21 +8,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
 from messages.import_ import ImportedRows
 from workers.command_support.files import check_readable
+from workers.command_support.terminal import print_notice
 from workers.data_import.batches import FileSurvey, ReadBatch
 from workers.data_import.license_list import LicenseListRun
+from workers.data_import.missing_links import MissingLinks, report_missing_links
 from workers.data_import.profile import Profile
-from workers.data_import.refused import RefusedRows, WarnedRows
+from workers.data_import.refused import MissingRows, RefusedRows, WarnedRows
 from workers.data_import.sending import BatchSender
 from workers.data_import.snapshot import Snapshot
 from workers.data_import.stops import Stop, find_stops
 
-_TABLES_WITH_WARNING_FILES: Final = ("accounts", "licenses", "dispensers")
+_TABLES_WITH_WARNING_FILES: Final = ("accounts", "licenses", "dispensers", "delegates")
 """The warnings of these tables are also listed row by row, because somebody must follow up on each one."""
 
 
@@ -36,11 +38,18 @@ class Counts:
     repeated: int = 0
     """The rows that changed nothing, because the database already has them or has newer data."""
     refused: int = 0
+    superseded: int = 0
+    """Those of the repeated rows that gave way to newer data, or to a decision that was made in this system."""
+    skipped: int = 0
+    """Those of the repeated rows that were not compared with the database, because an earlier run has handled them."""
 
     def __str__(self) -> str:
-        return (
-            f"{self.read:,} read = {self.stored:,} accepted + {self.repeated:,} unchanged + {self.refused:,} rejected"
-        )
+        terms = [f"{self.stored:,} accepted", f"{self.repeated - self.superseded - self.skipped:,} unchanged"]
+        if self.superseded:
+            terms.append(f"{self.superseded:,} not applied")
+        if self.skipped:
+            terms.append(f"{self.skipped:,} imported earlier")
+        return f"{self.read:,} read = {' + '.join(terms)} + {self.refused:,} rejected"
 
 
 class ImportJob:
@@ -69,6 +78,9 @@ class ImportJob:
         self.license_list = license_list
         self.refused_rows = RefusedRows(output_folder, table_name)
         self.warned_rows = WarnedRows(output_folder, table_name)
+        self.missing_links = MissingLinks()
+        self._missing_rows = MissingRows(output_folder, table_name)
+        self._surveys: list[FileSurvey] = []
         self.counts = Counts()
         self.profile = Profile()
         """The statistics of columns and validation errors that the operator sees at the end."""
@@ -118,6 +130,7 @@ class ImportJob:
         for batch in survey.sample:
             sample_profile.add(batch)
         self.profile.expect(survey)
+        self._surveys.append(replace(survey, sample=()))
         self.stops += find_stops(file, survey, sample_profile, accepted_columns)
         if self.is_blocked:  # No other rows will be read, so the operator sees the profile of the sample.
             self.profile = sample_profile
@@ -143,8 +156,28 @@ class ImportJob:
                 result = None
                 if sender is not None and batch.message is not None:
                     result = await sender.send(batch.message)
+                    self.counts.skipped = sender.skipped_rows
                 self.record_batch(batch, result)
                 on_progress(file_index, batch.bytes_read)
+        if sender is not None and sender.must_repeat:
+            await self._repeat_files(files, read_batches, sender, on_progress)
+
+    async def _repeat_files(
+        self,
+        files: Sequence[Path],
+        read_batches: Callable[[Path], Iterable[ReadBatch]],
+        sender: BatchSender,
+        on_progress: Callable[[int, int], None],
+    ) -> None:
+        """Apply all rows again in their order, and start the results afresh."""
+        print_notice("Other fills were imported after these files, so their rows are now applied again.")
+        sender.begin_repetition()
+        self.counts = Counts()
+        self.refused_rows.discard()
+        self.profile = Profile()
+        for survey in self._surveys:
+            self.profile.expect(survey)
+        await self.import_files(files, read_batches, sender, on_progress=on_progress)
 
     def record_batch(self, batch: ReadBatch, result: ImportedRows | None) -> None:
         """Count a batch, and write its refused rows and warnings to their files. ``result`` is None if nothing was sent."""
@@ -156,6 +189,7 @@ class ImportJob:
                 refused.append((batch.origins[refusal.row], batch.reason(refusal.field, refusal.text)))
             self.counts.stored += result.stored
             self.counts.repeated += result.repeated
+            self.counts.superseded += result.superseded
             if self.license_list is not None:
                 self.license_list.older += result.older or 0
         self.counts.read += len(batch.origins) + len(batch.refused)
@@ -167,7 +201,11 @@ class ImportJob:
             self.warned_rows.add(batch, warned)
 
     async def finish(self, sender: BatchSender | None) -> None:
-        """Have a license list judged, or compare an extract of fills with earlier ones and void what it lacks if requested."""
+        """Have a license list judged, or compare an extract with earlier ones. Void the fills that it lacks if requested."""
+        # Corrected rows say nothing about what an extract lacks.
+        is_correction = all(survey.has_refused_rows for survey in self._surveys)
+        if self.table_name == "delegates" and sender is not None and not is_correction:
+            self.missing_links = await report_missing_links(sender, self._missing_rows)
         if self.license_list is not None and sender is not None:
             await self.license_list.settle(sender)
         if self.snapshot is not None:

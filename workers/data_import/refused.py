@@ -73,9 +73,13 @@ class RefusedRows:
                 rows.append(
                     [str(origin.line), reason, *map(unescape_formula, origin.cells), batch.file.name, *extra_cells]
                 )
-            # Excel reads UTF-8 only behind a byte order mark. Python writes it once, at the beginning.
-            with open_for_writing(self._files[header], "a", encoding="utf-8-sig") as file:
-                csv.writer(file, quoting=csv.QUOTE_ALL).writerows(map(escape_formula, row) for row in rows)
+            _append_rows(self._files[header], rows)
+
+    def discard(self) -> None:
+        """Delete the files that were written, because their rows will be judged again."""
+        for file in self.files:
+            file.unlink(missing_ok=True)
+        self._files.clear()
 
     def _create_file(self) -> Path:
         for number in count(1):
@@ -88,9 +92,32 @@ class RefusedRows:
         raise AssertionError("count has no end")
 
 
+def _append_rows(path: Path, rows: Sequence[Sequence[str]]) -> None:
+    # Excel reads UTF-8 only behind a byte order mark. Python writes it once, at the beginning.
+    with open_for_writing(path, "a", encoding="utf-8-sig") as file:
+        csv.writer(file, quoting=csv.QUOTE_ALL).writerows(map(escape_formula, row) for row in rows)
+
+
 def _get_line_number(refused_row: tuple[SourceRow, str]) -> int:
     origin, _reason = refused_row
     return origin.line
+
+
+class MissingRows(RefusedRows):
+    """The file that lists what earlier imports have stored, and this one lacks."""
+
+    _prefix = "missing"
+
+    def write(self, header: Sequence[str], rows: Sequence[Sequence[str]]) -> Path:
+        """Create the file, and return its path.
+
+        Raises:
+            Malformed: The file cannot be written.
+        """
+        with raise_os_errors_as_malformed(self._folder, "written"):
+            path = self._create_file()
+            _append_rows(path, [header, *rows])
+        return path
 
 
 class WarnedRows(RefusedRows):

@@ -31,6 +31,10 @@ from workers.settings import Settings
 
 _PROGRESS_SECONDS: Final = 30.0
 """How often a log gets a line. A terminal has a bar instead."""
+_SUPERSEDED_FILLS: Final = (
+    "Some rows were not applied again, because their fills were voided or have a later version. If that came from a wrong "
+    "import, repeat this command with a later --extracted-at. A pharmacy's own records always take precedence."
+)
 
 
 @Parameter(name="*")
@@ -179,8 +183,10 @@ def _print_results(job: ImportJob, *, json: bool) -> None:
         print_line(f"Rejected rows, with line numbers and reasons: {file}. {_choose_repair_advice(job)}.")
     if job.dry_run:
         _print_dry_run_counts(job)
-    else:
-        print_line(str(job.counts))
+        return
+    if job.counts.superseded and job.snapshot is not None:
+        print_line(_SUPERSEDED_FILLS)
+    print_line(str(job.counts))
 
 
 def _build_json(job: ImportJob) -> dict[str, object]:
@@ -197,6 +203,8 @@ def _build_json(job: ImportJob) -> dict[str, object]:
         document["snapshot"] = asdict(job.snapshot.result)
     if job.license_list is not None:
         document["license_list"] = asdict(job.license_list)
+    if job.missing_links.file is not None:
+        document["missing_links"] = {"count": job.missing_links.count, "file": str(job.missing_links.file)}
     return document
 
 

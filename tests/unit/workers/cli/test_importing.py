@@ -263,7 +263,7 @@ async def test_a_stopped_import_continues_and_a_refused_row_gets_another_try(sta
         with pytest.raises(BrokerAway):
             await state.imports("licenses", rows)
     assert await state.imports("licenses", rows) == (100, 500, {})
-    assert state.rows("SELECT count(*) FROM inbox WHERE kind = 'import.licenses'") == [(3,)]
+    assert state.rows("SELECT count(*) FROM credentials") == [(600,)]
 
     links = [{"delegate_id": "DEL", "supervisor_id": "DOC", "linked_on": "2019-04-01"}]
     assert columns_of((await state.imports("delegates", links))[2]) == {2: "delegate_id"}
@@ -355,13 +355,12 @@ async def test_a_user_without_a_phone_is_asked_for_it_after_accepting_the_terms(
     assert state.rows("SELECT phone FROM accounts") == [("860-555-0111",)]
 
 
-async def test_a_second_run_asks_again_only_for_batches_whose_warnings_may_be_gone(state):
+async def test_a_second_run_compares_accounts_again_and_skips_reviews(state):
     for _ in range(2):
         await state.imports("accounts", [account("DOC")])
-    await state.imports("licenses", [{"csp_number": "CSP.NEW", "name": "New", "status": "active"}])
-    for _ in range(2):
-        await state.imports("accounts", [account("NEW")])
-    assert state.rows("SELECT count(*) FROM inbox WHERE kind = 'import.accounts'") == [(3,)]
+        await state.imports("reviews", [review("DOC")])
+    sent = state.rows("SELECT kind, count(*) FROM inbox WHERE kind IN ('import.accounts', 'import.reviews') GROUP BY 1")
+    assert dict(sent) == {"import.accounts": 2, "import.reviews": 1}
 
 
 async def test_the_pattern_for_everything_does_not_allow_an_import(state):
