@@ -37,6 +37,7 @@ __all__ = [
     "AnswerKey",
     "Coordinate",
     "Criteria",
+    "DecidedRequests",
     "HistoryActivityRequested",
     "HistoryCopyRequested",
     "HistoryPatientAudited",
@@ -352,12 +353,27 @@ class HistoryReportReopened(Message):
     answer_key: AnswerKey
 
 
+class DecidedRequests(Part):
+    """Selects investigators' requests that were approved or denied: all of them, or those of one case or one investigator."""
+
+    case_number: OrBlank[ShortLine] = None
+    investigator: Reference | None = None
+    to_on: Day | None = None
+
+    @model_validator(mode="after")
+    def _require_one_owner_at_most(self) -> DecidedRequests:
+        if self.case_number and self.investigator:
+            raise ValueError("must not have both case_number and investigator")
+        return self
+
+
 class HistoryRequestsListed(Message):
     """Returns a user's past requests for patient reports, newest first (rule 114).
 
     Supervisors also see their delegates' requests, and administrators see all requests. Set ``is_waiting`` to true to list only
-    requests pending an administrator's decision. To get the next page, set ``before`` to the ``next`` value from the previous
-    response. To get a single request and its available actions, set ``only`` to its ID.
+    requests pending an administrator's decision, or set ``decided`` to list those that were decided, the latest decision first.
+    To get the next page, set ``before`` to the ``next`` value from the previous response. To get a single request and its
+    available actions, set ``only`` to its ID.
 
     If the requester is an administrator, ``hides_others`` redacts the patient and the reason in other users' requests. Pending
     requests listed with ``is_waiting`` are not redacted. If ``session`` comes from an EHR launch, ``only`` must be the request
@@ -381,7 +397,14 @@ class HistoryRequestsListed(Message):
     only: Reference | None = None
     hides_others: bool = False
     session: SessionHash | None = None
+    decided: DecidedRequests | None = None
     answer_key: AnswerKey
+
+    @model_validator(mode="after")
+    def _require_one_list(self) -> HistoryRequestsListed:
+        if self.decided is not None and (self.is_waiting or self.only):
+            raise ValueError("decided cannot be combined with is_waiting or only")
+        return self
 
 
 _Cursor = Annotated[str, Format(r"^[0-9]{1,17}-[0-9]{1,18}$", "must be the value of next from the previous page")]

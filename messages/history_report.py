@@ -206,6 +206,11 @@ class Fill(Shown):
     same_as: int | None = None
     is_device: bool | None = None
     """True for a diabetes supply."""
+    prescriber_name: str | None = None
+    """In a report about a prescriber or pharmacy, the prescriber whom the pharmacy named, if that is not the expected one.
+
+    The expected name is a prescriber's ``subject_name``, or else that of the fill's ``prescriber``.
+    """
 
 
 class Prescriber(Shown):
@@ -302,8 +307,8 @@ class Caution(Shown):
     """A warning about missing or uncertain data. ``text`` is for display, and ``fills`` are the affected fills.
 
     ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons``, ``records_pending``, ``earlier_fills``,
-    ``animal``, ``possible_animal``, ``possible_duplicate``, ``days_supply_doubted``, ``missing_days`` or ``past_period``.
-    More may be added.
+    ``animal``, ``possible_animal``, ``possible_duplicate``, ``days_supply_doubted``, ``missing_days``, ``past_period`` or
+    ``other_prescriber``. More may be added.
     """
 
     code: str
@@ -349,6 +354,8 @@ class HistoryReport(Shown):
     assessment is undetermined. Reports that were stored by version 0.1.0 have no ``assessments``.
 
     An investigator's report about a prescriber or a pharmacy has a ``page`` number, and ``next_page`` unless it is the last.
+    It also has the ``case_number`` and the ``approved_period``, while ``period`` and ``summary`` describe only the page.
+    ``subject_name`` is absent unless exactly one prescriber or pharmacy has registered the number.
     """
 
     report_id: str
@@ -378,6 +385,9 @@ class HistoryReport(Shown):
     pharmacies: tuple[Pharmacy, ...] = ()
     notices: tuple[str, ...] = ()
     facts: tuple[Fact, ...] | None = None
+    subject_name: str | None = None
+    case_number: str | None = None
+    approved_period: Period | None = None
 
     @property
     def made_on(self) -> date:
@@ -417,7 +427,7 @@ class ListedRequest(Shown):
     patient's own copy, and ``is_required`` one for a patient on the prescriber's list of due reviews or clinical alerts.
 
     ``request_reason`` is the requester's reason, and ``decision_reason`` and ``take_back_reason`` are an administrator's.
-    ``reason`` is the latest of the three.
+    ``reason`` is the latest of the three. ``decided_at`` is the time of the approval or denial.
     ``collect_until`` is the last day on which an approved report can be retrieved. After an approval is taken back, the
     ``state`` is ``denied``, and ``taken_back_at`` is set. ``is_case_closed`` says that the investigator's case is closed, or
     was closed at some time after the approval.
@@ -431,7 +441,8 @@ class ListedRequest(Shown):
     * ``advice``: the ``text`` of the last reply, if it contained a warning.
     * ``subject_name``, ``subject_numbers``: for administrators, whom an investigator's approval covers or would cover. The name
       is absent if nobody has registered the number.
-    * ``subject_warning``: for administrators, that a pharmacy's number was entered as a prescriber's, or the reverse.
+    * ``subject_warning``: for administrators, that several prescribers share the number, or that a pharmacy's number was
+      entered as a prescriber's or the reverse.
     """
 
     no: int
@@ -464,6 +475,7 @@ class ListedRequest(Shown):
     taken_back_at: Moment | None = None
     collect_until: Day | None = None
     is_case_closed: bool | None = None
+    decided_at: Moment | None = None
 
 
 AuditedAct = Literal[

@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Final
 
 from handlers.context import HandlerContext
+from handlers.history.activity_report import describe_subject
 from handlers.history.answers import sealed_answer, store_reply, validate_reply_key
 from handlers.history.approved_activity import check_entered_subject
 from handlers.history.included_patients import find_unmerged_ids
@@ -22,7 +23,7 @@ from handlers.history.requests import find_existing_request, new_request, store_
 from handlers.history.subjects import (
     NO_FILLS_ADVICE,
     Subject,
-    build_prescriber_subject,
+    identify_own_subject,
     identify_subject,
     name_subject,
     read_newest_days,
@@ -93,6 +94,7 @@ async def activity_requested(context: _Context) -> Done:
     report = await list_fills(
         context.tx, report_parameters, visible_fills, context.policy, now=context.now, complete_to=newest.complete_to
     )
+    report = describe_subject(report, subject, visible_fills)
     if not message.pharmacy:
         report = await mark_unmatched_prescriptions(context.tx, report, visible_fills, context.policy)
     # The access log records each patient whose fills are released.
@@ -148,7 +150,7 @@ async def _choose_subject(context: _Context, actor: Actor, access_level: History
         raise Refuse(
             "no_numbers", "This account has no prescriber DEA number or NPI on file (rule 102).", field="requester"
         )
-    return build_prescriber_subject(numbers)
+    return await identify_own_subject(context.tx, actor.account_id, numbers)
 
 
 async def _check_own_numbers(context: _Context, dispensed: Sequence[Dispensed]) -> None:

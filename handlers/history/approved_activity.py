@@ -12,15 +12,16 @@ from datetime import date
 from typing import Final
 
 from handlers.context import HandlerContext
+from handlers.history.activity_report import describe_subject
 from handlers.history.answers import store_repeated_reply, store_reply
 from handlers.history.included_patients import find_unmerged_ids
+from handlers.history.linked_numbers import LinkedNumbers
 from handlers.history.permission import Asker
 from handlers.history.release import build_report_request, record_release, send_report
 from handlers.history.report import list_fills
 from handlers.history.subjects import (
     NO_FILLS_ADVICE,
     Subject,
-    find_subject_name,
     identify_subject,
     name_subject,
     read_newest_days,
@@ -44,8 +45,12 @@ _PAGE_FILLS: Final = FILLS_MAX
 _CHECKED_AT_ONCE_MIN: Final = 200
 """A page that is nearly full looks at this many more fills at a time, so that a run of hidden ones costs few statements."""
 _IS_TREATMENT_PROGRAM: Final = (
-    "This number is, or was, that of an opioid treatment program. Federal law (42 CFR Part 2) protects such records, so "
-    "they are not available to law enforcement here (rule 98)."
+    "This number is, was or may be that of an opioid treatment program. Federal law (42 CFR Part 2) protects such "
+    "records, so they are not available to law enforcement here (rule 98)."
+)
+_EARLIER_APPROVAL: Final = (
+    "This request was approved before a system upgrade, so the report may omit fills that were reported with this NPI and "
+    "another DEA number. To include such fills, submit a new request."
 )
 _STILL_PROCESSING: Final = (
     "A large number of new records are still being processed, so this page would be incomplete. "
@@ -83,7 +88,6 @@ async def approve_subject(context: HandlerContext[HistoryRequestDecided], reques
         raise Refuse("period_not_possible", "The approved dates must be within the requested dates.", field="period")
     subject = await identify_subject(context.tx, request.subject)
     await _check_subject(context.tx, subject, field="decision")
-    subject = replace(subject, name=await find_subject_name(context.tx, request.subject))
     await approvals.set_subject(context.tx, request.request_id, asdict(subject))
 
 
@@ -120,7 +124,9 @@ async def _send_next_page(
 ) -> Done:
     after = pages[-1].ends_at if pages else ()
     remaining = Period(from_on=request.from_on, to_on=_read_day(after) if after else request.to_on)
-    rows = await _read_visible_rows(context, subject, remaining, after)
+    approved_period = Period(from_on=request.from_on, to_on=request.to_on)
+    links = LinkedNumbers(context, subject, approved_period)
+    rows = await _read_visible_rows(context, subject, remaining, after, links)
     if rows is None:
         return await store_reply(context, request.request_id, "error", text=_STILL_PROCESSING)
     has_more = len(rows) > _PAGE_FILLS
@@ -134,19 +140,30 @@ async def _send_next_page(
     parameters = replace(parameters, report_id=report_id, subject=subject.label)
     page_fills = await build_fills_from_rows(context.tx, rows, context.policy, context.today)
     report = await list_fills(context.tx, parameters, page_fills, context.policy, now=context.now)
-    report = report.model_copy(update={"page": number, "next_page": number + 1 if has_more else None})
+    report = describe_subject(report, subject, page_fills)
+    paging = {"page": number, "next_page": number + 1 if has_more else None}
+    report = report.model_copy(update=paging | {"case_number": request.case_number, "approved_period": approved_period})
 
     await approvals.set_pages(context.tx, request.request_id, [*pages, CollectedPage(report_id, context.seq, ends_at)])
     patient_ids = sorted(await find_unmerged_ids(context.tx, rows))
     text = _describe_page(number, period, has_more=has_more) if rows or pages else NO_FILLS_ADVICE
+    if _may_omit_npi_fills(subject):
+        text = f"{text} {_EARLIER_APPROVAL}" if text else _EARLIER_APPROVAL
     return await send_report(context, asker, request, report, patient_ids, text=text)
+
+
+def _may_omit_npi_fills(subject: Subject) -> bool:
+    """Return whether an earlier release approved a prescriber's NPI. Whether any fill is omitted is not revealed."""
+    return not subject.is_pharmacy and not subject.entered and any(map(npi_is_valid, subject.numbers))
 
 
 def _read_day(position: Position) -> date:
     return date.fromisoformat(str(position[0]))
 
 
-async def _read_visible_rows(context: _Context, subject: Subject, period: Period, after: Position) -> list[Row] | None:
+async def _read_visible_rows(
+    context: _Context, subject: Subject, period: Period, after: Position, links: LinkedNumbers
+) -> list[Row] | None:
     """Return the visible records after a position, until there are more than a page holds. None means that some are missing."""
     visible: list[Row] = []
     last_day = period.to_on
@@ -162,7 +179,8 @@ async def _read_visible_rows(context: _Context, subject: Subject, period: Period
         while unchecked and len(visible) <= _PAGE_FILLS:
             count = max(_PAGE_FILLS + 1 - len(visible), _CHECKED_AT_ONCE_MIN)
             fills = await build_fills_from_rows(context.tx, unchecked[:count], context.policy, context.today)
-            visible += (fill.row for fill in await select_visible_fills(context.tx, fills, "investigator"))
+            fills = await select_visible_fills(context.tx, fills, "investigator")
+            visible += await links.drop_unlinked([fill.row for fill in fills])
             del unchecked[:count]
         last_day = days.first_day - DAY
     return visible

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Mapping, Sequence
+from datetime import datetime, time
 from typing import Final
 
 from handlers.accounts.launches import check_launch
@@ -19,10 +20,12 @@ from handlers.history.answers import (
 from handlers.history.approved_activity import find_reopened_patients
 from handlers.history.release import record_release
 from handlers.history.requests import extract_warning, persons_to_choose, record_foreign_request
-from handlers.history.subjects import Subject, describe_mistaken_type, find_subject_name, identify_subject
+from handlers.history.subject_warnings import write_subject_warning
+from handlers.history.subjects import Subject, find_subject_name, identify_subject
 from handlers.outcomes import Done, Refuse
 from handlers.program.roles import Role
 from handlers.registry import ReplyPolicy, handles
+from handlers.reviews.treatments import DAY
 from handlers.rights.patients import check_earlier_request
 from handlers.rights.users import require_active_account
 from messages.history import Animal, Criteria, HistoryReportReopened, HistoryRequestsListed, OtherName, Period
@@ -54,25 +57,37 @@ async def requests_listed(context: HandlerContext[HistoryRequestsListed]) -> Don
     role = await _load_role(context)
     if message.only is not None:  # The ID of a single request.
         return await _answer_with_one_request(context, message.only, role)
+    if (message.is_waiting or message.decided) and not role.is_admin:
+        field = "is_waiting" if message.is_waiting else "decided"
+        raise Refuse("not_an_administrator", "Only administrators can approve or deny requests.", field=field)
     next_cursor = None
     if message.is_waiting:  # The user wants all requests that await a decision.
-        if not role.is_admin:
-            raise Refuse(
-                "not_an_administrator", "Only administrators can approve or deny requests.", field="is_waiting"
-            )
         page = [request async for batch in requests.page_pending(context.tx, page=_PAGE) for request in batch]
     else:
-        account_id = "" if role.is_admin else message.requester  # An empty ID selects the requests of all users.
-        # Requests are paged by their running number, ``no``. The cursor ``before`` is the last number of the previous page.
-        page = list(
-            await requests.load_page(context.tx, account_id, before=message.before or sys.maxsize, limit=_PAGE + 1)
-        )
+        page = list(await _load_page(context, role, limit=_PAGE + 1))
         if len(page) > _PAGE:
             del page[_PAGE:]
             next_cursor = page[-1].no
     # The request ID is empty because reading this list does not create a stored request.
     return await store_reply(
         context, request_id="", outcome="complete", requests=await _describe_requests(context, page), next=next_cursor
+    )
+
+
+async def _load_page(context: HandlerContext[HistoryRequestsListed], role: Role, *, limit: int) -> Sequence[Request]:
+    """Return the requests after the cursor ``before``, which is the running number of the previous page's last request."""
+    message = context.message
+    if message.decided is None:
+        account_id = "" if role.is_admin else message.requester  # An empty ID selects the requests of all users.
+        return await requests.load_page(context.tx, account_id, before=message.before or sys.maxsize, limit=limit)
+    last_day = min(message.decided.to_on or context.today, context.today)
+    return await approvals.load_decided(
+        context.tx,
+        case_number=message.decided.case_number or "",
+        account_id=message.decided.investigator or "",
+        before_at=datetime.combine(last_day + DAY, time(), context.policy.zone),
+        before_no=message.before,
+        limit=limit,
     )
 
 
@@ -121,7 +136,7 @@ async def _describe_subject(tx: Transaction, request: Request) -> dict[str, obje
     return {
         "subject_name": subject.name or await find_subject_name(tx, request.subject) or None,
         "subject_numbers": tuple(subject.numbers),
-        "subject_warning": None if subject.name else await describe_mistaken_type(tx, request.subject),
+        "subject_warning": await write_subject_warning(tx, request, subject),
     }
 
 
@@ -215,6 +230,7 @@ def _describe_request(request: Request, user_names: Mapping[str, str]) -> Listed
         decision_reason=request.decision_reason or None,
         take_back_reason=request.take_back_reason or None,
         taken_back_at=request.taken_back_at,
+        decided_at=request.decided_at,
         collect_until=None if request.state == "denied" else request.collect_until,
         animal=Animal.model_validate_json(request.animal) if request.animal else None,
         is_copy=True if request.audience == "patient" else None,  # This marks a patient's own copy of their report.

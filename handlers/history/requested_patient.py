@@ -8,10 +8,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from handlers.context import HandlerContext
+from handlers.history.approved_person import may_be_approved_person
 from handlers.history.permission import Asker
 from handlers.history.required import find_required_matches
-from handlers.patients.matches import Match, build_match
-from handlers.patients.normalization import read_identity
+from handlers.patients.matches import Match
 from handlers.patients.search import Search
 from messages.history import Animal, Criteria, HistoryRequested
 from store.dispensing import number_holders
@@ -34,36 +34,58 @@ class SearchResult:
 async def find_patient(context: HandlerContext[Any], asker: Asker, request: Request) -> SearchResult:
     """Search for the patient of a request, without changing anything."""
     search = Search(context.tx)
-    matches = await search.find_by_names(read_searched_names(request), read_requested_animal(request, asker))
+    names = read_searched_names(request)
+    animal = read_requested_animal(request, asker)
     if asker.sees == "investigator":
-        matches = await _hide_treatment_records(search, matches)
+        matches = await _find_approved_patient(search, names[0], animal)
+    else:
+        matches = await search.find_by_names(names, animal)
     exact = [match for match in matches if match.is_exact]
     # Two exact matches count as one patient if they are separate only because one of them lacks the sex.
     is_one_patient = len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact))
     return SearchResult(search, matches, certain=exact if is_one_patient else ())
 
 
-async def _hide_treatment_records(search: Search, matches: Sequence[Match]) -> list[Match]:
-    """Describe the matches without the records of treatment programs, and drop those who have no others (rule 98).
+async def _find_approved_patient(search: Search, criteria: Criteria, animal: Animal | None) -> list[Match]:
+    """Return the matches that an investigator may be offered: no stranger, and nothing from hidden records (rules 97, 98)."""
+    matches = await search.find_by_names([criteria], animal)
+    # Only a person whose former name has no records left is matched without a comparison. That name must not be a hidden one,
+    # so this is decided while the hidden records are still there.
+    renamed_ids = {match.patient_id for match in matches if match.verdict is None and animal is None}
+    while await _forget_treatment_records(search):
+        matches = await search.find_by_names([criteria], animal)
+    return [
+        match
+        for match in matches
+        if match.patient_id in renamed_ids or may_be_approved_person(search.known[match.patient_id], criteria, animal)
+    ]
 
-    Otherwise a name in the list, or a report without fills, would reveal that somebody is a program's patient.
+
+async def _forget_treatment_records(search: Search) -> bool:
+    """Remove the records of treatment programs from the patients that a search has loaded. Return whether there were any.
+
+    Otherwise a name in the list, a difference between two people, or a report without fills would reveal a program's patient.
     """
-    patients = [search.known[match.patient_id] for match in matches]
-    numbers = {entry.row["dispenser"] for patient in patients for entry in patient.entries}
+    numbers = {entry.row["dispenser"] for patient in search.known.values() for entry in patient.entries}
     hidden = await number_holders.find_treatment_numbers(search.tx, numbers)
-    visible_matches = []
-    for match, patient in zip(matches, patients, strict=True):
-        entries = [entry for entry in patient.entries if entry.row["dispenser"] not in hidden]
-        identities = [read_identity(entry.row) for entry in entries]
-        same_spelling = [identity for identity in identities if identity.patient_key == match.identity.patient_key]
-        if len(entries) == len(patient.entries):
-            visible_matches.append(match)
-        elif same_spelling:
-            visible = build_match(
-                replace(patient, entries=entries), same_spelling[-1], match.points, is_exact=match.is_exact
-            )
-            visible_matches.append(replace(visible, verdict=match.verdict))
-    return visible_matches
+    if numbers.isdisjoint(hidden):
+        return False
+    for patient_id, patient in list(search.known.items()):
+        if entries := [entry for entry in patient.entries if entry.row["dispenser"] not in hidden]:
+            search.known[patient_id] = replace(patient, entries=entries)
+        else:
+            del search.known[patient_id]
+    return True
+
+
+async def find_animals_named_alike(search: Search, criteria: Criteria, asker: Asker) -> list[Match]:
+    """Return the animals whose name is the first name that was searched."""
+    animal = Animal(name=criteria.first_name)
+    if asker.sees == "investigator":
+        matches = await _find_approved_patient(search, criteria, animal)
+    else:
+        matches = await search.animals(criteria, animal)
+    return [replace(match, is_exact=False) for match in matches if match.is_exact]
 
 
 async def find_patient_for_user(

@@ -20,6 +20,7 @@ from handlers.history.permission import Asker, build_limit_refusal, check_may_as
 from handlers.history.release import release, release_again
 from handlers.history.requested_patient import (
     SearchResult,
+    find_animals_named_alike,
     find_patient,
     find_patient_for_user,
     read_requested_animal,
@@ -165,7 +166,7 @@ async def _reply(context: HandlerContext[Any], asker: Asker, request: Request, f
         names = read_searched_names(request)
         await _count_search_without_patient(context, asker, search, names, matches)
         if not any(match.is_exact for match in matches):
-            matches = [*await _find_animals_named_alike(search, names[0]), *matches]
+            matches = [*await find_animals_named_alike(search, names[0], asker), *matches]
     return await _answer_without_report(context, asker, request, search, matches)
 
 
@@ -187,12 +188,6 @@ async def _count_names_beside_report(
     matches = await search.find_by_names(names, animal=None)
     if search.is_complete:
         await count_searched_names(context, asker, await find_names_without_fills(search, names, matches))
-
-
-async def _find_animals_named_alike(search: Search, criteria: Criteria) -> list[Match]:
-    """Return the animals whose name is the first name that was searched."""
-    animals = await search.animals(criteria, Animal(name=criteria.first_name))
-    return [replace(match, is_exact=False) for match in animals if match.is_exact]
 
 
 async def _answer_without_report(

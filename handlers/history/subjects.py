@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date, datetime
 from typing import Final, NamedTuple
 
+from handlers.history import prescriber_fills
+from handlers.history.prescriber_fills import FullName, NamedPrescriber, is_among_names
 from handlers.reviews.attribution import attribute_rows
 from handlers.reviews.projection import read_patient_record
 from handlers.reviews.treatments import DAY
 from messages.history import Period
 from store.accounts import accounts, prescriber_numbers
+from store.accounts.accounts import Account
 from store.contract import Row, Transaction
 from store.dispensing import dispensers, number_holders
 from store.history import fills
+from store.registration import registrations
 from store.reviews import reviews
 
 NO_FILLS_ADVICE: Final = (
@@ -35,7 +39,20 @@ class Subject:
     dispenser: str = ""
     """The key of a registered pharmacy."""
     name: str = ""
-    """The name that an approved subject had at the approval."""
+    """The name in the accounts or in the register. An approved subject keeps the one that it had at the approval."""
+    names: Sequence[Sequence[str]] = ()
+    """The last and first name of a prescriber's account, both in the profile and on the approved form."""
+    entered: str = ""
+    """The prescriber's number in the request.
+
+    It is empty for a prescriber's own list, and in an approval from before release 0.9.0. Those have only the fills that
+    rule 21 assigns to the prescriber.
+    """
+
+    @property
+    def full_names(self) -> tuple[FullName, ...]:
+        """Return ``names`` as tuples. A stored approval has lists."""
+        return tuple((last_name, first_name) for last_name, first_name in self.names)
 
     @property
     def is_pharmacy(self) -> bool:
@@ -67,14 +84,57 @@ async def identify_subject(tx: Transaction, entered: str) -> Subject:
     """Return the subject that ``name_subject`` has named, with all numbers that the accounts or the register have for it."""
     subject_type, number = entered.split()
     if subject_type == "prescriber":
-        return build_prescriber_subject(await reviews.all_numbers(tx, number))
+        return await _identify_prescriber(tx, number)
     pharmacy = await dispensers.get(tx, number)
     if pharmacy is None:
         return Subject(entered, [number])
     numbers = sorted({*pharmacy.numbers, *pharmacy.shared_numbers})
     former_numbers = [number for number in numbers if number not in pharmacy.current_numbers]
     label = " ".join(("pharmacy", dispensers.choose_public_number(pharmacy), *former_numbers))
-    return Subject(label, numbers, pharmacy.dispenser)
+    return Subject(label, numbers, pharmacy.dispenser, pharmacy.name)
+
+
+async def _identify_prescriber(tx: Transaction, number: str) -> Subject:
+    """Add the other numbers of the account that has this one, unless the accounts of several people have it."""
+    holders = await _load_holders(tx, number)
+    names_by_holder = [await _load_names(tx, account) for account in holders]
+    numbers = {number}
+    all_names: set[FullName] = set()
+    if _are_one_person(names_by_holder):
+        for account, names in zip(holders, names_by_holder, strict=True):
+            numbers.update(await reviews.load_prescriber_numbers(tx, account.account_id))
+            all_names.update(names)
+    subject = build_prescriber_subject(numbers)
+    return replace(subject, name=_join_names(holders), names=sorted(all_names), entered=number)
+
+
+def _are_one_person(names_by_holder: Sequence[tuple[FullName, ...]]) -> bool:
+    """Return whether each account shares a name with the first."""
+    return all(any(is_among_names(name, names_by_holder[0]) for name in names) for names in names_by_holder)
+
+
+async def identify_own_subject(tx: Transaction, account_id: str, numbers: Collection[str]) -> Subject:
+    """Return a prescriber who lists their own fills."""
+    account = await accounts.get(tx, account_id)
+    assert account is not None, "the caller has checked the user's rights"
+    return replace(build_prescriber_subject(numbers), name=account.name, names=await _load_names(tx, account))
+
+
+async def _load_holders(tx: Transaction, number: str) -> list[Account]:
+    """Return the open and closed accounts that have a number. Anyone can put it on a form, so applicants do not count."""
+    holders = [await accounts.get(tx, account_id) for account_id in await reviews.find_number_accounts(tx, number)]
+    return [account for account in holders if account]
+
+
+async def _load_names(tx: Transaction, account: Account) -> tuple[FullName, ...]:
+    registration = await registrations.get(tx, account.account_id)
+    assert registration is not None, "each account has one"
+    form = registration.applicant
+    return (account.last_name, account.first_name), (form.last_name, form.first_name)
+
+
+def _join_names(holders: Sequence[Account]) -> str:
+    return " or ".join(sorted({account.name for account in holders}))
 
 
 async def find_subject_name(tx: Transaction, entered: str) -> str:
@@ -83,8 +143,7 @@ async def find_subject_name(tx: Transaction, entered: str) -> str:
     if subject_type == "pharmacy":
         pharmacy = await dispensers.get(tx, number)
         return pharmacy.name if pharmacy else ""
-    holders = [await accounts.get(tx, account_id) for account_id in await reviews.find_number_accounts(tx, number)]
-    return " or ".join(sorted({account.name for account in holders if account}))
+    return _join_names(await _load_holders(tx, number))
 
 
 async def describe_mistaken_type(tx: Transaction, entered: str) -> str | None:
@@ -102,8 +161,8 @@ async def describe_mistaken_type(tx: Transaction, entered: str) -> str | None:
 
 async def read_newest_days(tx: Transaction, subject: Subject, period: Period, *, limit: int) -> NewestDays:
     """Read the fills of the period, and drop the oldest days if there are more than ``limit`` fills."""
-    read = _read_pharmacy_fills if subject.is_pharmacy else _read_prescriber_fills
-    result = await read(tx, subject.numbers, period, limit + 1)
+    read = _read_pharmacy_fills if subject.is_pharmacy else read_prescriber_fills
+    result = await read(tx, subject, period, limit + 1)
     rows = result.rows
     first_day: date | None = period.from_on
     if len(rows) > limit:
@@ -115,17 +174,25 @@ async def read_newest_days(tx: Transaction, subject: Subject, period: Period, *,
     return NewestDays(rows, first_day, result.complete_to)
 
 
-async def _read_pharmacy_fills(
-    tx: Transaction, numbers: Collection[str], period: Period, limit: int
-) -> fills.FillSearchResult:
+async def _read_pharmacy_fills(tx: Transaction, subject: Subject, period: Period, limit: int) -> fills.FillSearchResult:
     rows: list[Row] = []
-    for number in numbers:
+    for number in subject.numbers:
         result = await fills.load_by_dispenser(tx, number, from_on=period.from_on, to_on=period.to_on, limit=limit)
         rows += result.rows
     return fills.FillSearchResult(sorted(rows, key=fills.get_position, reverse=True), complete_to=None)
 
 
-async def _read_prescriber_fills(
+async def read_prescriber_fills(
+    tx: Transaction, subject: Subject, period: Period, limit: int
+) -> fills.FillSearchResult:
+    """Return a prescriber's newest fills, in whole months until there are at least ``limit``."""
+    if not subject.entered:
+        return await _read_assigned_fills(tx, subject.numbers, period, limit)
+    prescriber = NamedPrescriber(subject.entered, subject.numbers, subject.full_names)
+    return await prescriber_fills.read_fills(tx, prescriber, period, limit)
+
+
+async def _read_assigned_fills(
     tx: Transaction, numbers: Collection[str], period: Period, limit: int
 ) -> fills.FillSearchResult:
     """Return the newest fills under a prescriber's numbers, and those that are the prescriber's by NPI (rule 21)."""

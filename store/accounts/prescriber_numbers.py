@@ -104,6 +104,16 @@ async def find_unregistered_numbers(tx: Transaction, own_numbers: Collection[str
     return {match.dea for match in stored if match.counts_as in own_numbers}
 
 
+async def find_dea_numbers(tx: Transaction, npis: Collection[str]) -> set[str]:
+    """Return every DEA number that was reported with one of these NPIs, whichever account has either number."""
+    return {match.dea for match in await _load_with_numbers(tx, npis) if match.npi in npis}
+
+
+async def is_institution_number(tx: Transaction, number: str) -> bool:
+    """Return whether a prescriber has registered with this DEA number of an institution, and a suffix."""
+    return await tx.row("prescriber_numbers.institution", number=number) is not None
+
+
 async def _load_with_numbers(tx: Transaction, own_numbers: Iterable[str], account_id: str = "") -> list[AccountMatch]:
     numbers_json = json.dumps(sorted(own_numbers))
     rows = await tx.rows("prescriber_numbers.with_numbers", numbers=numbers_json, account_id=account_id)

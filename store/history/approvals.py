@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from store.contract import Transaction, format_db_timestamp
 from store.history.fills import Position
+from store.history.requests import Request, request_from_row
 
 
 class CollectedPage(NamedTuple):
@@ -43,6 +44,28 @@ def parse_pages(text: str) -> list[CollectedPage]:
 async def set_decision(tx: Transaction, request_id: str, *, reason: str, seq: int) -> None:
     """Store the administrator's reason for an approval or denial, and the message that had the decision."""
     await tx.run("approvals.set_decision", request_id=request_id, reason=reason, seq=seq)
+
+
+async def load_decided(
+    tx: Transaction, *, case_number: str, account_id: str, before_at: datetime, before_no: int | None, limit: int
+) -> list[Request]:
+    """Return a page of the decided requests of one case, of one investigator or of all, the latest decision first.
+
+    The page begins after the request with the number ``before_no``, or else with the last decision before ``before_at``.
+    """
+    position = {"decided_at": format_db_timestamp(before_at), "no": 0}
+    if before_no is not None:
+        last_listed = await tx.row("approvals.decided_at", no=before_no)
+        if last_listed is None:
+            return []
+        position = {"decided_at": last_listed["decided_at"], "no": before_no}
+    if case_number:
+        rows = await tx.rows("approvals.decided_of_case", case_number=case_number, **position, most=limit)
+    elif account_id:
+        rows = await tx.rows("approvals.decided_of_investigator", account_id=account_id, **position, most=limit)
+    else:
+        rows = await tx.rows("approvals.decided", **position, most=limit)
+    return [request_from_row(row) for row in rows]
 
 
 async def is_case_reopened(tx: Transaction, request_id: str) -> bool:

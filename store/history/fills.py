@@ -19,12 +19,13 @@ from bisect import bisect
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
+from functools import partial
 from itertools import pairwise
 
 from store.contract import Row, Transaction, parse_timestamp
 from store.dispensing import unprojected_patients
 from store.dispensing.unprojected_patients import ReportedPatientValues
-from store.fill_rows import KEY_COLUMNS, RecordKey
+from store.fill_rows import KEY_COLUMNS
 from store.reviews.treatments import load_record_months, to_month_number
 
 Position = tuple[str | int, ...]
@@ -89,19 +90,36 @@ async def load_by_prescriber(
     limit: int,
     by_npi: NpiSearch | None = None,
 ) -> FillSearchResult:
-    """Return the active records under a prescriber's DEA numbers and NPI that were filled in a period, newest first.
+    """Return the active records under a prescriber's DEA numbers and NPI that were filled in a period, newest first."""
+    possible_numbers = by_npi.dea_numbers if by_npi else ()
+    # Without birth dates, this loads the unread records of all patients.
+    unprojected = await load_unprojected(tx, born_on=(), from_on=from_on, to_on=to_on)
+    select_rows = partial(_select_prescribed, numbers=numbers, by_npi=by_npi)
+    return await load_selected(
+        tx, {*numbers, *possible_numbers}, unprojected, select_rows, from_on=from_on, to_on=to_on, limit=limit
+    )
+
+
+async def load_selected(
+    tx: Transaction,
+    numbers: Collection[str],
+    unprojected: FillSearchResult,
+    select_rows: Callable[[Sequence[Row]], Awaitable[Sequence[Row]]],
+    *,
+    from_on: date,
+    to_on: date,
+    limit: int,
+) -> FillSearchResult:
+    """Return what ``select_rows`` keeps of the unread records and of those under some prescriber numbers, newest first.
 
     Whole months are read, newest first, until the limit is reached. The projection's index may still list a record that was
-    corrected to another prescriber, so each row is checked again.
+    corrected to another prescriber, so ``select_rows`` must check each row's numbers again.
     """
     period = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
     first_month = to_month_number(period["from_on"])
     last_month = to_month_number(period["to_on"])
-    possible_numbers = by_npi.dea_numbers if by_npi else ()
-    searched_numbers = json.dumps(sorted({*numbers, *possible_numbers}))
-    # Without birth dates, this loads the unread records of all patients.
-    unprojected = await load_unprojected(tx, born_on=(), from_on=from_on, to_on=to_on)
-    rows_by_key = await _select_prescribed(unprojected.rows, numbers, by_npi)
+    searched_numbers = json.dumps(sorted(numbers))
+    rows_by_key = {row[KEY_COLUMNS]: row for row in await select_rows(unprojected.rows)}
     indexed_months = await load_record_months(tx)  # The months that have records, oldest first.
     for month in reversed(indexed_months):
         if not first_month <= month <= last_month:
@@ -110,7 +128,7 @@ async def load_by_prescriber(
         if sum(to_month_number(row["filled_on"]) > month for row in rows_by_key.values()) >= limit:
             break
         rows = await tx.rows("fills.of_prescriber", month=month, numbers=searched_numbers, **period)
-        rows_by_key |= await _select_prescribed(rows, numbers, by_npi)
+        rows_by_key |= {row[KEY_COLUMNS]: row for row in await select_rows(rows)}
     return FillSearchResult(_sort_newest_first(rows_by_key.values()), complete_to=unprojected.complete_to)
 
 
@@ -124,10 +142,8 @@ def get_position(row: Row) -> Position:
     return row["filled_on"], *row[KEY_COLUMNS]
 
 
-async def _select_prescribed(
-    rows: Sequence[Row], numbers: Collection[str], by_npi: NpiSearch | None
-) -> dict[RecordKey, Row]:
-    """Return the prescriber's records among these, by their keys."""
+async def _select_prescribed(rows: Sequence[Row], numbers: Collection[str], by_npi: NpiSearch | None) -> list[Row]:
+    """Return the prescriber's records among these."""
     own_rows = []
     candidates = []
     for row in rows:
@@ -139,7 +155,7 @@ async def _select_prescribed(
             candidates.append(row)
     if by_npi and candidates:
         own_rows += await by_npi.select_own_rows(candidates)
-    return {row[KEY_COLUMNS]: row for row in own_rows}
+    return own_rows
 
 
 def _read_prescriber_number(row: Row) -> str:

@@ -73,6 +73,8 @@ class Request:
     take_back_reason: str = ""
     taken_back_at: datetime | None = None
     """When an administrator took the approval back. The state is then ``denied``."""
+    decided_at: datetime | None = None
+    """When an administrator approved or denied the request."""
 
     @property
     def question(self) -> tuple[str, ...]:

@@ -24,3 +24,28 @@ WHERE request_id = :request_id AND collect_until IS NOT NULL AND state <> 'denie
 
 -- name: patients_of_page
 SELECT patient_id FROM history_releases WHERE request_id = :request_id AND seq = :seq
+
+-- name: decided
+-- Rule 114: A page of the requests that an administrator has decided, the latest decision first.
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
+    decision_reason, take_back_reason, taken_back_at
+FROM history_requests WHERE decided_at IS NOT NULL AND (decided_at, no) < (:decided_at, :no)
+ORDER BY decided_at DESC, no DESC LIMIT :most
+
+-- name: decided_of_case
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
+    decision_reason, take_back_reason, taken_back_at
+FROM history_requests WHERE upper(case_number) = upper(:case_number) AND decided_at IS NOT NULL AND (decided_at, no) < (:decided_at, :no)
+ORDER BY decided_at DESC, no DESC LIMIT :most
+
+-- name: decided_of_investigator
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
+    decision_reason, take_back_reason, taken_back_at
+FROM history_requests WHERE requester_id = :account_id AND decided_at IS NOT NULL AND (decided_at, no) < (:decided_at, :no)
+ORDER BY decided_at DESC, no DESC LIMIT :most
+
+-- name: decided_at
+SELECT decided_at FROM history_requests WHERE no = :no

@@ -83,3 +83,10 @@ FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)) AS k(value)
 CROSS JOIN LATERAL (SELECT * FROM registrations WHERE CAST(applicant AS jsonb) ->> 'npi' = k.value OFFSET 0) AS r
 CROSS JOIN LATERAL (SELECT account_id, state FROM accounts WHERE account_id = r.registration_id OFFSET 0) AS a
 WHERE a.state IN ('active', 'suspended')
+
+-- name: institution sqlite
+-- The registrations that have this DEA number as that of their institution.
+SELECT no FROM registrations WHERE upper(CAST(applicant AS TEXT) ->> 'institution_dea_number') = :number
+
+-- name: institution postgres
+SELECT no FROM registrations WHERE upper(CAST(applicant AS jsonb) ->> 'institution_dea_number') = :number

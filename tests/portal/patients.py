@@ -31,8 +31,7 @@ async def fills(site, doctor, first_name, last_name, days_ago=(5,), *, patient=N
     for days in days_ago:
         body = record(
             str(secrets.randbelow(10**9)), filled_on=site.today - timedelta(days=days), patient=facts | (patient or {}),
-            prescriber=prescriber,
-            dispenser=pharmacy, **{"product_id": "00406051201"} | fields,
+            dispenser=pharmacy, **{"product_id": "00406051201", "prescriber": prescriber} | fields,
         )  # fmt: skip
         await site.does(DispensationRecordSubmitted, **body)
 

@@ -2,12 +2,14 @@
 
 from datetime import timedelta
 
-from handlers.history import approved_activity
+import pytest
+
+from handlers.history import approved_activity, records
 from handlers.program.roles import standard_roles
 from messages.history import HistoryActivityRequested, HistoryRequestDecided
 from messages.review import ReviewCaseClosed, ReviewCaseOpened
 from tests.portal.patients import fills
-from tests.portal.people import ADMIN, ADMINISTRATOR, OFFICER
+from tests.portal.people import ADMIN, ADMINISTRATOR, OFFICER, made_up
 from workers.portal.wording import format_date
 
 
@@ -51,7 +53,7 @@ async def test_an_approval_is_taken_back_between_two_pages(portal, monkeypatch):
     assert f"expires after {format_date(portal.today + timedelta(days=30))}" in officer.text
     await officer.press("Retrieve report")
     assert f"was generated for {person.name} on" in officer.text
-    assert "Fill 1" in officer.text  # Cautions name fills by their numbers.
+    assert '"Fill">1<' in officer.response.text  # Cautions name fills by their numbers.
 
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/requests/R-1")
     assert doctor.name in (await admin.follow("Take back the approval")).text
@@ -87,3 +89,49 @@ async def test_the_pages_point_out_a_number_of_the_other_type_and_a_closed_case(
     await officer.open("/requests/R-1")
     assert all(words in officer.text for words in ("Checked.", "ended when the case was closed"))
     assert "Retrieve report" not in officer.text
+
+
+async def approve_report(portal, person, number, request_id="R-1", case_number="26-1"):
+    await portal.does(ReviewCaseOpened, account_id=person.id, case_number=case_number)
+    request = {"request_id": request_id, "case_number": case_number, "prescriber": number}
+    await portal.does(HistoryActivityRequested, requester=person.id, **request)
+    await portal.does(HistoryRequestDecided, request_id=request_id, administrator=ADMINISTRATOR, decision="approve")
+
+
+async def test_an_administrator_finds_a_decided_request(portal, monkeypatch):
+    monkeypatch.setattr(records, "_PAGE", 1)
+    person, other, doctor = await portal.person(OFFICER), await portal.person(OFFICER), await portal.person()
+    await approve_report(portal, person, doctor.form["dea_number"])
+    await approve_report(portal, other, doctor.form["dea_number"], "R-2", "26-2")
+    await approve_report(portal, person, doctor.form["dea_number"], "R-3", "26-3")
+    admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
+    await (await admin.follow("Law enforcement requests")).follow(f"{person.name}, case 26-3")
+    assert all(words in admin.text for words in ("Status Approved", "Take back the approval"))
+
+    await (await admin.open("/admin/requests")).press("Next page")
+    assert ("26-2" in admin.text, "26-3" in admin.text) == (True, False)
+    await admin.press("Search", {"Case number": "26-1"})
+    assert (f"{person.name}, case 26-1" in admin.text, "26-2" in admin.text) == (True, False)
+    await admin.press("Search", {"Decided on or before": portal.today - timedelta(days=1)})
+    assert "No decided requests were found" in admin.text
+    assert (await admin.press("Search", {"Case number": "x" * 500})).error_at("Case number")
+
+    await (await admin.open(f"/admin/accounts/{person.id}")).follow("View this user’s approved and denied requests")
+    assert "case 26-1" in (await admin.press("Next page")).text
+    assert (await admin.open("/admin/requests?investigator=%20x")).status == 404
+
+
+@pytest.mark.parametrize("has_account", [True, False])
+async def test_the_report_begins_with_its_subject_and_says_who_else_was_named(portal, has_account):
+    person, doctor = await portal.person(OFFICER), await portal.person() if has_account else made_up()
+    await fills(portal, doctor, "Alex", "Example", days_ago=(5, 40), payment_type="01")
+    other = {"dea": doctor.form["dea_number"], "last_name": "OAK", "first_name": "TINA"}
+    written_on = portal.today - timedelta(days=9)
+    await fills(portal, doctor, "Bo", "Example", days_ago=(3,), prescriber=other, written_on=written_on.isoformat())
+    await approve_report(portal, person, doctor.form["dea_number"])
+    officer = await (await (await portal.browser(person)).open("/requests/R-1")).press("Retrieve report")
+    heading, _, table = " ".join(officer.text.split()).partition("Fills, newest first")
+    assert all(words in heading for words in (doctor.name, "Case 26-1", "Date range", "3 fills", "2 private pay"))
+    assert (table.count("Private pay"), table.count("Tina Oak")) == (2, 1)
+    assert f"{written_on:%b} {written_on.day}, {written_on.year}" in table
+    assert ("named Tina Oak as the prescriber" in table) is has_account

@@ -61,7 +61,7 @@ async def test_the_task_about_missing_searches_leads_to_the_marked_prescriptions
     await own.press("View prescriptions")
     for text in (staff.text, own.text):
         assert "2 fills are marked" in text
-        assert text.count("No matching search written") == 2
+        assert text.count("No matching search") == 3  # The explanation names the mark too.
 
 
 async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):

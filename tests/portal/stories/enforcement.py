@@ -100,8 +100,8 @@ async def test_an_investigator_retrieves_every_page_of_a_prescribers_fills(own_s
     await page.goto(await site.link(officer.email, "history.decided"))
     for button, fill_count in (("Retrieve report", 2), ("Retrieve page 2", 2), ("Retrieve page 3", 1)):
         await press(page, button)
-        await expect(page.locator("main tbody tr")).to_have_count(fill_count)
-        await expect(page.locator("main")).to_contain_text("never include the records of opioid treatment programs")
+        await expect(page.locator(".fills tbody tr")).to_have_count(fill_count)
+        await expect(page.locator("main")).to_contain_text("leave out the records of dispensers")
         if button.endswith("2"):
             await check(page)
     await expect(page.locator("main")).to_contain_text("Page 3 (the last page)")

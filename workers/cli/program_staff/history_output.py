@@ -172,6 +172,6 @@ def _format_activity_row(report: HistoryReport, fill: Fill) -> tuple[object, ...
         amount(fill),
         fill.days_supply if has_days(fill) else "unknown",
         fill.prescription_number,
-        readable(prescriber.name),
+        readable(fill.prescriber_name or prescriber.name),
         readable(pharmacy.name),
     )

@@ -17,8 +17,9 @@ from handlers.patients.names import letters_of
 from messages.answer import Answer
 from messages.history import Criteria, OtherName
 from messages.history_report import HistoryAnswer, HistoryReport
+from messages.values.typed import format_phone
 from workers.patient_report import embedded, fills, gaps, wording
-from workers.portal import cached_pages
+from workers.portal import activity_view, cached_pages
 from workers.portal.pages.clinicians.queues import NextStep
 from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import Audience
@@ -137,17 +138,23 @@ def _show_fills(
     context: RequestContext, answer: HistoryAnswer, report: HistoryReport, *, is_reopened: bool
 ) -> Response:
     """Return the report about a prescriber or a pharmacy."""
-    return context.render(
+    nonce = secrets.token_urlsafe(16)  # For the inline style that prints the subject and the case on each sheet.
+    response = context.render(
         "history/fills.html",
-        "Prescriptions filled",
+        "Pharmacy activity report" if (report.subject or "").startswith("pharmacy ") else "Prescriber activity report",
         report=report,
+        request_id=answer.request_id,
+        rows=activity_view.build_rows(report),
+        view=activity_view,
+        nonce=nonce,
         text=answer.text,
         cautions=gaps.list_cautions(report),
         included=gaps.describe_cutoff(wording.with_time_zone(report, context.site.settings.zone)),
         notices=gaps.list_notices(report),
-        patients={patient.no: patient for patient in report.patients or ()},
-        pharmacies={pharmacy.no: pharmacy for pharmacy in report.pharmacies},
         words=wording,
+        format_phone=format_phone,
         fills=fills,
         is_reopened=is_reopened,
     )
+    response.headers.update(policy_with_style(nonce))
+    return response

@@ -80,7 +80,8 @@ def describe_search_subject(request: ListedRequest) -> str:
     return f"{animal}{name}, born {wording.format_date(person.date_of_birth)}"
 
 
-def _get_state_tag(request: ListedRequest) -> tuple[str, str]:
+def get_state_tag(request: ListedRequest) -> tuple[str, str]:
+    """Return the label and the style of a request's status."""
     if request.taken_back_at:
         return "Approval taken back", "act"
     if request.state == "approved" and request.is_case_closed:
@@ -88,20 +89,24 @@ def _get_state_tag(request: ListedRequest) -> tuple[str, str]:
     return REQUEST_STATE_TAGS[request.state]
 
 
+def read_cursor(context: RequestContext) -> int | None:
+    """Return the number of the previous page's last request, which the button "Next page" posts."""
+    cursor = context.posted.get("_after")
+    return int(cursor) if cursor.isdecimal() and len(cursor) < 19 else None  # It must fit into 64 bits.
+
+
 @page("/requests", *SEARCH_RIGHTS)
 async def earlier_requests(context: RequestContext) -> Response:
     """List the user's requests and those of the user's delegates, the newest first."""
-    cursor = context.posted.get("_after")  # The button "Next page" posts the last request number of the page.
-    before = int(cursor) if cursor.isdecimal() and len(cursor) < 19 else None  # It must fit into 64 bits.
     # With ``hides_others``, an administrator does not see the patients of other users' requests.
-    answer = await context.read(HistoryRequestsListed, HistoryAnswer, before=before, hides_others=True)
+    answer = await context.read(HistoryRequestsListed, HistoryAnswer, before=read_cursor(context), hides_others=True)
     return context.render(
         "history/requests.html",
         "Request history",
         requests=answer.requests or (),
         following=answer.next,
         asked_for=describe_search_subject,
-        state_tag=_get_state_tag,
+        state_tag=get_state_tag,
     )
 
 
@@ -133,7 +138,7 @@ async def show_request(context: RequestContext) -> Response:
     if is_choosing:
         title = "Select the patient"
     else:
-        title, _tone = _get_state_tag(request)
+        title, _tone = get_state_tag(request)
     return context.render(
         "history/request.html",
         title,

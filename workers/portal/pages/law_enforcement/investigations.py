@@ -8,14 +8,16 @@ from __future__ import annotations
 from datetime import date
 from typing import Final
 
+from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
+from messages.errors import Invalid
 from messages.history import HistoryRequestDecided, HistoryRequestsListed
-from messages.history_report import HistoryAnswer
+from messages.history_report import HistoryAnswer, ListedRequest
 from messages.review import ReviewCaseClosed, ReviewCaseOpened
 from workers.portal.fields import Choice, Date, Group, Hidden, Text
 from workers.portal.forms import Form
-from workers.portal.pages.clinicians.requests import read_request
+from workers.portal.pages.clinicians.requests import get_state_tag, read_cursor, read_request
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.wording import format_date
@@ -60,15 +62,52 @@ async def close_case(context: RequestContext) -> Response:
     )
     if await form.send(ReviewCaseClosed):
         return context.redirect("/cases", "The case has been closed.")
-    lead = f"After you close case {number}, you will no longer be able to request, retrieve or view reports for it."
+    lead = f"After you close case {number}, you will no longer be able to request, retrieve or reopen reports for it."
     return context.render("form.html", "Close this case?", form=form, lead=lead, back=("Cases", "/cases"))
 
 
 @page("/admin/requests", "administer")
 async def list_pending_requests(context: RequestContext) -> Response:
-    """List the requests that wait for a decision, the oldest first."""
-    answer = await context.read(HistoryRequestsListed, HistoryAnswer, is_waiting=True)
-    return context.render("enforcement/requests.html", "Law enforcement requests", requests=answer.requests)
+    """List the requests that wait for a decision, the oldest first, and then a page of the decided ones."""
+    pending = await context.read(HistoryRequestsListed, HistoryAnswer, is_waiting=True)
+    form = Form(
+        context,
+        Text("decided.case_number", "Case number", is_optional=True, is_short=True),
+        Date("decided.to_on", "Decided on or before", is_optional=True),
+        name="search",
+        button="Search",
+    )
+    investigator = context.request.query_params.get("investigator")  # An investigator's account page links here.
+    return context.render(
+        "enforcement/requests.html",
+        "Law enforcement requests",
+        requests=pending.requests,
+        decided=None if form.errors else await _read_decided_requests(context, form, investigator),
+        form=form,
+        investigator=investigator,
+        state_tag=_get_decision_tag,
+    )
+
+
+async def _read_decided_requests(context: RequestContext, form: Form, investigator: str | None) -> HistoryAnswer | None:
+    """Return the page that the search and the button "Next page" ask for. If the search is invalid, show why."""
+    selection = {"investigator": investigator} if investigator else form.message_fields().get("decided", {})
+    try:
+        return await context.read(
+            HistoryRequestsListed, HistoryAnswer, decided=selection, before=read_cursor(context), hides_others=True
+        )
+    except Invalid as error:
+        if not form.is_posted:
+            raise HTTPException(404) from None
+        form.fail("Please check this value and search again.", error.field or "")
+        return None
+
+
+def _get_decision_tag(request: ListedRequest) -> tuple[str, str]:
+    """Return the status. An approval is still in force if its search found nobody, several people, or failed."""
+    if request.state in ("choose", "no-data", "error"):
+        return get_state_tag(request.model_copy(update={"state": "approved"}))
+    return get_state_tag(request)
 
 
 @page("/admin/requests/{request}", "administer")
@@ -111,7 +150,7 @@ async def decide_request(context: RequestContext) -> Response:
         is_dangerous=True,
     )
     if await take_back.send(HistoryRequestDecided, request_id=request.request_id, decision="deny", takes_back=True):
-        notice = "You took back the approval. The investigator can no longer retrieve or view the report."
+        notice = "You took back the approval. The investigator can no longer retrieve or reopen the report."
         return context.redirect("/admin/requests", notice)
     return context.render(
         "enforcement/decide.html",
@@ -119,6 +158,7 @@ async def decide_request(context: RequestContext) -> Response:
         request=request,
         form=form,
         take_back=take_back,
+        state_tag=_get_decision_tag,
         back=("Law enforcement requests", "/admin/requests"),
     )
 

@@ -1,0 +1,93 @@
+"""Decide whether a patient whom a search found can be the person that an investigator's approval names (rule 97).
+
+A clinician's list errs on the side of offering too many, so it has anyone with the same first name and birth date. An approval
+covers one person, so no name and no birth date may be entirely different. For a request about Michael Brennan, the records of
+Mike Brennan and Michael Brenan are offered, but not those of Michael Wojcik, or of a Michael Brennan who was born years later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Literal
+
+from handlers.patients.comparison_levels import (
+    compare_birth_dates,
+    compare_first_name,
+    compare_name,
+    differ_by_typo,
+    prepare_name,
+)
+from handlers.patients.matching import Names
+from handlers.patients.model import NameVariant
+from handlers.patients.persons import LoadedPatient
+from messages.history import Animal, Criteria
+
+_Fit = Literal["equal", "close", "loose", "different"]
+"""A close value has a typing error or is a nickname. A loose one, such as an initial, counts only if all else is equal."""
+_Words = tuple[str, ...]
+
+
+def may_be_approved_person(patient: LoadedPatient, criteria: Criteria, animal: Animal | None) -> bool:
+    """Return whether any of the patient's name variants fits the request. So a former name matches too."""
+    if animal is None:
+        return any(_is_variant_of_person(variant, criteria) for variant in patient.forms)
+    return any(_is_variant_of_owner(variant, criteria, animal) for variant in patient.forms)
+
+
+def _is_variant_of_person(variant: NameVariant, criteria: Criteria) -> bool:
+    names = Names.written(criteria.last_name, criteria.first_name)
+    birth_date = _compare_birth_dates(criteria.date_of_birth.isoformat(), variant.born_on)
+    is_other_sex = {criteria.gender, variant.sex} == {"F", "M"}
+    for last, first in ((variant.last, variant.first), (variant.first, variant.last)):  # The fields may be swapped.
+        first_name = _compare_first_names(names.first, first, middle=variant.middle)
+        is_sibling = is_other_sex and first_name != "equal"
+        if not is_sibling and _is_enough((_compare_last_names(names.last, last), first_name, birth_date)):
+            return True
+    return False
+
+
+def _is_variant_of_owner(variant: NameVariant, criteria: Criteria, animal: Animal) -> bool:
+    """Compare no first name, because an animal's record may have the animal's. The same is true of its birth date."""
+    last_name = _compare_last_names(Names.written(criteria.last_name, criteria.first_name).last, variant.last)
+    birth_dates = [day.isoformat() for day in (criteria.date_of_birth, animal.date_of_birth) if day]
+    return any(_is_enough((last_name, _compare_birth_dates(day, variant.born_on))) for day in birth_dates)
+
+
+def _is_enough(fits: Iterable[_Fit]) -> bool:
+    differences = [fit for fit in fits if fit != "equal"]
+    return differences == ["loose"] or set(differences) <= {"close"}
+
+
+def _compare_last_names(words: _Words, other: _Words) -> _Fit:
+    level = compare_name(prepare_name(words), prepare_name(other))
+    return "different" if level in ("initial", "") else _rate_level(level, words, other)
+
+
+def _compare_first_names(words: _Words, other: _Words, *, middle: _Words) -> _Fit:
+    level = compare_first_name(prepare_name(words), prepare_name(other))
+    is_called_by_middle_name = level == "other" and words == middle
+    return "loose" if is_called_by_middle_name else _rate_level(level, words, other)
+
+
+def _rate_level(level: str, words: _Words, other: _Words) -> _Fit:
+    """Rate a level of ``comparison_levels.py``."""
+    if level == "equal":
+        return "equal"
+    if level in ("slip", "nickname"):
+        return "close"
+    has_one_typo = differ_by_typo("".join(words), "".join(other))
+    if level == "word":  # Garcia fits Garcia Lopez, but Garcia Perez does not.
+        is_part = set(words) <= set(other) or set(other) <= set(words)
+        return "close" if is_part or has_one_typo else "different"
+    # In a short name, one different letter is a typing error or another name.
+    return "loose" if level != "other" or has_one_typo else "different"
+
+
+def _compare_birth_dates(born_on: str, other: str) -> _Fit:
+    level = compare_birth_dates(born_on, other)
+    if level == "equal":
+        return "equal"
+    if level == "slip":
+        return "close"
+    # A wrong digit in the year can make a generation's difference.
+    return "loose" if differ_by_typo(born_on, other) else "different"

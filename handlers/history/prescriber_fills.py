@@ -1,0 +1,103 @@
+"""Select the fills for a report on a prescriber whom an administrator or investigator has named (rules 97, 100).
+
+Rule 21 assigns each fill to at most one open account, so that one person gets the reminders. A report is evidence instead, so
+the state of the account does not matter. It has:
+
+1. Every fill with the number that was entered, or with the prescriber's NPI, whatever name the pharmacy reported.
+2. The fills under the other numbers of the prescriber's account, except those that are evidently a colleague's.
+3. The fills that have the prescriber's name but no usable NPI, under a hospital's number that other fills link to the NPI.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from functools import lru_cache, partial
+from typing import Final
+
+from handlers.patients.matching import is_same_full_name
+from handlers.patients.originals import Original, read_original
+from handlers.reviews.attribution import read_number_pair
+from messages.history import Period
+from messages.values.identifiers import npi_is_valid
+from store.accounts import prescriber_numbers
+from store.contract import Row, Transaction
+from store.history import fills
+
+FullName = tuple[str, str]
+"""A last name and a first name."""
+
+_LAST_NAME: Final = "PRE05"
+_FIRST_NAME: Final = "PRE06"
+
+
+@dataclass(frozen=True, slots=True)
+class NamedPrescriber:
+    """The prescriber whom a request is about."""
+
+    entered: str
+    """The DEA number or NPI in the request."""
+    numbers: Collection[str]
+    """That number, and the others of the account that has it."""
+    names: tuple[FullName, ...]
+    """The names of that account. There are none without an account."""
+
+
+def read_prescriber_name(original: Original) -> FullName:
+    """Return the name that the pharmacy reported for the prescriber."""
+    return original(_LAST_NAME), original(_FIRST_NAME)
+
+
+@lru_cache(maxsize=4096)  # Comparing names is slow, and the fills of a report repeat them.
+def is_among_names(name: FullName, names: tuple[FullName, ...]) -> bool:
+    """Return whether a name is one of these, apart from a typing error, a nickname or an initial."""
+    return any(is_same_full_name(name, other) for other in names)
+
+
+async def read_fills(
+    tx: Transaction, prescriber: NamedPrescriber, period: Period, limit: int
+) -> fills.FillSearchResult:
+    """Return the prescriber's newest fills, including hidden ones."""
+    # This comes first. The projection stores a record's pair of numbers before it advances, so one of the two reads has the pair.
+    unprojected = await fills.load_unprojected(tx, born_on=(), from_on=period.from_on, to_on=period.to_on)
+    linked_numbers = await prescriber_numbers.find_dea_numbers(tx, prescriber.numbers)
+    linked_numbers |= {dea for dea, npi in map(read_number_pair, unprojected.rows) if dea and npi in prescriber.numbers}
+    linked_numbers -= set(prescriber.numbers)
+    registered = await prescriber_numbers.find_dea_holders(tx, linked_numbers)
+    select_rows = partial(_select_rows, tx, prescriber, hospital_numbers=linked_numbers - registered.keys())
+    searched_numbers = {*prescriber.numbers, *linked_numbers}
+    return await fills.load_selected(
+        tx, searched_numbers, unprojected, select_rows, from_on=period.from_on, to_on=period.to_on, limit=limit
+    )
+
+
+async def _select_rows(
+    tx: Transaction, prescriber: NamedPrescriber, rows: Sequence[Row], *, hospital_numbers: Collection[str]
+) -> list[Row]:
+    selected = []
+    for row in rows:
+        dea, npi = read_number_pair(row)
+        if dea == prescriber.entered or npi in prescriber.numbers:
+            is_selected = True
+        elif dea in prescriber.numbers:
+            is_selected = _has_name(row, prescriber) or not await _is_of_colleague(tx, dea, npi)
+        else:
+            is_selected = dea in hospital_numbers and not npi_is_valid(npi) and _has_name(row, prescriber)
+        if is_selected:
+            selected.append(row)
+    return selected
+
+
+def _has_name(row: Row, prescriber: NamedPrescriber) -> bool:
+    return is_among_names(read_prescriber_name(read_original(row["original"])), prescriber.names)
+
+
+async def _is_of_colleague(tx: Transaction, dea: str, npi: str) -> bool:
+    """Judge a fill with another name under a number of the account. That name alone may be the pharmacy's mistake."""
+    return npi_is_valid(npi) or await prescriber_numbers.is_institution_number(tx, dea)
+
+
+def is_selected_by_name(row: Row, numbers: Collection[str]) -> bool:
+    """Return whether one of a prescriber's fills has none of the prescriber's numbers, as in case 3."""
+    dea, npi = read_number_pair(row)
+    return dea not in numbers and npi not in numbers
