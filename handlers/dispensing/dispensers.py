@@ -16,7 +16,7 @@ from handlers.dispensing.gaps import (
     restore_gaps_of_wrong_entry,
     update_gaps,
 )
-from handlers.dispensing.revealed_fills import describe_revealed_fills
+from handlers.dispensing.revealed_fills import describe_revealed_fills, find_hidden_numbers
 from handlers.dispensing.treatment_programs import apply_decision, is_protected, is_undecided, protect_exempt_dispenser
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.program.dates import format_long_date
@@ -127,10 +127,9 @@ async def _refuse_second_site(context: HandlerContext[DispenserRegistered], hold
 
 async def _find_hidden_numbers(context: AnyContext, existing: Dispenser | None) -> set[str]:
     """Return the protected ones among the numbers that the dispenser has before or after the message."""
-    numbers = set(_list_numbers(context.message).values())
-    if existing is not None:
-        numbers.update(existing.numbers, existing.shared_numbers)
-    return await number_holders.find_treatment_numbers(context.tx, numbers)
+    in_entry = await find_hidden_numbers(context.tx, [existing] if existing else [])
+    in_message = await number_holders.find_treatment_numbers(context.tx, _list_numbers(context.message).values())
+    return in_message.union(*in_entry.values())
 
 
 async def _update_protection(

@@ -1,0 +1,236 @@
+"""Any sign of an opioid treatment program protects its fills, and only an explicit decision ends that (rule 98)."""
+
+from __future__ import annotations
+
+import re
+from datetime import date
+from pathlib import Path
+
+import pytest
+
+from handlers.outcomes import Done
+from messages.dispenser import DispenserExemptionEnded
+from messages.history import HistoryReportReopened
+from store.statements import migrations, split_script
+from tests.helpers.databases import change, rows
+from tests.helpers.histories import a_key
+from tests.helpers.pharmacy_files import faults
+from tests.helpers.treatment_programs import PROGRAM, WAYS, Registry, quantities
+from tests.unit.handlers.bench import Bench
+
+CLINIC, NEW, STORE, NPI = "AB1234563", "FE1234563", "BX1234563", "1234567893"
+CLAIM = {"PHA14": "05", "DSP24": "02"}
+STAYS_HIDDEN, REVEALED = "stay hidden", "can now see"
+UNREGISTERED = "Records rejected from unregistered pharmacies"
+
+
+@pytest.fixture
+async def registry(store):
+    """The clinic is registered without a facility type."""
+    registry = await Registry.begin(store)
+    await registry.register(CLINIC, npi=NPI)
+    return registry
+
+
+async def list_labeled(registry):
+    return {
+        int(fill.quantity) for fill in (await registry.ask_as_clinician()).fills if "treatment_program" in fill.marks
+    }
+
+
+async def upgrade(store):
+    """Forget what earlier releases did not store, and migrate again."""
+    await change(store, "DROP TABLE treatment_statuses")
+    await change(store, "DROP INDEX dispensations_of_programs")
+    engine = "postgres" if "Postgres" in type(store).__name__ else "sqlite"
+    for statement in split_script(next(script for name, script in migrations(engine) if name.startswith("0330"))):
+        await change(store, statement)
+
+
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize(("fields", "is_program"), [(CLAIM, True), ({"PHA14": "05"}, True), ({"DSP24": "02"}, False)])
+async def test_a_dispenser_s_own_claim_hides_its_fills_and_is_a_task(registry, way, fields, is_program):
+    await registry.fill(CLINIC, 1)
+    await registry.fill(CLINIC, 2, way, **fields)
+    assert await registry.disclosed() == (set() if is_program else {1, 2})
+    assert await registry.tasks() == ({CLINIC} if is_program else set())
+    assert quantities(await registry.ask_as_clinician()) == {1, 2}
+
+
+async def test_a_rejected_record_claims_nothing(registry):
+    await registry.fill(CLINIC, 1)
+    await registry.fill(CLINIC, 2, DSP10="none", **CLAIM)
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
+
+
+@pytest.mark.parametrize("decision", ["none", "institutional"])
+async def test_a_decision_reveals_the_fills_and_overrules_later_claims(registry, decision):
+    await registry.exempt(CLINIC)
+    await registry.fill(CLINIC, 1, **CLAIM)
+    assert await list_labeled(registry) == {1}
+    assert REVEALED in await registry.change(CLINIC, facility=decision)
+    assert await registry.change(CLINIC) == ""
+    await registry.fill(CLINIC, 2, **CLAIM)
+    assert (await registry.disclosed(), await registry.tasks(), await list_labeled(registry)) == ({1, 2}, set(), set())
+    assert [row.drug_class for row in await registry.study()] == ["opioid", "opioid"]
+
+    await registry.change(CLINIC, facility=PROGRAM)  # The decision was wrong.
+    assert (await registry.disclosed(), await registry.tasks(), await list_labeled(registry)) == (set(), set(), {1})
+
+
+@pytest.mark.parametrize("fields", [{}, {"facility": "institutional", "keeps_protection": True}])
+async def test_a_message_without_a_decision_changes_the_facility_and_reveals_nothing(registry, fields):
+    await registry.change(CLINIC, facility=PROGRAM)
+    await registry.fill(CLINIC, 1)
+    assert STAYS_HIDDEN in await registry.change(CLINIC, **fields)
+    assert STAYS_HIDDEN in (await registry.register(CLINIC, **fields)).result["warning"]
+    assert await rows(registry.store, "SELECT facility FROM dispensers") == [(fields.get("facility", ""),)]
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
+    assert await registry.change(CLINIC, facility=PROGRAM) == ""
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), set())
+
+
+@pytest.mark.parametrize("is_imported", [False, True])
+async def test_the_protection_outlasts_the_exemption_and_its_marks(registry, is_imported):
+    if is_imported:
+        await registry.import_entry(CLINIC, exemption="treatment", exempt_from_on=date(2026, 1, 1))
+    else:
+        await registry.exempt(CLINIC)
+    await registry.fill(CLINIC, 1)
+    await registry.send(DispenserExemptionEnded(dispenser=CLINIC, ended_on=date(2025, 12, 31)))
+    await registry.read_all()
+    await Bench(registry.store, registry.programme).sweep(date(2026, 6, 15), "exemption_marks")
+    assert (await list_labeled(registry), await registry.disclosed(), await registry.tasks()) == (
+        set(),
+        set(),
+        {CLINIC},
+    )
+
+
+async def test_a_saved_report_follows_the_protection(registry):
+    await registry.fill(CLINIC, 1)
+    request_id = (await registry.investigate_patient()).request_id
+    reopening = HistoryReportReopened(
+        requester="KIM", reason="For the case file", request_id=request_id, answer_key=a_key()
+    )
+    await registry.fill(CLINIC, 2, **CLAIM)
+    assert (await registry.send(reopening)).code == "treatment_program"
+    await registry.change(CLINIC, facility="none")
+    assert isinstance(await registry.send(reopening), Done)
+
+
+@pytest.mark.parametrize("facility", [PROGRAM, None])
+async def test_a_decision_about_the_buyer_reveals_nothing_of_the_seller(registry, facility):
+    await registry.change(CLINIC, facility=facility)
+    await registry.fill(CLINIC, 1, **CLAIM)
+    assert await registry.change(CLINIC, dea=NEW, facility="none") == ""
+    await registry.fill(NEW, 2)
+    assert (await registry.disclosed(), await registry.tasks()) == ({2}, set())
+
+    assert STAYS_HIDDEN in await registry.change(NEW, dea=CLINIC)  # The number is taken back.
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
+    assert REVEALED in await registry.change(CLINIC, facility="none")
+    assert await registry.disclosed() == {1, 2}
+
+
+async def test_a_pharmacy_cannot_hide_its_fills_for_good_by_a_claim_before_a_sale(registry):
+    await registry.fill(CLINIC, 1, **CLAIM)
+    await registry.change(CLINIC, dea=NEW)
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
+    await registry.change(NEW, facility="none")
+    assert await registry.disclosed() == {1}
+
+
+async def test_the_next_holder_of_a_program_s_number_cannot_reveal_its_fills(registry):
+    await registry.fill(CLINIC, 1, **CLAIM)
+    await registry.change(CLINIC, dea=NEW)
+    await registry.register(CLINIC, ncpdp="0700004", facility="none")
+    assert await registry.disclosed() == set()
+
+
+async def test_the_claim_of_an_unregistered_number_passes_to_its_entry(registry):
+    await registry.fill(NEW, 1, "import", PHA14="05")
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
+    await registry.import_entry(NEW)
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
+    await registry.change(NEW, facility="none")
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
+
+
+async def test_a_program_that_is_registered_without_its_dea_number_is_protected_under_it(registry):
+    await registry.register(None, npi="1111111112", facility=PROGRAM)
+    assert faults((await registry.fill(NEW, 1, npi="1111111112")).result) == []
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
+    await registry.register(NEW, npi="1111111112", facility=PROGRAM)
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), set())
+
+
+@pytest.mark.parametrize(("first_site", "fields"), [(PROGRAM, {}), ("institutional", {"PHA14": "05"})])
+async def test_a_second_site_with_the_same_npi_is_not_a_sale(registry, first_site, fields):
+    await registry.change(CLINIC, npi=NPI, facility=first_site)
+    for quantity in (1, 2):
+        assert faults((await registry.fill(NEW, quantity, npi=NPI, **fields)).result) == [("R21", "error", None)]
+    assert await registry.tasks(UNREGISTERED) == {NEW}
+    refusal = await registry.register(NEW, npi=NPI, facility=PROGRAM)
+    assert (refusal.code, refusal.field) == ("number_taken", "npi")
+
+    await registry.register(NEW, facility=PROGRAM)
+    await registry.fill(NEW, 1, npi=NPI, DSP01="02")
+    assert faults((await registry.fill(NEW, 2, npi=NPI)).result) == []
+    assert [int(fill.quantity) for fill in (await registry.ask_as_clinician()).fills] == [2]
+    assert (await registry.disclosed(), await registry.tasks(UNREGISTERED)) == (set(), set())
+
+
+async def test_the_imported_fills_of_a_second_site_are_hidden(registry):
+    await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    await registry.fill(NEW, 1, "import", npi=NPI)
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
+
+
+async def test_a_pharmacy_s_new_number_is_still_a_sale(registry):
+    assert faults((await registry.fill(NEW, 1, npi=NPI)).result) == [("R21", "warning", None)]
+    assert (await registry.register(NEW, npi=NPI)).result == {"dispenser": NEW}
+    assert await registry.disclosed() == {1}
+
+
+@pytest.mark.parametrize("sign", ["mark", "revised mark", "exemption", "unregistered"])
+async def test_the_upgrade_protects_what_earlier_releases_stored(registry, sign):
+    await registry.register(STORE)
+    await registry.fill(STORE, 1, DSP24="02")
+    number = NEW if sign == "unregistered" else CLINIC
+    await registry.fill(number, 2, "import", **({} if sign == "exemption" else CLAIM))
+    if sign == "revised mark":
+        await registry.fill(CLINIC, 2, DSP01="01", DSP10="7")
+    if sign == "exemption":
+        await registry.exempt(CLINIC)
+    await upgrade(registry.store)
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, {number})
+    await registry.register(number, facility="none")
+    assert (await registry.disclosed(), await registry.tasks()) == ({1, 2}, set())
+
+
+async def test_the_upgrade_does_not_suspect_the_buyer_of_a_program(registry):
+    await registry.change(CLINIC, facility=PROGRAM)
+    await registry.fill(CLINIC, 1, **CLAIM)
+    await registry.change(CLINIC, dea=NEW, facility="none")
+    await registry.fill(NEW, 2)
+    await upgrade(registry.store)
+    assert (await registry.disclosed(), await registry.tasks()) == ({2}, set())
+
+
+async def test_a_fill_that_was_marked_during_a_rollback_is_hidden(registry):
+    await registry.fill(CLINIC, 1)
+    await change(registry.store, "UPDATE dispensations SET marks = 'exempt:treatment'")
+    assert (await registry.disclosed(), await list_labeled(registry)) == (set(), {1})
+
+
+async def test_the_manual_s_query_finds_earlier_disclosures(registry):
+    await registry.register(STORE)
+    await registry.fill(CLINIC, 1)
+    await registry.fill(STORE, 2, patient="Quentin")
+    await registry.ask_as_clinician()
+    await registry.investigate_patient("Quentin")
+    disclosures = [await registry.investigate_patient(), await registry.investigate(pharmacy=CLINIC)]
+    manual = (Path(__file__).parents[3] / "docs/publishing/pharmacy-files.md").read_text("utf-8")
+    query = re.search(r"```sql\n(.*?);\n```", manual.partition("### Find earlier disclosures")[2], re.DOTALL)[1]
+    assert {row[0] for row in await rows(registry.store, query)} == {answer.request_id for answer in disclosures}

@@ -1,0 +1,179 @@
+"""Whatever happens to the registry, investigators and studies get all of a pharmacy's fills and none of a program's (rule 98).
+
+The story alone says which fills are protected. It never asks the system.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import date
+from itertools import count
+from random import Random
+
+import pytest
+
+from bench.load import dea_number
+from handlers.outcomes import Done
+from messages.dispenser import DispenserExemptionEnded
+from messages.history import HistoryReportReopened
+from tests.helpers.histories import a_key
+from tests.helpers.treatment_programs import DOCTOR, DOCTORS_NPI, PROGRAM, WAYS, Registry, quantities
+from tests.unit.handlers.bench import Bench
+
+NPIS = ("1234567893", "1111111112", "2222222228")
+PATIENTS = ("Robin", "Quentin")
+STEPS = 36
+STEPS_BETWEEN_CHECKS = 6
+
+
+@dataclass
+class Site:
+    dea: str
+    npi: str
+    facility: str | None = None
+    sign: str = ""
+    """Who has said since the last decision that it is a program: ``itself``, the ``registry``, or nobody."""
+    is_denied: bool = False
+    had_program_as_owner: bool = False
+    fills: set[int] = field(default_factory=set)
+
+
+class Story:
+    def __init__(self, registry, seed):
+        self.registry = registry
+        self.random = Random(seed)
+        self.deas = map(dea_number, count(1))
+        self.sites = [Site(next(self.deas), npi) for npi in NPIS]
+        self.patients = {}
+        self.numbers = {}
+        self.of_sold_programs = set()
+        self.saved_reports = []
+
+    @property
+    def visible(self):
+        return set(self.patients).difference(self.of_sold_programs, *(site.fills for site in self.sites if site.sign))
+
+    async def begin(self):
+        for site in self.sites:
+            site.facility = self.random.choice((PROGRAM, None, None))
+            site.sign = "registry" if site.facility else ""
+            await self.registry.import_entry(site.dea, npi=site.npi, facility=site.facility, submitters=("portal",))
+            await self.fill(site)
+
+    async def step(self):
+        actions = (
+            self.fill, self.fill, self.fill, self.mark_as_program, self.omit_facility, self.decide, self.decide,
+            self.import_wrong_file, self.exempt, self.backdate_exemption, self.sell, self.report_from_second_site,
+        )  # fmt: skip
+        await self.random.choice(actions)(self.random.choice(self.sites))
+
+    async def fill(self, site):
+        quantity = len(self.patients) + 1
+        fields = {"PHA14": self.random.choice(("", "", "01", "05")), "DSP24": self.random.choice(("", "02"))}
+        patient = self.patients[quantity] = self.random.choice(PATIENTS)
+        way = self.random.choice(WAYS)
+        outcome = await self.registry.fill(site.dea, quantity, way, npi=site.npi, patient=patient, **fields)
+        assert isinstance(outcome, Done), outcome
+        site.fills.add(quantity)
+        self.numbers[quantity] = site.dea
+        if fields["PHA14"] == "05" and not (site.sign or site.is_denied or site.facility):
+            site.sign = "itself"
+
+    async def send_facility(self, site, facility):
+        if self.random.random() < 0.5:
+            await self.registry.change(site.dea, npi=site.npi, facility=facility)
+        else:
+            assert isinstance(await self.registry.register(site.dea, npi=site.npi, facility=facility), Done)
+        self.note_facility(site, facility)
+
+    def note_facility(self, site, facility):
+        site.facility = None if facility == "none" else facility
+        if facility == PROGRAM:
+            site.sign = "registry"
+        elif facility:
+            site.is_denied = site.is_denied or facility == "none" or bool(site.sign)
+            site.sign = ""
+
+    async def mark_as_program(self, site):
+        await self.send_facility(site, PROGRAM)
+
+    async def omit_facility(self, site):
+        await self.send_facility(site, None)
+
+    async def decide(self, site):
+        await self.send_facility(site, self.random.choice(("none", "institutional")) if site.sign else "none")
+
+    async def import_wrong_file(self, site):
+        facility = self.random.choice((None, "licensed_facility")) if site.sign else None
+        await self.registry.import_entry(site.dea, facility=facility, closed_weekdays=("sunday",))
+
+    async def exempt(self, site):
+        await self.registry.exempt(site.dea)
+        site.sign = "registry"
+
+    async def backdate_exemption(self, site):
+        await self.registry.send(DispenserExemptionEnded(dispenser=site.dea, ended_on=date(2025, 12, 31)))
+        await self.registry.read_all()
+        await Bench(self.registry.store, self.registry.programme).sweep(date(2026, 6, 15), "exemption_marks")
+
+    async def sell(self, site):
+        facility = self.random.choice((site.facility, None, "none"))
+        if site.sign == "registry" or (site.sign and facility):
+            self.of_sold_programs |= {quantity for quantity in site.fills if self.numbers[quantity] == site.dea}
+            site.had_program_as_owner = True
+        seller, site.dea = site.dea, next(self.deas)
+        await self.registry.change(seller, dea=site.dea, npi=site.npi, facility=facility)
+        self.note_facility(site, facility)
+
+    async def report_from_second_site(self, site):
+        if site.sign:
+            await self.registry.fill(next(self.deas), 999, self.random.choice(("file", "record")), npi=site.npi)
+
+    async def check(self):
+        registry, visible = self.registry, self.visible
+        for patient in PATIENTS:
+            await self.check_patient(patient)
+        for number in (DOCTOR, DOCTORS_NPI):
+            answer = await registry.investigate(prescriber=number)
+            assert quantities(answer.report) == visible
+            self.saved_reports.append(answer)
+        for site in self.sites:
+            if answer := await registry.investigate(pharmacy=self.random.choice((site.dea, site.npi))):
+                assert not site.sign
+                assert quantities(answer.report) == site.fills & visible
+            else:
+                assert site.sign or site.had_program_as_owner
+        assert {int(float(row.quantity)) for row in await registry.study()} == visible
+        for answer in self.saved_reports[-8:]:
+            request = HistoryReportReopened(
+                requester="KIM", reason="For the case file", request_id=answer.request_id, answer_key=a_key()
+            )
+            assert isinstance(await registry.send(request), Done) is (quantities(answer.report) <= visible)
+
+    async def check_patient(self, patient):
+        fills = {quantity for quantity, name in self.patients.items() if name == patient}
+        answer = await self.registry.investigate_patient(patient)
+        assert quantities(answer.report) == fills & self.visible
+        assert (answer.report is None) is fills.isdisjoint(self.visible)
+        if answer.report:
+            self.saved_reports.append(answer)
+        report = await self.registry.ask_as_clinician(patient)
+        assert quantities(report) == fills
+        labeled = {int(fill.quantity) for fill in (report.fills if report else ()) if "treatment_program" in fill.marks}
+        assert labeled.isdisjoint(self.visible)
+
+    async def check_tasks(self):
+        assert await self.registry.tasks() == {
+            site.dea for site in self.sites if site.sign and site.facility != PROGRAM
+        }
+
+
+@pytest.mark.parametrize("seed", range(6))
+async def test_every_report_and_the_study_follow_the_story(store, seed):
+    story = Story(await Registry.begin(store), seed)
+    await story.begin()
+    for step in range(1, STEPS + 1):
+        await story.step()
+        if step % STEPS_BETWEEN_CHECKS == 0:
+            await story.check()
+            await story.check_tasks()
