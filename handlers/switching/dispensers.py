@@ -10,6 +10,7 @@ from typing import Any, Final
 from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.contact_changes import track_contacts
 from handlers.dispensing.gaps import restore_gaps, restore_gaps_of_former_veterinarian, update_gaps
+from handlers.dispensing.treatment_programs import is_undecided
 from handlers.outcomes import Outcome
 from handlers.registry import handles
 from handlers.switching.dispenser_updates import plan_update, read_entry_values
@@ -17,8 +18,9 @@ from handlers.switching.exemptions import check_exemption, store_exemption
 from handlers.switching.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from messages.errors import FieldFault
 from messages.import_ import ImportDispensers, ImportedDispenser
-from store.dispensing import dispensers, edited_values, publishers
+from store.dispensing import dispensers, edited_values, publishers, treatment_statuses
 from store.dispensing.dispensers import Dispenser
+from store.dispensing.treatment_statuses import PROGRAM
 from store.switching import imports
 
 _OTHER_DEA: Final = (
@@ -28,8 +30,8 @@ _OTHER_DEA: Final = (
 )
 _FORMER_NUMBER: Final = "is a former number of a registered dispenser. Use that dispenser's current number"
 _ENDS_PROTECTION: Final = (
-    "would let law enforcement see the fills of an opioid treatment program, which an import never does. If this dispenser is "
-    "not a treatment program, an administrator must change its facility type in the portal"
+    "cannot be imported, because this dispenser's fills are protected as those of an opioid treatment program. If it is not a "
+    'treatment program, an administrator must set its facility type in the portal, under "Edit pharmacy details"'
 )
 _EDITED: Final = "was not applied, because the value was changed in this system. Use the portal to change it again"
 _REMOVED_SUBMITTER: Final = "has a submitter that was not added, because that would undo a change in this system"
@@ -82,7 +84,7 @@ async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> Accep
     if existing is None:
         await _register(context, row)
         return AcceptedRow(is_changed=True)
-    _check_protection(row, existing)
+    await _check_protection(context, row, existing)
     await check_exemption(context, row, existing)
     return await _update(context, row, existing)
 
@@ -103,7 +105,7 @@ async def _update(context: AnyContext, row: ImportedDispenser, existing: Dispens
     tx, key = context.tx, existing.dispenser
     details = await imports.dispenser_details(tx, key)  # An ordinary lookup leaves these out.
     existing = replace(existing, contact_phone=details.contact_phone)
-    update = plan_update(row, existing, details.closed_on, await edited_values.lock(tx, key))
+    update = plan_update(row, existing, details.closed_on, await _load_edited_values(context, key))
     dispenser = update.dispenser
     if dispenser != existing:
         await dispensers.change_by_import(tx, dispenser, seq=context.seq)
@@ -125,9 +127,18 @@ def _describe_kept_column(column: str) -> FieldFault:
     return FieldFault(field=column, code="changed", text=_REMOVED_SUBMITTER if column == "submitters" else _EDITED)
 
 
-def _check_protection(row: ImportedDispenser, existing: Dispenser) -> None:
-    """Reject a row that says that a treatment program is none (rule 98)."""
-    if existing.facility == "treatment_programme" and row.facility not in (None, existing.facility):
+async def _load_edited_values(context: AnyContext, key: str) -> frozenset[str]:
+    edited = await edited_values.lock(context.tx, key)
+    # The decision that a dispenser is not a treatment program may have left its facility type as it was.
+    is_denied = await treatment_statuses.load_status(context.tx, key) == "denied"
+    return edited | {"facility"} if is_denied else edited
+
+
+async def _check_protection(context: AnyContext, row: ImportedDispenser, existing: Dispenser) -> None:
+    """Reject a row that says that a protected dispenser is not a treatment program (rule 98)."""
+    if row.facility in (None, PROGRAM, existing.facility):
+        return
+    if existing.facility == PROGRAM or await is_undecided(context.tx, existing):
         raise RowRefused("facility", _ENDS_PROTECTION)
 
 

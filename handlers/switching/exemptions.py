@@ -11,6 +11,7 @@ from typing import Final
 from handlers.context import AnyContext
 from handlers.dispensing.dispensers import find_contradicting_fill
 from handlers.dispensing.gaps import restore_gaps
+from handlers.dispensing.treatment_programs import protect_exempt_dispenser
 from handlers.program.dates import format_long_date
 from handlers.switching.tally import AcceptedRow, RowRefused
 from messages.errors import FieldFault
@@ -47,6 +48,7 @@ async def store_exemption(context: AnyContext, row: ImportedDispenser, dispenser
     stored = await imports.find_exemption(tx, key, row.exemption, row.exempt_from_on)
     if stored is None:
         await imports.insert_exemption(tx, key, row.exemption, row.exempt_from_on, row.exempt_to_on, seq=context.seq)
+        await protect_exempt_dispenser(tx, key, row.exemption)
         return AcceptedRow(is_changed=True)
     to_on = _choose_end(row, stored)
     if to_on != (row.exempt_to_on or date.max):

@@ -27,6 +27,7 @@ from handlers.dispensing.register_checks import (
     RegisterChecks,
     load_checks_and_registrations,
 )
+from handlers.dispensing.treatment_programs import protect_records
 from handlers.outcomes import Outcome
 from handlers.program.policy import Policy
 from handlers.registry import handles
@@ -263,13 +264,16 @@ async def _store_batch(context: HandlerContext[ImportFills, ParsedFills]) -> Out
     pharmacies = {run.pharmacy: batch.pharmacies[run.pharmacy] for run in batch.runs}
     numbers = {index: _list_pharmacy_numbers(pharmacy, registrations[index]) for index, pharmacy in pharmacies.items()}
     rows: list[FillRow] = []
+    contents_by_source = []
     for run in batch.runs:
-        contents = _flag_contents(run, checks, registrations[run.pharmacy], context.message.exemptions)
+        contents = list(_flag_contents(run, checks, registrations[run.pharmacy], context.message.exemptions))
+        contents_by_source.append((registrations[run.pharmacy], contents))
         rows += _build_rows(run, contents, dispenser=numbers[run.pharmacy][0])
     applicable_rows = await _drop_superseded_rows(context, rows)
     tally = await _store_rows(context, applicable_rows)
     tally.superseded = len(rows) - len(applicable_rows)
     tally.repeated += tally.superseded
+    await protect_records(context.tx, contents_by_source)
     # Searches can then find the patients at once, before the background projection has indexed their records.
     await unprojected_patients.add(context.tx, batch.patients, seq=context.seq)
 

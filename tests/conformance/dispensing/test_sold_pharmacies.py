@@ -255,47 +255,6 @@ async def test_an_import_keeps_a_replaced_npi_and_does_not_undo_a_sale(sale):
     assert counts_above_zero(await sale.submit("", fill(12, number="BYNPI"), PHA01=OTHER_NPI)) == {"duplicates": 1}
 
 
-async def test_a_treatment_program_s_numbers_stay_hidden(sale):
-    await sale.renumber(NEW)
-    assert await sale.hidden() == set()
-    await sale.renumber(NEW, facility="treatment_programme")
-    assert await sale.hidden() == {OLD, NEW}
-    await sale.submit(THIRD, fill(12, number="EARLY"), PHA02=NCPDP)
-    assert (NEW, "EARLY", 10) in await sale.active()
-    await sale.add_other(OLD)
-    assert await sale.hidden() == {OLD, NEW}
-    await sale.renumber(THIRD)  # The program is sold, and becomes a pharmacy.
-    assert NEW in await sale.hidden()
-    assert THIRD not in await sale.hidden()
-
-
-async def test_taking_back_a_program_s_number_as_a_pharmacy_warns_that_its_fills_are_revealed(sale):
-    assert await sale.renumber(OLD, facility="treatment_programme") is None
-    assert await sale.renumber(NEW) is None
-    assert "Law enforcement can now see" in (await sale.renumber(OLD))["warning"]
-    assert await sale.hidden() == set()
-    await sale.renumber(OLD, facility="treatment_programme")
-    assert OLD in await sale.hidden()
-
-
-@pytest.mark.parametrize("has_fill", [False, True])
-@pytest.mark.parametrize("way", ["changed", "registered", "imported"])
-async def test_a_program_that_becomes_a_pharmacy_is_warned_of_revealed_fills(sale, way, has_fill):
-    for number in (OLD, NEW):
-        await sale.renumber(number, facility="treatment_programme")
-    if has_fill:
-        await sale.submit(NEW, fill(12, number="LATER"))
-    if way == "changed":
-        result = await sale.renumber(NEW)
-    elif way == "registered":
-        result = (await register(sale, dea=NEW)).result
-    else:
-        result = (await sale.send(ImportDispensers(rows=(ImportedDispenser(dea=NEW, **ENTRY),)))).result
-    assert ("Law enforcement can now see" in json.dumps(result)) is has_fill
-    refusal = await sale.send(DispenserChanged(dispenser=NEW, dea=NEW, **ENTRY, wrong_numbers=(OLD,)))
-    assert (refusal.code, await sale.hidden()) == ("number_has_records", {OLD})
-
-
 async def test_a_number_that_a_treatment_program_never_used_hides_nothing_of_its_next_holder(sale):
     for number in (NEW, OLD):
         await sale.renumber(number, facility="treatment_programme")

@@ -4,12 +4,13 @@ import json
 
 import pytest
 
+from handlers.dispensing.treatment_programs import is_protected
 from messages import dispenser as d
 from messages.import_ import ImportDispensers
 from messages.sheets.tables import DISPENSERS
 from store.statements import migrations, split_script
 from tests.helpers.databases import change
-from tests.helpers.fill_imports import DEA, NCPDP, NPI, OTHER
+from tests.helpers.fill_imports import DEA, NCPDP, NPI, OTHER, row
 from workers.portal.pages.administrators.pharmacies import _FACILITIES
 
 PROGRAM = "treatment_programme"
@@ -57,8 +58,8 @@ async def test_a_second_row_for_an_exemption_keeps_the_facility(operator):
     + [(label, facility) for facility, label in _FACILITIES.items()],
 )
 def test_other_spellings_and_the_portals_labels_are_accepted(cell, facility):
-    row = DISPENSERS.row.model_validate(BARE | {"facility": cell})
-    assert (row.facility, row.left_out) == (facility, {})
+    parsed = DISPENSERS.row.model_validate(BARE | {"facility": cell})
+    assert (parsed.facility, parsed.left_out) == (facility, {})
 
 
 async def test_an_unusable_facility_rejects_its_row(operator):
@@ -75,6 +76,23 @@ async def test_no_row_makes_a_treatment_program_something_else(operator):
     for facility in ("none", "institutional", "licensed_facility"):
         assert await imports(operator, ENTRY | {"facility": facility, "name": "Other"}) == ([], ["facility"])
         assert (operator.code, "portal" in operator.reasons[0], await read(operator)) == (1, True, before)
+
+
+@pytest.mark.parametrize("sign", ["exemption", "fill"])
+async def test_only_a_decision_here_ends_the_protection_that_an_import_began(operator, sign):
+    async def is_hidden():
+        return await operator.portal.store.read(lambda tx: is_protected(tx, [DEA]))
+
+    extract = EXEMPT | {"exemption": "treatment"} if sign == "exemption" else ENTRY
+    await imports(operator, extract)
+    if sign == "fill":
+        await operator.imports([row("A", exemption="treatment")])
+    assert await operator.rows("SELECT dispenser FROM treatment_statuses") == [(DEA,)]
+    assert await imports(operator, extract | {"facility": "institutional"}) == ([], ["facility"])
+    assert await is_hidden()
+    await decide(operator, d.DispenserChanged, **ENTRY, facility="none")
+    assert await imports(operator, extract | {"facility": "OTP"}) == (["facility"], [])
+    assert not await is_hidden()
 
 
 async def test_any_other_facility_can_be_replaced_or_cleared(operator):
@@ -101,8 +119,8 @@ async def test_right_file_wrong_file_right_file_ends_right(operator):
         "closed_on": "2021-01-01", "exempt_to_on": "2021-01-01",
     }  # fmt: skip
     results = []
-    for row in (right, wrong, right):
-        assert (await imports(operator, row), operator.counts) == (NOTHING, {"stored": 1})
+    for extract in (right, wrong, right):
+        assert (await imports(operator, extract), operator.counts) == (NOTHING, {"stored": 1})
         results.append((*await read(operator, COLUMNS.removesuffix(", submitters")), await read_end(operator)))
     assert results[2] == results[0]
     assert all(first != second for first, second in zip(*results[:2], strict=True))
