@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 from handlers.context import HandlerContext
 from handlers.history.approved_person import may_be_approved_person
 from handlers.history.permission import Asker
+from handlers.history.release import keys_without_fills
 from handlers.history.required import find_required_matches
 from handlers.patients.matches import Match
-from handlers.patients.search import Search
+from handlers.patients.search import Search, resolve_patient_ids
 from messages.history import Animal, Criteria, HistoryRequested
 from store.dispensing import number_holders
 from store.history.requests import Request
@@ -49,16 +50,26 @@ async def find_patient(context: HandlerContext[Any], asker: Asker, request: Requ
 async def _find_approved_patient(search: Search, criteria: Criteria, animal: Animal | None) -> list[Match]:
     """Return the matches that an investigator may be offered: no stranger, and nothing from hidden records (rules 97, 98)."""
     matches = await search.find_by_names([criteria], animal)
-    # Only a person whose former name has no records left is matched without a comparison. That name must not be a hidden one,
-    # so this is decided while the hidden records are still there.
-    renamed_ids = {match.patient_id for match in matches if match.verdict is None and animal is None}
+    keys_with_records = {entry.key for patient in search.known.values() for entry in patient.entries}
     while await _forget_treatment_records(search):
         matches = await search.find_by_names([criteria], animal)
-    return [
-        match
-        for match in matches
-        if match.patient_id in renamed_ids or may_be_approved_person(search.known[match.patient_id], criteria, animal)
-    ]
+    offered = []
+    for match in matches:
+        patient = search.known[match.patient_id]
+        is_alike = match.is_exact or may_be_approved_person(patient, criteria, animal)
+        if is_alike or patient.decided_id in await _find_renamed_patients(search, criteria, keys_with_records):
+            offered.append(match)
+    return offered
+
+
+async def _find_renamed_patients(search: Search, criteria: Criteria, keys_with_records: Collection[str]) -> set[str]:
+    """Return the patients with whom the searched name was merged, if pharmacies have since corrected all of its records.
+
+    A name that still has records, but only hidden ones, must not lead to anybody.
+    """
+    keys = [key for key in keys_without_fills(criteria) if key not in keys_with_records]
+    patient_ids = await resolve_patient_ids(search.tx, [(key, criteria.zip or "") for key in keys])
+    return set(patient_ids.values())
 
 
 async def _forget_treatment_records(search: Search) -> bool:
