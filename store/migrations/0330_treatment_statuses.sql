@@ -6,7 +6,7 @@ CREATE TABLE treatment_statuses (
     PRIMARY KEY (dispenser, number)
 );
 
-CREATE INDEX dispensations_of_programs ON dispensations (dispenser) WHERE marks LIKE '%exempt:treatment%';
+CREATE INDEX IF NOT EXISTS dispensations_of_programs ON dispensations (dispenser) WHERE marks LIKE '%exempt:treatment%';
 
 INSERT INTO treatment_statuses (dispenser, number, status)
 SELECT DISTINCT dispenser, '', 'exemption' FROM dispenser_exemptions WHERE reason = 'treatment';

@@ -117,7 +117,7 @@ class Registry(Office):
         fields = {"requester": "KIM", "request_id": request_id, "case_number": "C-1", "period": _YEAR}
         outcome = await self.send(HistoryActivityRequested.model_validate(fields | subject | {"answer_key": a_key()}))
         if isinstance(outcome, Refuse):
-            assert outcome.code == "treatment_program"
+            assert outcome.code == "treatment_program", outcome
             return None
         return await self._collect(request_id)
 

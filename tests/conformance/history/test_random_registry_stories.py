@@ -6,7 +6,7 @@ The story alone says which fills are protected. It never asks the system.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from datetime import date
+from datetime import date, timedelta
 from itertools import count
 from random import Random
 
@@ -131,6 +131,7 @@ class Story:
 
     async def check(self):
         registry, visible = self.registry, self.visible
+        registry.now += timedelta(days=1)  # A user has only so many searches a day.
         for patient in PATIENTS:
             await self.check_patient(patient)
         for number in (DOCTOR, DOCTORS_NPI):
