@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
-from messages.history_report import Fill, HistoryReport
+from messages.history_report import Fill, HistoryReport, Pharmacy, Prescriber
 from workers.patient_report import fills, wording
 
 _NAMED_MAX: Final = 3
@@ -29,11 +30,10 @@ class ActivityRow(NamedTuple):
 def build_rows(report: HistoryReport) -> list[ActivityRow]:
     """Return a row for each fill. A page has thousands, so each date and name is formatted only once."""
     format_day = cache(wording.format_inline_date)
-    format_name = cache(wording.readable)
     patients = {patient.no: patient for patient in report.patients or ()}
     patient_names = {number: wording.patient_name(patient) for number, patient in patients.items()}
-    prescribers = {prescriber.no: prescriber.name for prescriber in report.prescribers}
-    pharmacies = {pharmacy.no: pharmacy.name for pharmacy in report.pharmacies}
+    prescribers = _label_registrants(report.prescribers)
+    pharmacies = _label_registrants(report.pharmacies)
     return [
         ActivityRow(
             fill=fill,
@@ -41,12 +41,22 @@ def build_rows(report: HistoryReport) -> list[ActivityRow]:
             written_on="unknown" if "written_on_unknown" in fill.marks else format_day(fill.written_on),
             patient=patient_names[fill.identity],
             born_on=format_day(patients[fill.identity].date_of_birth),
-            prescriber=format_name(fill.prescriber_name or prescribers[fill.prescriber]),
-            pharmacy=format_name(pharmacies[fill.pharmacy]),
+            prescriber=wording.readable(fill.prescriber_name) if fill.prescriber_name else prescribers[fill.prescriber],
+            pharmacy=pharmacies[fill.pharmacy],
             remarks=", ".join(fills.remarks(fill, report)),
         )
         for fill in report.fills
     ]
+
+
+def _label_registrants(registrants: Sequence[Prescriber | Pharmacy]) -> dict[int, str]:
+    """Return the names by list number. Namesakes, such as the branches of a chain, also get their DEA number or NPI."""
+    names = {one.no: wording.readable(one.name) for one in registrants}
+    counts = Counter(names.values())
+    for one in registrants:
+        if counts[names[one.no]] > 1 and (number := one.dea or one.npi):
+            names[one.no] += f" ({number})"
+    return names
 
 
 def describe_reported_prescribers(rows: list[ActivityRow]) -> str:
