@@ -5,11 +5,14 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from store.contract import Transaction, format_db_timestamp
 from store.history.fills import Position
 from store.history.requests import Request, request_from_row
+
+_PRESCRIBER_KEYS: Final = ("entered", "names")
+"""These keys of a subject have their own column, so that release 0.8.0 can still read the approval after a rollback."""
 
 
 class CollectedPage(NamedTuple):
@@ -33,7 +36,8 @@ class Approval(NamedTuple):
 async def load(tx: Transaction, request_id: str) -> Approval:
     """Return the approval of a stored request."""
     (row,) = await tx.rows("approvals.one", request_id=request_id)
-    return Approval(json.loads(row["approved_subject"] or "{}"), parse_pages(row["collected_pages"]))
+    subject = json.loads(row["approved_subject"] or "{}") | json.loads(row["approved_prescriber"] or "{}")
+    return Approval(subject, parse_pages(row["collected_pages"]))
 
 
 def parse_pages(text: str) -> list[CollectedPage]:
@@ -75,7 +79,10 @@ async def is_case_reopened(tx: Transaction, request_id: str) -> bool:
 
 async def set_subject(tx: Transaction, request_id: str, subject: Mapping[str, Any]) -> None:
     """Store the subject that was approved."""
-    await tx.run("approvals.set_subject", request_id=request_id, approved_subject=json.dumps(subject))
+    common = {key: value for key, value in subject.items() if key not in _PRESCRIBER_KEYS}
+    prescriber = {key: value for key, value in subject.items() if key in _PRESCRIBER_KEYS}
+    await tx.run("approvals.set_subject", request_id=request_id, approved_subject=json.dumps(common))
+    await tx.run("approvals.set_prescriber", request_id=request_id, approved_prescriber=json.dumps(prescriber))
 
 
 async def set_pages(tx: Transaction, request_id: str, pages: Sequence[CollectedPage]) -> None:

@@ -1,8 +1,11 @@
 -- name: one
-SELECT approved_subject, collected_pages FROM history_requests WHERE request_id = :request_id
+SELECT approved_subject, approved_prescriber, collected_pages FROM history_requests WHERE request_id = :request_id
 
 -- name: set_subject
 UPDATE history_requests SET approved_subject = :approved_subject WHERE request_id = :request_id
+
+-- name: set_prescriber
+UPDATE history_requests SET approved_prescriber = :approved_prescriber WHERE request_id = :request_id
 
 -- name: set_pages
 UPDATE history_requests SET collected_pages = :collected_pages WHERE request_id = :request_id

@@ -23,7 +23,7 @@ from messages.history import (
 from messages.patient import PatientMerged
 from messages.review import ReviewCaseOpened
 from store.registration import agencies
-from tests.helpers.databases import rows
+from tests.helpers.databases import change, rows
 from tests.helpers.histories import Office, a_key
 from tests.helpers.merges import DECISION
 from tests.helpers.people import OFFICER, PRESCRIBER, apply, open_account
@@ -210,10 +210,9 @@ async def test_an_approval_from_the_previous_release_is_not_widened(office):
     await office.fill("HOSPITAL", HOSPITAL, NPI)
     await office.read_all()
     request_id = await office.decide(await office.request(prescriber=NPI))
-    subject = json.dumps({"label": f"prescriber {NPI}", "numbers": [NPI], "dispenser": "", "name": ""})
-    await office.store.write(
-        lambda tx: tx.run("approvals.set_subject", request_id=request_id, approved_subject=subject)
-    )
+    ((stored,),) = await rows(office.store, "SELECT approved_subject FROM history_requests")
+    assert json.loads(stored) == {"label": f"prescriber {NPI}", "numbers": [NPI], "dispenser": "", "name": ""}
+    await change(office.store, "UPDATE history_requests SET approved_prescriber = ''")  # As the migration leaves it.
     earlier = await office.collect(request_id)
     assert [fill.prescription_number for fill in earlier.report.fills] == ["NO_DEA"]
     assert "submit a new request" in earlier.text
