@@ -63,11 +63,20 @@ async def store_repeated_reply(
         raise Refuse("not_answered", "The results of this request are not available yet.", field="request_id")
     reply_json = _select_reply(copies, context.programme.report_keys, report_id)
     if request.audience == "investigator" and context.message.requester == request.requester_id:
-        await _check_saved_pharmacies(context, json.loads(reply_json))
+        saved_reply = json.loads(reply_json)
+        _check_saved_candidates(saved_reply)
+        await _check_saved_pharmacies(context, saved_reply)
     if not is_unchanged:
         reply = json.loads(reply_json) | {"message_id": context.envelope.own_id}
         reply_json = json.dumps(reply, ensure_ascii=False, separators=(",", ":"))
     return await _store_copy(context, request.request_id, reply_json, request.record)
+
+
+def _check_saved_candidates(reply: Mapping[str, Any]) -> None:
+    """Refuse a saved list of candidates. It does not say which records it came from, and they may be hidden by now (rule 98)."""
+    if reply.get("persons"):
+        text = "This request has no saved report. Retrieve the report again to get the current search results."
+        raise Refuse("report_unknown", text, field="request_id")
 
 
 async def _check_saved_pharmacies(context: HandlerContext[Any], reply: Mapping[str, Any]) -> None:

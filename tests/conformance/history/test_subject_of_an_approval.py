@@ -13,10 +13,11 @@ from pydantic import ValidationError
 from handlers.history import approved_activity, records
 from handlers.outcomes import DONE, Done
 from messages.account import AccountRevoked
-from messages.dispenser import DispenserRegistered
+from messages.dispenser import DispenserChanged, DispenserRegistered
 from messages.history import (
     HistoryActivityRequested,
     HistoryReportCollected,
+    HistoryReportReopened,
     HistoryRequestDecided,
     HistoryRequestsListed,
 )
@@ -342,6 +343,25 @@ async def test_a_search_compares_only_visible_records(office):
     assert (person.last_name, person.is_exact) == ("BRENAN", False)
     for first_name in ("Ida", "Rex"):
         assert (await office.search(first_name, "Wojcik")).outcome == "no-data"
+
+
+async def test_saved_replies_obey_a_later_classification_as_a_treatment_program(office):
+    async def reopen(answer):
+        fields = {"requester": "KIM", "request_id": answer.request_id, "reason": "A hearing.", "answer_key": a_key()}
+        return await office.send(HistoryReportReopened(**fields))
+
+    await office.fills("Nora", "Brenan", BORN_ON, prescriber={"npi": NPI, "last_name": "LINDEN", "first_name": "SAM"})
+    candidates = await office.search("Nora", "Brennan")
+    reports = [
+        await office.search("Nora", "Brenan"),
+        await office.collect(await office.decide(await office.request(prescriber=NPI))),
+    ]
+    assert [type(await reopen(answer)) for answer in reports] == [Done, Done]
+    entry = {"dea": STORE, "name": "Elm Clinic", "dispenser_kind": "pharmacy", "contact_email": "rx@example.org"}
+    await office.send(DispenserChanged(dispenser=STORE, facility="treatment_programme", **entry))
+    assert [(await reopen(answer)).code for answer in reports] == ["treatment_program"] * 2
+    assert (await reopen(candidates)).code == "report_unknown"
+    assert (await office.collect(candidates.request_id)).outcome == "no-data"
 
 
 async def test_decided_requests_are_listed_by_decision_and_found_by_case_investigator_or_day(office, monkeypatch):
