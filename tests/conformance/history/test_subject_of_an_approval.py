@@ -13,17 +13,18 @@ from pydantic import ValidationError
 from handlers.history import approved_activity, records
 from handlers.outcomes import DONE, Done
 from messages.account import AccountRevoked
-from messages.dispenser import DispenserRegistered
+from messages.dispenser import DispenserChanged, DispenserRegistered
 from messages.history import (
     HistoryActivityRequested,
     HistoryReportCollected,
+    HistoryReportReopened,
     HistoryRequestDecided,
     HistoryRequestsListed,
 )
 from messages.patient import PatientMerged
 from messages.review import ReviewCaseOpened
 from store.registration import agencies
-from tests.helpers.databases import rows
+from tests.helpers.databases import change, rows
 from tests.helpers.histories import Office, a_key
 from tests.helpers.merges import DECISION
 from tests.helpers.people import OFFICER, PRESCRIBER, apply, open_account
@@ -210,10 +211,9 @@ async def test_an_approval_from_the_previous_release_is_not_widened(office):
     await office.fill("HOSPITAL", HOSPITAL, NPI)
     await office.read_all()
     request_id = await office.decide(await office.request(prescriber=NPI))
-    subject = json.dumps({"label": f"prescriber {NPI}", "numbers": [NPI], "dispenser": "", "name": ""})
-    await office.store.write(
-        lambda tx: tx.run("approvals.set_subject", request_id=request_id, approved_subject=subject)
-    )
+    ((stored,),) = await rows(office.store, "SELECT approved_subject FROM history_requests")
+    assert json.loads(stored) == {"label": f"prescriber {NPI}", "numbers": [NPI], "dispenser": "", "name": ""}
+    await change(office.store, "UPDATE history_requests SET approved_prescriber = ''")  # As the migration leaves it.
     earlier = await office.collect(request_id)
     assert [fill.prescription_number for fill in earlier.report.fills] == ["NO_DEA"]
     assert "submit a new request" in earlier.text
@@ -343,6 +343,25 @@ async def test_a_search_compares_only_visible_records(office):
     assert (person.last_name, person.is_exact) == ("BRENAN", False)
     for first_name in ("Ida", "Rex"):
         assert (await office.search(first_name, "Wojcik")).outcome == "no-data"
+
+
+async def test_saved_replies_obey_a_later_classification_as_a_treatment_program(office):
+    async def reopen(answer):
+        fields = {"requester": "KIM", "request_id": answer.request_id, "reason": "A hearing.", "answer_key": a_key()}
+        return await office.send(HistoryReportReopened(**fields))
+
+    await office.fills("Nora", "Brenan", BORN_ON, prescriber={"npi": NPI, "last_name": "LINDEN", "first_name": "SAM"})
+    candidates = await office.search("Nora", "Brennan")
+    reports = [
+        await office.search("Nora", "Brenan"),
+        await office.collect(await office.decide(await office.request(prescriber=NPI))),
+    ]
+    assert [type(await reopen(answer)) for answer in reports] == [Done, Done]
+    entry = {"dea": STORE, "name": "Elm Clinic", "dispenser_kind": "pharmacy", "contact_email": "rx@example.org"}
+    await office.send(DispenserChanged(dispenser=STORE, facility="treatment_programme", **entry))
+    assert [(await reopen(answer)).code for answer in reports] == ["treatment_program"] * 2
+    assert (await reopen(candidates)).code == "report_unknown"
+    assert (await office.collect(candidates.request_id)).outcome == "no-data"
 
 
 async def test_decided_requests_are_listed_by_decision_and_found_by_case_investigator_or_day(office, monkeypatch):
