@@ -128,7 +128,7 @@ class RegisterChecks:
         dispenser = None if self._register is None else self._find_dispenser(numbers)
         if dispenser is None:
             return self._build_unregistered(declared_type, facility)
-        is_protected = dispenser.facility == PROGRAM or self._statuses.get(dispenser.dispenser) in UNDECIDED
+        is_protected = self._is_protected(dispenser)
         if (is_protected or facility == PROGRAM) and _has_other_dea_number(numbers, dispenser):
             # The sites of a program often share an NPI, so this is more likely another site than a sale.
             return self._build_unregistered(declared_type, PROGRAM)
@@ -150,6 +150,10 @@ class RegisterChecks:
         finding = None if self._register is None else self._unknown
         kind = KIND_OF_TYPE.get(declared_type, "pharmacy")
         return PharmacyRegistration(None, facility, finding, kind, bool(facility), is_program=facility == PROGRAM)
+
+    def _is_protected(self, dispenser: Dispenser) -> bool:
+        """Return whether the dispenser is a treatment program, or counts as one until that is decided."""
+        return dispenser.facility == PROGRAM or self._statuses.get(dispenser.dispenser) in UNDECIDED
 
     def _is_denied(self, dispenser: Dispenser) -> bool:
         """Return whether it was decided that the dispenser is not a treatment program."""
@@ -182,14 +186,22 @@ class RegisterChecks:
         assert self._register is not None
         registered_numbers = (dispenser.dea, dispenser.npi, dispenser.ncpdp)
         dea, npi, ncpdp = numbers
-        if dea and dea == dispenser.dea and not dispenser.npi:
-            npi = ""  # Several sites may share an NPI, which only one entry can have.
+        if dea and dea == dispenser.dea and self._may_share_npi(dispenser, npi):
+            npi = ""
         for number, registered_number in zip((dea, npi, ncpdp), registered_numbers, strict=True):
             if not number or number == registered_number or number in dispenser.former_numbers:
                 continue
             if registered_number or number in self._register:
                 return True
         return False
+
+    def _may_share_npi(self, dispenser: Dispenser, npi: str) -> bool:
+        """Return whether the dispenser may have another entry's NPI, as a program's sites do. Only one entry can list it."""
+        assert self._register is not None
+        holder = self._register.get(npi)
+        return (
+            not dispenser.npi and holder is not None and (self._is_protected(dispenser) or self._is_protected(holder))
+        )
 
     def record(
         self, content: Content, detail: Detail, source: PharmacyRegistration, *, is_new: bool

@@ -10,7 +10,7 @@ from functools import partial
 from typing import NamedTuple
 
 from messages.asap.table import get_segment_fields
-from messages.dispenser import DispenserErrorsClosed, ErrorsOfFile
+from messages.dispenser import DispenserChanged, DispenserErrorsClosed, ErrorsOfFile
 from messages.patient import PatientMergeDeclined, PatientProposalsListed
 from tests.correction.site import Site, StepFailed
 from tests.correction.story import LORAZEPAM, OXYMORPHONE, File, Fill, Record, Story, npi_of, prescriber_fields
@@ -87,6 +87,15 @@ async def _close_errors(site: Site, wrong: Record) -> None:
             )
 
 
+async def _deny_being_a_program(site: Site, wrong: Record) -> None:
+    """A corrected record does not end the protection. See "Treatment programs" in docs/publishing/pharmacy-files.md."""
+    (row,) = await site.read_list("dispensers", administrator=CHIEF, only=wrong["PHA03"])
+    entry = {name: row.get(name) for name in ("dea", "npi", "ncpdp", "name", "dispenser_kind", "contact_phone")}
+    await site.send(
+        DispenserChanged(**entry, dispenser=row["number"], contact_email=row["contacts"][0], facility="none")
+    )
+
+
 async def _close_mix_up(site: Site, wrong: Record) -> None:
     """See "Separate two people in one report" in docs/operations/patient-merging.md."""
     for proposal in (await site.ask(PatientProposalsListed, administrator=CHIEF))["proposals"]:
@@ -104,7 +113,7 @@ _SLIPS = {
         {"PHA01": "", "PHA03": with_check("BZ", 9911)}, is_rejected=True, follow_up=_close_errors
     ),
     "PHA04": _Slip({"PHA04": "ANOTHER NAME"}, None),
-    "PHA14": _Slip({"PHA14": "05"}, right={"DSP24": "02"}),
+    "PHA14": _Slip({"PHA14": "05"}, right={"DSP24": "02"}, follow_up=_deny_being_a_program),
     "PAT03": _Slip(_another_id, None, follow_up=_close_mix_up),
     "PAT07": _Slip(_drop_a_letter("PAT07")),
     "PAT07, another patient": _Slip(_another_patient),
