@@ -205,7 +205,9 @@ class ImportJob:
         # Corrected rows say nothing about what an extract lacks.
         is_correction = all(survey.has_refused_rows for survey in self._surveys)
         if self.table_name == "delegates" and sender is not None and not is_correction:
-            self.missing_links = await report_missing_links(sender, self._missing_rows)
+            self.missing_links = await report_missing_links(
+                sender, self._missing_rows, has_rejected_rows=self.counts.refused > 0
+            )
         if self.license_list is not None and sender is not None:
             await self.license_list.settle(sender)
         if self.snapshot is not None:

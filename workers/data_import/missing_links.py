@@ -19,7 +19,7 @@ class MissingLinks:
     file: Path | None = None
 
 
-async def report_missing_links(sender: BatchSender, output: MissingRows) -> MissingLinks:
+async def report_missing_links(sender: BatchSender, output: MissingRows, *, has_rejected_rows: bool) -> MissingLinks:
     """List the imported links that are still in effect, but were not in the batches of this run."""
     question = ImportDelegates(rows=(), missing_since_seq=sender.started_seq)
     answer = await send_import_message(sender.publisher, question, sender.timeout_seconds)
@@ -31,5 +31,6 @@ async def report_missing_links(sender: BatchSender, output: MissingRows) -> Miss
         "warning: Delegate relationships from earlier imports that are missing from these files: "
         f"{'at least ' if len(links) == ROWS_MAX else ''}{len(links):,}. They still grant access. If the files are a complete "
         f"extract, have these relationships removed in the portal. They are listed in {file}."
+        f"{' Some may be among the rejected rows, so correct those first.' if has_rejected_rows else ''}"
     )
     return MissingLinks(len(links), file)

@@ -104,6 +104,22 @@ async def test_a_pharmacy_that_was_registered_as_a_veterinarian_owes_its_skipped
     assert await month.missing_days() == [(june(3), june(3)), (june(9), june(9))]
 
 
+@pytest.mark.parametrize(
+    ("wrong", "right"),
+    [
+        ({"exemption": "inpatient", "exempt_from_on": june(2)}, {"exempt_to_on": june(5)}),
+        ({"closed_on": june(5)}, {"closed_on": june(200)}),
+    ],
+    ids=["exemption", "closing"],
+)
+async def test_an_import_that_corrects_a_date_brings_back_the_days_that_were_owed(month, wrong, right):
+    await month.send(ImportDispensers(rows=(ImportedDispenser(**ENTRY | wrong),)))
+    await skip_june_3_and_9(month)
+    assert (june(9), june(9)) not in await month.missing_days()
+    await month.send(ImportDispensers(rows=(ImportedDispenser(**ENTRY | wrong | right),)))
+    assert (june(9), june(9)) in await month.missing_days()
+
+
 async def read_marks(month):
     return {fill.prescription_number: set(fill.marks) for fill in (await month.patient_report()).fills}
 
