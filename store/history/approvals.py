@@ -57,7 +57,7 @@ async def load_decided(
 
     The page begins after the request with the number ``before_no``, or else with the last decision before ``before_at``.
     """
-    position = {"decided_at": format_db_timestamp(before_at), "no": 0}
+    position: dict[str, str | int] = {"decided_at": format_db_timestamp(before_at), "no": 0}
     if before_no is not None:
         last_listed = await tx.row("approvals.decided_at", no=before_no)
         if last_listed is None:
