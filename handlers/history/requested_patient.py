@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 from handlers.context import HandlerContext
+from handlers.history.approved_person import may_be_approved_person
 from handlers.history.permission import Asker
+from handlers.history.release import keys_without_fills
 from handlers.history.required import find_required_matches
-from handlers.patients.matches import Match, build_match
-from handlers.patients.normalization import read_identity
-from handlers.patients.search import Search
+from handlers.patients.matches import Match
+from handlers.patients.search import Search, resolve_patient_ids
 from messages.history import Animal, Criteria, HistoryRequested
 from store.dispensing import number_holders
 from store.history.requests import Request
@@ -34,36 +35,68 @@ class SearchResult:
 async def find_patient(context: HandlerContext[Any], asker: Asker, request: Request) -> SearchResult:
     """Search for the patient of a request, without changing anything."""
     search = Search(context.tx)
-    matches = await search.find_by_names(read_searched_names(request), read_requested_animal(request, asker))
+    names = read_searched_names(request)
+    animal = read_requested_animal(request, asker)
     if asker.sees == "investigator":
-        matches = await _hide_treatment_records(search, matches)
+        matches = await _find_approved_patient(search, names[0], animal)
+    else:
+        matches = await search.find_by_names(names, animal)
     exact = [match for match in matches if match.is_exact]
     # Two exact matches count as one patient if they are separate only because one of them lacks the sex.
     is_one_patient = len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact))
     return SearchResult(search, matches, certain=exact if is_one_patient else ())
 
 
-async def _hide_treatment_records(search: Search, matches: Sequence[Match]) -> list[Match]:
-    """Describe the matches without the records of treatment programs, and drop those who have no others (rule 98).
+async def _find_approved_patient(search: Search, criteria: Criteria, animal: Animal | None) -> list[Match]:
+    """Return the matches that an investigator may be offered: no stranger, and nothing from hidden records (rules 97, 98)."""
+    matches = await search.find_by_names([criteria], animal)
+    keys_with_records = {entry.key for patient in search.known.values() for entry in patient.entries}
+    while await _forget_treatment_records(search):
+        matches = await search.find_by_names([criteria], animal)
+    offered = []
+    for match in matches:
+        patient = search.known[match.patient_id]
+        is_alike = match.is_exact or may_be_approved_person(patient, criteria, animal)
+        if is_alike or patient.decided_id in await _find_renamed_patients(search, criteria, keys_with_records):
+            offered.append(match)
+    return offered
 
-    Otherwise a name in the list, or a report without fills, would reveal that somebody is a program's patient.
+
+async def _find_renamed_patients(search: Search, criteria: Criteria, keys_with_records: Collection[str]) -> set[str]:
+    """Return the patients with whom the searched name was merged, if pharmacies have since corrected all of its records.
+
+    A name that still has records, but only hidden ones, must not lead to anybody.
     """
-    patients = [search.known[match.patient_id] for match in matches]
-    numbers = {entry.row["dispenser"] for patient in patients for entry in patient.entries}
+    keys = [key for key in keys_without_fills(criteria) if key not in keys_with_records]
+    patient_ids = await resolve_patient_ids(search.tx, [(key, criteria.zip or "") for key in keys])
+    return set(patient_ids.values())
+
+
+async def _forget_treatment_records(search: Search) -> bool:
+    """Remove the records of treatment programs from the patients that a search has loaded. Return whether there were any.
+
+    Otherwise a name in the list, a difference between two people, or a report without fills would reveal a program's patient.
+    """
+    numbers = {entry.row["dispenser"] for patient in search.known.values() for entry in patient.entries}
     hidden = await number_holders.find_treatment_numbers(search.tx, numbers)
-    visible_matches = []
-    for match, patient in zip(matches, patients, strict=True):
-        entries = [entry for entry in patient.entries if entry.row["dispenser"] not in hidden]
-        identities = [read_identity(entry.row) for entry in entries]
-        same_spelling = [identity for identity in identities if identity.patient_key == match.identity.patient_key]
-        if len(entries) == len(patient.entries):
-            visible_matches.append(match)
-        elif same_spelling:
-            visible = build_match(
-                replace(patient, entries=entries), same_spelling[-1], match.points, is_exact=match.is_exact
-            )
-            visible_matches.append(replace(visible, verdict=match.verdict))
-    return visible_matches
+    if numbers.isdisjoint(hidden):
+        return False
+    for patient_id, patient in list(search.known.items()):
+        if entries := [entry for entry in patient.entries if entry.row["dispenser"] not in hidden]:
+            search.known[patient_id] = replace(patient, entries=entries)
+        else:
+            del search.known[patient_id]
+    return True
+
+
+async def find_animals_named_alike(search: Search, criteria: Criteria, asker: Asker) -> list[Match]:
+    """Return the animals whose name is the first name that was searched."""
+    animal = Animal(name=criteria.first_name)
+    if asker.sees == "investigator":
+        matches = await _find_approved_patient(search, criteria, animal)
+    else:
+        matches = await search.animals(criteria, animal)
+    return [replace(match, is_exact=False) for match in matches if match.is_exact]
 
 
 async def find_patient_for_user(
