@@ -65,8 +65,16 @@ def _compare_last_names(words: _Words, other: _Words) -> _Fit:
 
 def _compare_first_names(words: _Words, other: _Words, *, middle: _Words) -> _Fit:
     level = compare_first_name(prepare_name(words), prepare_name(other))
-    is_called_by_middle_name = level == "other" and words == middle
-    return "loose" if is_called_by_middle_name else _rate_level(level, words, other)
+    if level == "other" and (words == middle or _is_nickname_with_typo(words, other)):
+        return "loose"
+    return _rate_level(level, words, other)
+
+
+def _is_nickname_with_typo(words: _Words, other: _Words) -> bool:
+    """Return whether one name is a nickname, and the other a misspelling of its full name, as Bob and Robret are."""
+    name, other_name = prepare_name(words), prepare_name(other)
+    pairs = ((name, other_name), (other_name, name))
+    return any(differ_by_typo(full_name, typed.text) for short, typed in pairs for full_name in short.full_names)
 
 
 def _rate_level(level: str, words: _Words, other: _Words) -> _Fit:
