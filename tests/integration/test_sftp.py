@@ -289,7 +289,7 @@ async def test_answered_uploads_survive_a_broker_that_goes_away(server):
     await server.start()
 
 
-async def test_a_login_from_publishers_add_works_at_once(server, rabbitmq, request):
+async def test_a_login_from_publishers_add_works_at_once_and_until_its_password_is_replaced(server, rabbitmq, request):
     """This comes last, because a site with a registered pharmacy refuses the records of all others."""
     site, name = server.site, f"new-{server.oak}"
     pharmacy = DispenserRegistered(
@@ -320,3 +320,17 @@ async def test_a_login_from_publishers_add_works_at_once(server, rabbitmq, reque
 
     await until(lambda: len(server.submissions("again")) == 2, "the same file is checked anew")
     assert {status for *_, status in server.submissions("again")} == {"refused", "accepted"}
+
+    with server.clients.paramiko(name, json.loads(said)["password"]) as former_holder:
+        _, printed = await site.pmp("publishers", "password", name, "--why", "new vendor")
+        assert "sftp_clients" in printed
+        for _ in range(12):  # That is more than the limit on failed logins, which must not delay the new password.
+            with pytest.raises(PermissionError):
+                former_holder.putfo(io.BytesIO(body), "CT/former.dat")
+        with server.clients.paramiko(name, printed.split()[1]) as sftp:
+            sftp.putfo(io.BytesIO(body), "CT/current.dat")
+        with pytest.raises(PermissionError):
+            former_holder.putfo(io.BytesIO(body), "CT/former.dat")
+
+    await until(lambda: server.submissions("current"), "the file of the new password is stored")
+    assert server.submissions("former") == []

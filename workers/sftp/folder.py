@@ -54,6 +54,7 @@ class UploadFolder(asyncssh.SFTPServer):
         intake: the spool and its limits.
         owner: who has logged in.
         submitted: the complete files of this connection, by name. Clients ask for them after the upload.
+        password: the password of this connection, or None if it has logged in with a key.
     """
 
     def __init__(
@@ -62,11 +63,13 @@ class UploadFolder(asyncssh.SFTPServer):
         intake: UploadServices,
         owner: Owner,
         submitted: dict[str, SpoolEntry],
+        password: str | None = None,
     ) -> None:
         super().__init__(channel)
         self._services = intake
         self._spool = intake.spool
         self._owner = owner
+        self._password = password
         self._submitted = submitted
         self._size_limits: dict[Upload, int] = {}
         """The uploads that are open for writing, each with its maximum size."""
@@ -80,16 +83,7 @@ class UploadFolder(asyncssh.SFTPServer):
         if not pflags & asyncssh.FXF_WRITE:
             self._refuse()
         name = self._file_name(path)
-        try:
-            # This opens the user's connection to RabbitMQ. ``Transient`` means an outage, and any other ``PmpError`` a rejected
-            # login.
-            await self._services.courier.connection_of(self._owner.user)
-        except Transient:
-            raise SFTPFailure("The server cannot accept files right now. Please try again later.") from None
-        except PmpError:
-            raise SFTPPermissionDenied(
-                "This account is not authorized to submit files. Please contact the program office."
-            ) from None
+        await self._check_login(needs_broker=True)
         earlier = self._temporary_files().get(name)
         appends_to_submitted = pflags & asyncssh.FXF_APPEND and name in self._submitted
         if not pflags & asyncssh.FXF_TRUNC and (earlier or appends_to_submitted):
@@ -125,6 +119,7 @@ class UploadFolder(asyncssh.SFTPServer):
         try:
             # An upload is whole if every write succeeded and left no gap.
             if self.is_answering and upload.is_whole:
+                await self._check_login()
                 self._accept(await self._spool.commit(upload))
                 return
         except OSError as error:
@@ -140,6 +135,7 @@ class UploadFolder(asyncssh.SFTPServer):
     async def rename(self, oldpath: bytes, newpath: bytes) -> None:
         """Rename a file. A temporary file that gets its final name is complete. A submitted one is not sent again."""
         old_name, new_name = self._file_name(oldpath), self._file_name(newpath)
+        await self._check_login()
         if any(upload.name == old_name for upload in self._size_limits):
             raise SFTPFailure("Close the file before you rename it.")
         if entry := self._temporary_files().get(old_name):
@@ -220,6 +216,18 @@ class UploadFolder(asyncssh.SFTPServer):
     # The base class works on the real disk. It maps every path first, so an operation that asyncssh adds is refused too.
     map_path = open56 = read = rmdir = readlink = symlink = link = lock = unlock = statvfs = fstatvfs = _refuse
 
+    async def _check_login(self, *, needs_broker: bool = False) -> None:
+        """Reject a session whose password no longer works. An upload that began before an outage may still finish."""
+        try:
+            await self._services.courier.check_session(self._owner.user, self._password)
+        except Transient:
+            if needs_broker:
+                raise SFTPFailure("The server cannot accept files right now. Please try again later.") from None
+        except PmpError:
+            raise SFTPPermissionDenied(
+                "This account is not authorized to submit files. Please contact the program office."
+            ) from None
+
     def _accept(self, entry: SpoolEntry) -> None:
         """Submit a stored file. If it still has a temporary name, reserve it for this session instead."""
         if not entry.is_complete:
@@ -239,6 +247,8 @@ class UploadFolder(asyncssh.SFTPServer):
 
     def _temporary_files(self) -> dict[str, SpoolEntry]:
         """Return the owner's temporary files, except those of other live sessions. Of two with one name, this session's wins."""
+        if self._services.courier.is_replaced(self._owner.user, self._password):
+            return {}
         reserved_by_others = self._spool.held - self._reserved_ids
         entries = [
             entry

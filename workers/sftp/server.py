@@ -67,7 +67,8 @@ class _Client(asyncssh.SSHServer):
         self._address = ""
         self._submitted: dict[str, SpoolEntry] = {}
         """The files that this connection has submitted, by name. All its sessions share them."""
-        self._password_logins: set[str] = set()
+        self._passwords: dict[str, str] = {}
+        """The password that RabbitMQ has accepted from this connection, by login."""
 
     def connection_made(self, conn: asyncssh.SSHServerConnection) -> None:
         self._connection = conn
@@ -106,7 +107,7 @@ class _Client(asyncssh.SSHServer):
         except PmpError:
             log.info("sftp_login_refused", where=self._address)
             return False
-        self._password_logins.add(strip_login_suffix(username))
+        self._passwords[strip_login_suffix(username)] = password
         return True
 
     def validate_public_key(self, username: str, key: asyncssh.SSHKey) -> bool:
@@ -118,10 +119,11 @@ class _Client(asyncssh.SSHServer):
     def session_requested(self) -> tuple[asyncssh.SSHServerChannel[bytes], SftpSession]:
         # Use the name of the completed login. Before that, a client may offer other people's names and public keys.
         login = strip_login_suffix(self._connection.get_extra_info("username"))
-        broker_user = login if login in self._password_logins else self._clients[login].user
+        password = self._passwords.get(login)
+        broker_user = login if password is not None else self._clients[login].user
         owner = Owner(login, broker_user)
         channel = self._connection.create_server_channel(encoding=None)
-        return channel, SftpSession(UploadFolder(channel, self._services, owner, self._submitted))
+        return channel, SftpSession(UploadFolder(channel, self._services, owner, self._submitted, password))
 
 
 @asynccontextmanager

@@ -12,7 +12,7 @@ import structlog
 
 from messages.dispensation import DispensationFileSubmitted
 from messages.envelope import ASAP
-from messages.errors import Malformed, PmpError
+from messages.errors import Malformed, NotAuthorised, PmpError, Transient
 from messages.files.packing import compress_for_sending
 from messages.files.uploads import derive_message_id
 from workers.client import Publisher
@@ -51,7 +51,9 @@ class SpoolPublisher:
     ) -> None:
         self._spool = spool
         self._logins = logins
+        self._configured_passwords = dict(passwords)
         self._passwords = dict(passwords)
+        """The password with which each user's files are sent: the one that RabbitMQ accepted last."""
         self._health_reporter = HealthReporter(
             reporter, now, is_reported=spool.is_reported, note_reported=spool.note_reported
         )
@@ -65,6 +67,30 @@ class SpoolPublisher:
         await self._logins.connection_of(user, password, address)
         self._passwords[user] = password
         self.wake(user)
+
+    async def check_session(self, user: str, password: str | None) -> None:
+        """Let RabbitMQ check the password with which a session began. Raises as ``BrokerLogins.publisher``.
+
+        Checking the user's latest password instead would readmit the holder of an old one after the pharmacy's next login.
+        """
+        own_password = self._get_session_password(user, password)
+        # Each password has its own pseudo-address, so that the failures of an old one never delay the new one.
+        address = f"sessions of {hash((user, own_password))}"
+        try:
+            await self._logins.connection_of(user, own_password, address)
+        except Transient:
+            if self.is_replaced(user, password):
+                raise NotAuthorised("This password has been replaced.", code="login_refused") from None
+            raise
+        self._passwords[user] = own_password
+
+    def is_replaced(self, user: str, password: str | None) -> bool:
+        """Return whether RabbitMQ has accepted another password of this user since it accepted a session's."""
+        return self._get_session_password(user, password) != self._passwords[user]
+
+    def _get_session_password(self, user: str, password: str | None) -> str:
+        """Return the password that a session depends on. One that began with a key has the password in the settings."""
+        return password or self._configured_passwords.get(user) or self._passwords[user]
 
     async def connection_of(self, user: str) -> Publisher:
         """Return the open connection of a user who has logged in. Raises as ``BrokerLogins.publisher``."""

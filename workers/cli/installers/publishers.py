@@ -104,7 +104,8 @@ async def add(
 async def password(name: Name, /, *, why: ReasonOption, json: AsJson = False) -> None:
     """Generate a new password for a login, and print it once.
 
-    The old password stops working, and open connections are closed.
+    The old password stops working. Open AMQP connections are closed, and open SFTP sessions can no longer upload. If the
+    login signs in to SFTP with an SSH key, its entry in `sftp_clients` needs the new password.
     """
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
@@ -264,3 +265,4 @@ async def permit_login(management: Management, settings: Settings, name: str) ->
 def _print_password(new_password: str) -> None:
     print_line(f"Password: {new_password}")
     print_line("This password will not be shown again. Share it with the sender over a secure channel.")
+    print_line("If the sender signs in to SFTP with a key, enter this password in sftp_clients and restart pmp@sftp.")

@@ -23,11 +23,12 @@ from workers.settings import load_settings
 from workers.settings.descriptions import format_value
 from workers.sftp.folder import UploadServices
 from workers.sftp.keys import host_keys, public_key
-from workers.sftp.server import listening_for_uploads
+from workers.sftp.server import KeyClient, listening_for_uploads
 from workers.sftp.spool import list_entries, open_spool
 from workers.sftp.spool_publisher import SpoolPublisher
 
 HOST_KEY = asyncssh.generate_private_key("ssh-ed25519")
+CLIENT_KEY = asyncssh.generate_private_key("ssh-ed25519")
 LIMITS = Limits(file_bytes_max=1000, file_unpacked_bytes_max=100_000)
 
 
@@ -37,6 +38,8 @@ class Broker:
 
     now: datetime = datetime(2026, 6, 15, tzinfo=UTC)
     is_away: bool = False
+    password: str = ""
+    """The only password that is accepted. If it is empty, all are."""
     refusals: dict = field(default_factory=dict)
     sent: list = field(default_factory=list)
     reports: list = field(default_factory=list)
@@ -45,6 +48,8 @@ class Broker:
     async def connection_of(self, user, password, address):
         if self.is_away:
             raise BrokerAway("away")
+        if self.password not in ("", password):
+            raise NotAuthorised("refused")
         return self
 
     async def publish_body(self, kind, body, *, file_name, message_id, **_):
@@ -64,10 +69,10 @@ class Served:
     keys: list
 
     @asynccontextmanager
-    async def client(self, user="elm", **offer):
+    async def client(self, user="elm", password="made-up", client_keys=None, **offer):
         async with (
             asyncssh.connect(
-                "127.0.0.1", self.port, username=user, password="made-up", config=None, client_keys=None, agent_path=None,
+                "127.0.0.1", self.port, username=user, password=password, config=None, client_keys=client_keys, agent_path=None,
                 known_hosts=([key.convert_to_public() for key in self.keys], [], []), **offer,
             ) as connection,
             connection.start_sftp_client() as sftp,
@@ -84,8 +89,9 @@ class Served:
 async def served(folder, broker, *, bytes_max=10**6, passwords=(), keys=(HOST_KEY,)):
     with open_spool(folder, bytes_max, lambda: broker.now) as spool, socket.create_server(("127.0.0.1", 0)) as at:
         courier = SpoolPublisher(spool, broker, dict(passwords), broker, lambda: broker.now)
+        clients = {user: KeyClient(user, [CLIENT_KEY.convert_to_public()]) for user in passwords}
         async with listening_for_uploads(
-            at, UploadServices("CT", LIMITS, spool, courier, lambda: broker.now), [*keys], {}
+            at, UploadServices("CT", LIMITS, spool, courier, lambda: broker.now), [*keys], clients
         ):
             yield Served(courier, at.getsockname()[1], keys)
         await courier.finish(10)
@@ -113,6 +119,53 @@ async def test_a_write_past_the_limit_fails_and_closing_sends_nothing(tmp_path, 
             await opened.close()
 
     assert (broker.sent, list(tmp_path.glob("*.data"))) == ([], [])
+
+
+@pytest.mark.parametrize(
+    "login", [{"password": "old"}, {"password": None, "client_keys": [CLIENT_KEY]}], ids=["password", "key"]
+)
+@pytest.mark.parametrize("is_broker_away", [False, True])
+async def test_a_replaced_password_locks_its_sessions_out_for_good(tmp_path, login, is_broker_away):
+    broker = Broker(password="old")
+    async with served(tmp_path, broker, passwords={"elm": "old"}) as server, server.client(**login) as former:
+        await put(former, "CT/before.dat")
+        await put(former, "CT/renamed.dat.part")
+        unfinished = await former.open("CT/unfinished.dat", "wb")
+        await unfinished.write(b"TH*")
+        await server.look()
+
+        broker.password = "new"
+        with pytest.raises(asyncssh.SFTPPermissionDenied):
+            await put(former, "CT/at-once.dat")
+        async with server.client(password="new") as pharmacy:
+            await put(pharmacy, "CT/own.dat")
+            await put(pharmacy, "CT/own-later.dat.part")
+        await server.look()
+
+        broker.is_away = is_broker_away
+        with pytest.raises(asyncssh.SFTPPermissionDenied):
+            await put(former, "CT/after.dat")
+        with pytest.raises(asyncssh.SFTPPermissionDenied):
+            await former.rename("CT/renamed.dat.part", "CT/renamed.dat")
+        with pytest.raises(asyncssh.SFTPPermissionDenied):
+            await unfinished.close()
+        assert await former.listdir("CT") == ["before.dat"]
+        broker.is_away = False
+        await server.look()
+
+    assert names(broker) == ["before.dat", "own.dat"]
+
+
+async def test_an_upload_that_began_before_an_outage_can_be_finished(tmp_path):
+    async with served(tmp_path, broker := Broker()) as server, server.client() as sftp:
+        async with sftp.open("CT/a.dat.part", "wb") as opened:
+            await opened.write(b"TH*")
+            broker.is_away = True
+        await sftp.rename("CT/a.dat.part", "CT/a.dat")
+        broker.is_away = False
+        await server.look()
+
+    assert names(broker) == ["a.dat"]
 
 
 async def test_parts_may_come_in_any_order_but_leave_no_gap(tmp_path):
