@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import date, timedelta
 
+from handlers.accounts.change_requests import describe_request, end_request
 from handlers.accounts.current_password import check_current_password, compare_current_password, read_password_state
 from handlers.accounts.passwords import (
     CheckedPassword,
@@ -18,13 +19,14 @@ from handlers.accounts.passwords import (
     decrypt_secret,
     hash_new_password,
 )
+from handlers.accounts.suspensions import record_account_change
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
 from handlers.rights.users import lock_account
 from handlers.secrets.links import Link, matches_secret_hash, new_link
 from messages.account import AccountPasswordReset, AccountPasswordResetRequested, AccountPasswordSet
-from store.accounts import accounts, applicants, logins, reset_links, sessions
+from store.accounts import accounts, applicants, change_requests, logins, reset_links, sessions
 from store.accounts.accounts import Account
 from store.accounts.reset_links import SentLink
 from store.contract import Conflict, Transaction
@@ -192,7 +194,7 @@ def _check_unchanged(owner: Account | Registration, new_password: NewPassword) -
 
 
 async def _store_for_account(context: AnyContext, account: Account, password: NewPassword, set_on: date) -> Done:
-    """Store the password, end all sessions and reset links, and email the user."""
+    """Store the password, end all sessions and links, and email the user."""
     expiry = compute_password_expiry(set_on, context.policy)
     await accounts.set_password(
         context.tx,
@@ -203,6 +205,7 @@ async def _store_for_account(context: AnyContext, account: Account, password: Ne
         expires_on=expiry,
     )
     await reset_links.invalidate_all(context.tx, account.account_id)
+    await _cancel_unconfirmed_address_change(context, account)
     await sessions.end_all_for_holder(context.tx, account.account_id)
     template_vars = {"name": account.name, "changed_on": set_on.isoformat()}
     if not account.password_hash:  # an imported account starts without a password
@@ -210,3 +213,22 @@ async def _store_for_account(context: AnyContext, account: Account, password: Ne
     context.notify("account.password_changed", account.email, template_vars)
     context.publish("account.password_set", {"account_id": account.account_id, "expires_on": expiry.isoformat()})
     return Done({"expires_on": expiry.isoformat()})
+
+
+async def _cancel_unconfirmed_address_change(context: AnyContext, account: Account) -> None:
+    """End a change of address that an administrator started, if its link still works (rule 125).
+
+    Once the link has been opened, the change is the second administrator's to decide.
+    """
+    for request in await change_requests.list_open(context.tx, account.account_id):
+        if not request.has_open_link(context.now):
+            continue
+        await end_request(context, account, request, "withdrawn")
+        await record_account_change(
+            context,
+            account.account_id,
+            change_type="change_withdrawn",
+            ground="reported",
+            actor="user",
+            reason=f"{describe_request(request)}\nA new password canceled the link.",
+        )

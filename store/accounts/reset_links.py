@@ -61,6 +61,7 @@ async def use(tx: Transaction, reset_id: str) -> bool:
 async def invalidate_all(tx: Transaction, account_id: str) -> None:
     """Make all links of an account invalid."""
     await tx.run("resets.replace_all_of", account_id=account_id)
+    await tx.run("resets.replace_address_change", account_id=account_id)
 
 
 async def delete_old(tx: Transaction, before: datetime, *, page: int) -> int:
