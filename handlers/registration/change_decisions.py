@@ -34,6 +34,7 @@ from handlers.registration.amending import (
 )
 from handlers.registration.change_requests import as_registration, list_request_requirements, load_open_request
 from handlers.registration.corrections import apply_correction, check_correction, would_undo_correction
+from handlers.registration.earlier_requests import end_earlier_requests
 from handlers.registration.form import check_numbers
 from handlers.registration.newer_data import NewerData, find_newer_data, find_reassigned_credentials, is_same_number
 from handlers.registration.supervisors import update_applicants
@@ -191,6 +192,7 @@ async def _change_role(
     await accounts.set_role(context.tx, account.account_id, role.name)
     await _update_profile(context, account, requested, newer_data)
     await _end_incompatible_links(context, account, role)
+    await end_earlier_requests(context)
     context.publish("account.role_changed", {"account_id": account.account_id, "role": role.name})
 
     changed_values = describe_differences(approved.model_dump(), form.model_dump())

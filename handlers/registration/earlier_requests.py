@@ -1,0 +1,43 @@
+"""End an investigator's requests for reports when a new role is approved (rule 97).
+
+An account gets a new agency only together with a new role, so this covers both.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from handlers.context import HandlerContext
+from messages.account import AccountChangeDecided
+from messages.history import Period
+from store.history import approvals, requests, role_changes
+from store.history.requests import Request
+
+_REASON: Final = "The requester's role has changed."
+
+
+async def end_earlier_requests(context: HandlerContext[AccountChangeDecided]) -> None:
+    """Record the change, which ends the access. Close the open requests too, so that nobody is asked to act on them."""
+    message = context.message
+    await role_changes.record(context.tx, message.change_id, seq=context.seq)
+    for request_id in await role_changes.list_open_request_ids(context.tx, message.account_id):
+        request = await requests.get(context.tx, request_id)
+        assert request is not None, "requests are never deleted"
+        if request.state == "received":
+            await _deny(context, request)
+        else:
+            await approvals.take_back(context.tx, request_id, reason=_REASON, now=context.now)
+
+
+async def _deny(context: HandlerContext[AccountChangeDecided], request: Request) -> None:
+    await requests.decide(
+        context.tx,
+        request.request_id,
+        "denied",
+        Period(from_on=request.from_on, to_on=request.to_on),
+        by=context.message.administrator,
+        reason=request.reason,
+        collect_until=context.today,
+        now=context.now,
+    )
+    await approvals.set_decision(context.tx, request.request_id, reason=_REASON, seq=context.seq)
