@@ -113,8 +113,7 @@ async def keep_eligibility(context: HandlerContext[AccountEligibilityKept]) -> D
     was_reported = await suspensions.decide_eligibility(
         context.tx, account.account_id, state="kept", by=administrator, now=context.now
     )
-    # This returns False if no agency had dropped the user, just as the call above does if no change was reported.
-    was_delisted = await agencies.keep_account_open(context.tx, account.email, context.today)
+    was_delisted = await _keep_if_delisted(context, account)
     if not was_delisted and not was_reported:
         raise Refuse(
             "nothing_to_look_at", "This account has no changes pending administrator review.", field="account_id"
@@ -127,6 +126,14 @@ async def keep_eligibility(context: HandlerContext[AccountEligibilityKept]) -> D
         actor=administrator,
     )
     return DONE
+
+
+async def _keep_if_delisted(context: Context, account: Account) -> bool:
+    """End the task about a user who is not on the agency's list. Return False if there is none."""
+    if account.state not in ("active", "suspended"):  # A closed account's address may be another account's now.
+        return False
+    listed_roles = context.programme.roles.needing_agency_list()
+    return await agencies.keep_account_open(context.tx, account.email, context.today, listed_roles=listed_roles)
 
 
 _LinkAndPassword = tuple[Link, CheckedPassword | None]

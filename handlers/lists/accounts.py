@@ -100,7 +100,8 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     if is_single and is_for_staff:
         if row["state"] in ("active", "suspended"):
             # This is the law enforcement agency that has dropped the user from its staff list, if any.
-            delisted_by = await agencies.find_dropping_agency(tx, row["email"])
+            listed_roles = context.programme.roles.needing_agency_list()
+            delisted_by = await agencies.find_dropping_agency(tx, row["email"], listed_roles=listed_roles)
         shared_numbers = await _list_shared_numbers(context, account_id) or None
 
     # Fields that are not passed here come from the columns of ``row``. Fields that are None are left out of the reply.

@@ -91,6 +91,10 @@ class Roles:
         """Return the names of the roles whose access depends on a kind of credential."""
         return tuple(role.name for role in self if credential in role.credentials)
 
+    def needing_agency_list(self) -> tuple[str, ...]:
+        """Return the names of the roles whose users must be on their agency's list (rule 8)."""
+        return tuple(role.name for role in self if role.agency_list)
+
     def find_ignoring_punctuation(self, name: str) -> Role | None:
         """Return the role of this name, or else the only one that differs from it in punctuation alone."""
         if role := self.find(name):

@@ -84,9 +84,9 @@ async def waiting_changes(context: DigestContext) -> SectionRows:
     page="admin_account",
 )
 async def delisted_accounts(context: DigestContext) -> SectionRows:
-    """Return the accounts whose users are not on their agency's new list (rule 8)."""
+    """Return the accounts whose users are not on their agency's current list (rule 8)."""
     return await collect_rows(
-        agencies.delisted_accounts(context.tx),
+        agencies.delisted_accounts(context.tx, listed_roles=context.programme.roles.needing_agency_list()),
         lambda account: DigestEntry(
             f"not on the roster dated {format_date(account.dropped_on)} ({account.agency})",
             reference=account.account_id,

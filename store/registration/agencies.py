@@ -1,18 +1,21 @@
 """Store the lists of authorized staff that agencies send, and completed trainings (rules 8 and 9).
 
-Some roles, such as law enforcement, require the person to be on their agency's current list. A person who was on an
-earlier list but not on the current one is dropped, and an administrator then reviews their account.
+Some roles, such as law enforcement, require the person to be on their agency's current list. An administrator reviews
+the account of a person who is on no current list under any of their addresses, if a list has dropped them or if their
+agency's list has always omitted them. The second reason applies only to the ``listed_roles``, which require the list.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+import json
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
+from operator import itemgetter
 
 from messages.approval import ApprovalAgencyListReceived
 from messages.message import normalize_address
-from store.contract import Transaction
+from store.contract import Row, Transaction
 from store.fields import run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
@@ -24,6 +27,18 @@ class DelistedAccount:
     account_id: str
     agency: str
     dropped_on: date
+
+
+@dataclass(frozen=True, slots=True)
+class _AgencyUser:
+    """The holder of an open account whose form names an agency."""
+
+    account_id: str
+    name: str
+    agency_key: str
+    needs_listing: bool
+    entries: Sequence[Row]
+    """The person's entries on all agencies' lists, current or not."""
 
 
 def normalise_agency(name: str) -> str:
@@ -74,24 +89,114 @@ async def list_agencies(tx: Transaction, email: str) -> tuple[str, ...]:
     return tuple(sorted(row["agency"] for row in rows))
 
 
-async def delisted_accounts(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[DelistedAccount]]:
-    """Yield accounts whose holders were on a list, but are on none now (rule 8)."""
-    async for rows in paged(tx, "agencies.dropped", page=page, after={"after_no": SortColumn("no", starts_after=0)}):
-        yield [DelistedAccount(row["account_id"], row["agency"], date.fromisoformat(row["dropped_on"])) for row in rows]
+async def delisted_accounts(
+    tx: Transaction, *, page: int = 500, listed_roles: Collection[str] = ()
+) -> AsyncIterator[Sequence[DelistedAccount]]:
+    """Yield the accounts that await an administrator's review (rule 8)."""
+    lists = await _load_current_lists(tx)
+    if not lists:
+        return
+    async for rows in paged(tx, "agencies.unlisted", page=page, after={"after_no": SortColumn("no", starts_after=0)}):
+        delisted: list[DelistedAccount] = []
+        for row in rows:
+            entries = await _load_entries(tx, row["account_id"]) if row["trace"] else ()
+            user = _build_user(row, row["agency_name"], entries, listed_roles)
+            if account := _find_delisting(user, lists):
+                delisted.append(account)
+        if delisted:
+            yield delisted
 
 
-async def find_dropping_agency(tx: Transaction, email: str) -> str | None:
-    """Return the agency that dropped this address, if the account still awaits an administrator's review, or None."""
-    rows = await tx.rows("agencies.dropped_by", email_key=normalize_address(email))
-    return min((row["agency"] for row in rows), default=None)
+async def find_dropping_agency(tx: Transaction, email: str, *, listed_roles: Collection[str] = ()) -> str | None:
+    """Return the agency whose list lacks the open account with this address, if it still awaits a review, or None."""
+    user = await _find_user(tx, email, listed_roles)
+    delisted = user and _find_delisting(user, await _load_current_lists(tx))
+    return delisted.agency if delisted else None
 
 
-async def keep_account_open(tx: Transaction, email: str, today: date) -> bool:
-    """Store that a dropped person's account stays open, until a list drops them again. Return False if none was dropped."""
-    if await find_dropping_agency(tx, email) is None:
+async def keep_account_open(tx: Transaction, email: str, today: date, *, listed_roles: Collection[str] = ()) -> bool:
+    """Store that an account stays open, until a list drops its holder again. Return False if it awaits no review."""
+    user = await _find_user(tx, email, listed_roles)
+    lists = await _load_current_lists(tx)
+    if user is None or _find_delisting(user, lists) is None:
         return False
-    await run_with_attribute_parameters(tx, "agencies.keep", email_key=normalize_address(email), kept_on=today)
+    if _is_omitted(user, lists):
+        sent_on = lists[user.agency_key]["sent_on"]
+        await tx.run(
+            "agencies.add_omitted",
+            agency_key=user.agency_key,
+            email_key=normalize_address(email),
+            name=user.name,
+            listed_on=sent_on,
+            dropped_on=sent_on,
+        )
+    for address in await _list_addresses(tx, user.account_id):
+        await run_with_attribute_parameters(tx, "agencies.keep", email_key=address, kept_on=today)
     return True
+
+
+async def _load_current_lists(tx: Transaction) -> dict[str, Row]:
+    return {row["agency_key"]: row for row in await tx.rows("agencies.current_lists")}
+
+
+async def _find_user(tx: Transaction, email: str, listed_roles: Collection[str]) -> _AgencyUser | None:
+    row = await tx.row("agencies.user_by_address", email_key=normalize_address(email))
+    if row is None:
+        return None
+    agency_name = json.loads(row["applicant"]).get("agency_name")
+    if agency_name is None:
+        return None
+    return _build_user(row, agency_name, await _load_entries(tx, row["account_id"]), listed_roles)
+
+
+def _build_user(row: Row, agency_name: str, entries: Sequence[Row], listed_roles: Collection[str]) -> _AgencyUser:
+    return _AgencyUser(
+        account_id=row["account_id"],
+        name=f"{row['first_name']} {row['last_name']}",
+        agency_key=normalise_agency(agency_name),
+        needs_listing=row["role"] in listed_roles,
+        entries=entries,
+    )
+
+
+async def _list_addresses(tx: Transaction, account_id: str) -> list[str]:
+    return [row["email_key"] for row in await tx.rows("agencies.addresses_of", account_id=account_id)]
+
+
+async def _load_entries(tx: Transaction, account_id: str) -> list[Row]:
+    entries: list[Row] = []
+    for address in await _list_addresses(tx, account_id):
+        entries += await tx.rows("agencies.entries", account_id=account_id, email_key=address)
+    return entries
+
+
+def _find_delisting(user: _AgencyUser, lists: Mapping[str, Row]) -> DelistedAccount | None:
+    """Return the list that puts an account's eligibility in question, or None."""
+    if any(entry["dropped_on"] is None for entry in user.entries):
+        return None
+    if drops := _list_unreviewed_drops(user.entries):
+        dropped_on, agency_key = max(drops)
+    elif _is_omitted(user, lists):
+        dropped_on, agency_key = lists[user.agency_key]["sent_on"], user.agency_key
+    else:
+        return None
+    return DelistedAccount(user.account_id, lists[agency_key]["agency"], date.fromisoformat(dropped_on))
+
+
+def _list_unreviewed_drops(entries: Sequence[Row]) -> list[tuple[str, str]]:
+    """Return the date and agency of each agency's last drop, unless the account was kept after it.
+
+    An earlier drop does not count, because a list that replaces a person's address drops the former one.
+    """
+    last_drops = {entry["agency_key"]: entry["dropped_on"] for entry in sorted(entries, key=itemgetter("dropped_on"))}
+    drops = {(entry["dropped_on"], entry["agency_key"]) for entry in entries if entry["kept_on"] is None}
+    return [(dropped_on, agency_key) for dropped_on, agency_key in drops if dropped_on == last_drops[agency_key]]
+
+
+def _is_omitted(user: _AgencyUser, lists: Mapping[str, Row]) -> bool:
+    """Return whether the user must be on the agency's list, but has never been, which is possible after an import."""
+    was_listed = any(entry["agency_key"] == user.agency_key for entry in user.entries)
+    return user.needs_listing and user.agency_key in lists and not was_listed
 
 
 async def record_training(tx: Transaction, registration_id: str, *, trained_on: date, by: str, now: datetime) -> bool:

@@ -25,26 +25,60 @@ WHERE agency_key = :agency_key AND email_key = :email_key AND dropped_on IS NULL
 SELECT (SELECT agency FROM agency_lists WHERE agency_key = agency_persons.agency_key ORDER BY sent_on DESC, no DESC LIMIT 1) AS agency
 FROM agency_persons WHERE email_key = :email_key AND dropped_on IS NULL
 
--- name: dropped
--- Rule 8: People with an account who were removed from a list and are on no other list, page by page.
--- CROSS JOIN makes SQLite begin with the few dropped people instead of all accounts.
-SELECT accounts.no, account_id, agency, dropped_on FROM agency_persons CROSS JOIN accounts
-JOIN agency_lists ON agency_lists.no = (
-    SELECT max(no) FROM agency_lists AS newest WHERE newest.agency_key = agency_persons.agency_key
-)
-WHERE accounts.email_key = agency_persons.email_key AND accounts.state IN ('active', 'suspended')
-    AND dropped_on IS NOT NULL AND kept_on IS NULL AND accounts.no > :after_no AND NOT EXISTS (
-        SELECT 1 FROM agency_persons AS others
-        WHERE others.email_key = agency_persons.email_key AND others.dropped_on IS NULL
-    )
-ORDER BY accounts.no, dropped_on LIMIT :most
+-- name: current_lists
+SELECT agency_key, agency, sent_on FROM agency_lists WHERE no IN (SELECT max(no) FROM agency_lists GROUP BY agency_key)
 
--- name: dropped_by
--- The agencies that dropped a person who is on no other list, and whose account nobody has kept since.
-SELECT (SELECT agency FROM agency_lists WHERE agency_key = p.agency_key ORDER BY sent_on DESC LIMIT 1) AS agency
-FROM agency_persons AS p WHERE email_key = :email_key AND kept_on IS NULL AND NOT EXISTS (
-    SELECT 1 FROM agency_persons AS others WHERE others.email_key = :email_key AND others.dropped_on IS NULL
-)
+-- name: unlisted sqlite
+-- Rule 8: The open accounts that belong to an agency, and whose present address is on no list, page by page.
+-- An account that has no ``trace`` has never been on a list, so its entries need not be read.
+SELECT r.no, a.account_id, a.first_name, a.last_name, a.role, CAST(r.applicant AS TEXT) ->> 'agency_name' AS agency_name,
+    coalesce(
+        (SELECT 1 FROM agency_persons WHERE email_key = a.email_key LIMIT 1),
+        (SELECT 1 FROM address_changes WHERE account_id = a.account_id AND state = 'used' LIMIT 1)) AS trace
+FROM registrations AS r CROSS JOIN accounts AS a
+WHERE (CAST(r.applicant AS TEXT) ->> 'agency_name') IS NOT NULL AND r.no > :after_no
+    AND a.account_id = r.registration_id AND a.state IN ('active', 'suspended')
+    AND (SELECT 1 FROM agency_persons WHERE email_key = a.email_key AND dropped_on IS NULL LIMIT 1) IS NULL
+ORDER BY r.no LIMIT :most
+
+-- name: unlisted postgres
+SELECT r.no, a.account_id, a.first_name, a.last_name, a.role, CAST(r.applicant AS jsonb) ->> 'agency_name' AS agency_name,
+    coalesce(
+        (SELECT 1 FROM agency_persons WHERE email_key = a.email_key LIMIT 1),
+        (SELECT 1 FROM address_changes WHERE account_id = a.account_id AND state = 'used' LIMIT 1)) AS trace
+FROM registrations AS r CROSS JOIN LATERAL (SELECT * FROM accounts WHERE account_id = r.registration_id OFFSET 0) AS a
+WHERE (CAST(r.applicant AS jsonb) ->> 'agency_name') IS NOT NULL AND r.no > :after_no
+    AND a.state IN ('active', 'suspended')
+    AND (SELECT 1 FROM agency_persons WHERE email_key = a.email_key AND dropped_on IS NULL LIMIT 1) IS NULL
+ORDER BY r.no LIMIT :most
+
+-- name: user_by_address
+SELECT a.account_id, a.first_name, a.last_name, a.role, r.applicant
+FROM accounts AS a JOIN registrations AS r ON r.registration_id = a.account_id
+WHERE a.email_key = :email_key AND a.state IN ('active', 'suspended')
+
+-- name: addresses_of
+-- An account's present and former addresses. A former one no longer counts once it has passed to another account.
+SELECT own.email_key FROM accounts AS a CROSS JOIN (
+    SELECT email_key FROM registrations WHERE registration_id = :account_id
+    UNION SELECT lower(new_email) FROM address_changes WHERE account_id = :account_id AND state = 'used'
+) AS own
+WHERE a.account_id = :account_id AND (
+    SELECT 1 FROM accounts AS other WHERE other.email_key = own.email_key AND other.no <> a.no
+        AND (other.no > a.no OR other.state IN ('active', 'suspended')) LIMIT 1) IS NULL
+UNION SELECT email_key FROM accounts WHERE account_id = :account_id
+
+-- name: entries
+-- If this account has never been kept, an entry that is marked as kept is about the address's previous holder.
+SELECT agency_key, dropped_on, kept_on FROM agency_persons
+WHERE email_key = :email_key AND (kept_on IS NULL OR (
+    SELECT 1 FROM account_history WHERE account_id = :account_id AND what = 'eligibility_kept' LIMIT 1) IS NOT NULL)
+
+-- name: add_omitted
+-- A person who was never on the agency's list gets the entry of one who was dropped, so that it can be marked as kept.
+INSERT INTO agency_persons (agency_key, email_key, name, listed_on, dropped_on)
+VALUES (:agency_key, :email_key, :name, :listed_on, :dropped_on)
+ON CONFLICT (agency_key, email_key) DO NOTHING
 
 -- name: keep
 UPDATE agency_persons SET kept_on = :kept_on WHERE email_key = :email_key AND kept_on IS NULL

@@ -1,0 +1,208 @@
+"""Rule 8: the check of an agency's roster follows people, whatever their address is and however they got their account."""
+
+from datetime import date, timedelta
+
+import pytest
+
+from handlers.history.sealing import make_key, open_sealed, public_part
+from handlers.outcomes import DONE
+from messages.account import (
+    AccountChangeDecided,
+    AccountDeactivated,
+    AccountEligibilityKept,
+    AccountEmailChangeConfirmed,
+    AccountEmailChangeRequested,
+    AccountProfileChanged,
+    AccountRoleRequested,
+)
+from messages.import_ import ImportAccounts, ImportedAccount
+from messages.list import ListPage, ListRequested
+from messages.registration import Applicant
+from tests.helpers.account_life import ELIGIBILITY, account, listed, rows_of, secret_link, suspension
+from tests.helpers.databases import change
+from tests.helpers.histories import Office
+from tests.helpers.people import OFFICER
+from tests.unit.handlers.bench import (
+    DOCUMENTS,
+    Bench,
+    agency_list,
+    document_judged,
+    document_received,
+    example_programme,
+)
+
+NOT_ON_ROSTER = 30
+BY = {"administrator": "a@example.org"}
+
+
+def address(name):
+    return f"{name.lower()}@police.example.org"
+
+
+@pytest.fixture
+async def bench(store):
+    return Bench(store, example_programme())
+
+
+async def import_user(bench, name="JO", *, role=OFFICER, agency=" example  POLICE", email=None):
+    row = ImportedAccount(
+        account_id=name, email=address(email or name), role=role, state="active", approved_on=date(2019, 3, 4),
+        first_name="Sam", last_name="Sample", phone="860-555-0100", agency_name=agency, badge_number="1",
+    )  # fmt: skip
+    assert (await bench.send(ImportAccounts(rows=(row,)))).result["refused"] == []
+
+
+async def send_roster(bench, *names, agency="Example Police"):
+    bench.now += timedelta(days=1)
+    await bench.send(agency_list(address("chief"), *map(address, names), agency=agency, sent_on=bench.today))
+
+
+async def move(bench, name, account_id="JO"):
+    await bench.send(AccountEmailChangeRequested(account_id=account_id, new_email=address(name).title()))
+    change_id, secret = secret_link(bench)
+    await bench.send(AccountEmailChangeConfirmed(change_id=change_id, token=bench.seal(secret)))
+    assert (await account(bench, account_id)).email.lower() == address(name)
+
+
+async def keep(bench, account_id="JO"):
+    return await bench.send(AccountEligibilityKept(account_id=account_id, **BY))
+
+
+async def close(bench, account_id="JO"):
+    await bench.send(AccountDeactivated(account_id=account_id, ground="other", reason="Left.", **BY))
+    assert (await account(bench, account_id)).state == "deactivated"
+
+
+async def tasks(bench):
+    """Return the accounts that have a task. The page of Jo's account must agree."""
+    account_ids = [entry.reference for entry in (await rows_of(bench, NOT_ON_ROSTER)).entries]
+    key = make_key()
+    request = ListRequested(list="accounts", only="JO", answer_key=public_part(key), **BY)
+    reply = await Office(bench.store, bench.programme, bench.now).send(request)
+    (page,) = ListPage.model_validate_json(open_sealed(reply.result["sealed"], key)).items
+    assert (page.delisted_by is not None) == ("JO" in account_ids)
+    return account_ids
+
+
+async def test_an_imported_officer_has_a_task_while_the_agency_s_roster_omits_them(bench):
+    await import_user(bench)
+    await import_user(bench, "MAX")
+    await send_roster(bench, agency="Other Police")
+    assert await tasks(bench) == []
+    await send_roster(bench, "max")
+    assert await listed(bench, NOT_ON_ROSTER) == ["JO: not on the roster dated June 17, 2026 (Example Police)"]
+    assert await tasks(bench) == ["JO"]
+    assert (await account(bench, "JO")).state == "active"
+    await send_roster(bench, "max", "jo")
+    assert await tasks(bench) == []
+
+
+async def test_a_role_that_needs_no_roster_has_a_task_only_after_it_was_dropped(bench):
+    await import_user(bench, role="Medical Marijuana Registry")
+    await send_roster(bench)
+    assert await tasks(bench) == []
+    await send_roster(bench, "jo")
+    await send_roster(bench)
+    assert await tasks(bench) == ["JO"]
+
+
+async def test_an_officer_whose_agency_is_spelled_differently_is_followed_by_address(bench):
+    await import_user(bench, agency="Example PD")
+    await send_roster(bench, "jo")
+    await move(bench, "second")
+    assert await tasks(bench) == []
+    await send_roster(bench)
+    assert await tasks(bench) == ["JO"]
+
+
+@pytest.mark.parametrize("listed_as", ["jo", "second", "third"])
+async def test_any_of_an_officer_s_addresses_counts_until_the_roster_drops_it(bench, listed_as):
+    await import_user(bench)
+    await send_roster(bench, "jo")
+    await move(bench, "second")
+    await move(bench, "third")
+    await send_roster(bench, listed_as)
+    assert await tasks(bench) == []
+    assert (await keep(bench)).code == "nothing_to_look_at"
+    await send_roster(bench)
+    assert await tasks(bench) == ["JO"]
+
+
+@pytest.mark.parametrize("was_listed", [True, False])
+async def test_a_decision_ends_the_task_until_the_next_drop_and_a_new_address_changes_nothing(bench, was_listed):
+    await import_user(bench)
+    if was_listed:
+        await send_roster(bench, "jo")
+    await send_roster(bench)
+    await move(bench, "second")
+    assert await tasks(bench) == ["JO"]
+    assert await keep(bench) == DONE
+    await move(bench, "third")
+    await send_roster(bench)
+    assert await tasks(bench) == []
+    assert (await keep(bench)).code == "nothing_to_look_at"
+    await send_roster(bench, "third")
+    await bench.send(suspension("JO"))
+    await send_roster(bench)
+    assert await tasks(bench) == ["JO"]
+
+
+async def test_an_earlier_release_s_decision_for_the_present_address_still_counts(bench):
+    await import_user(bench)
+    await send_roster(bench, "jo")
+    await move(bench, "second")
+    await send_roster(bench, "second")
+    await send_roster(bench)
+    await keep(bench)
+    await change(bench.store, f"UPDATE agency_persons SET kept_on = NULL WHERE email_key = '{address('jo')}'")
+    assert await tasks(bench) == []
+
+
+async def test_a_former_address_that_has_passed_to_a_colleague_does_not_count(bench):
+    await import_user(bench)
+    await move(bench, "second")
+    await import_user(bench, "MAX", email="jo")
+    await send_roster(bench, "jo")
+    assert await tasks(bench) == ["JO"]
+    await close(bench, "MAX")
+    assert await tasks(bench) == ["JO"]
+
+
+async def test_a_decision_about_an_address_s_previous_holder_does_not_count(bench):
+    await import_user(bench)
+    await import_user(bench, "MAX")
+    await send_roster(bench)
+    await keep(bench, "MAX")
+    await close(bench, "MAX")
+    await move(bench, "max")
+    assert await tasks(bench) == ["JO"]
+    await keep(bench)
+    assert await tasks(bench) == []
+
+
+async def test_closing_an_account_ends_its_own_tasks_only(bench):
+    await import_user(bench)
+    await send_roster(bench)
+    await bench.send(AccountProfileChanged(account_id="JO", employment="retired"))
+    await close(bench)
+    assert (await tasks(bench), await listed(bench, ELIGIBILITY)) == ([], [])
+    await import_user(bench, "MAX", email="jo")
+    assert (await keep(bench, "JO")).code == "nothing_to_look_at"
+    assert await tasks(bench) == ["MAX"]
+
+
+async def test_an_approved_role_outside_the_agency_ends_the_task(bench):
+    await import_user(bench)
+    await send_roster(bench, "jo")
+    await send_roster(bench)
+    form = Applicant(
+        first_name="Sam", last_name="Sample", date_of_birth=date(1980, 1, 31), phone="860-555-0100",
+        license_number="L.1", employer_name="Clinic", employer_address="1 Main St",
+    )  # fmt: skip
+    await bench.send(AccountRoleRequested(account_id="JO", change_id="C-1", role="Pharmacist", applicant=form))
+    for document in DOCUMENTS:
+        await bench.send(document_received("JO", document))
+        await bench.send(document_judged("JO", document))
+    assert await tasks(bench) == ["JO"]
+    assert await bench.send(AccountChangeDecided(account_id="JO", change_id="C-1", decision="approve", **BY)) == DONE
+    assert await tasks(bench) == []
