@@ -321,6 +321,7 @@ async def test_a_login_from_publishers_add_works_at_once_and_until_its_password_
     await until(lambda: len(server.submissions("again")) == 2, "the same file is checked anew")
     assert {status for *_, status in server.submissions("again")} == {"refused", "accepted"}
 
+    body = file("N3", dispensing("N3"), PHA01="", PHA02="")
     with server.clients.paramiko(name, json.loads(said)["password"]) as former_holder:
         _, printed = await site.pmp("publishers", "password", name, "--why", "new vendor")
         assert "sftp_clients" in printed
