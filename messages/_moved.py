@@ -1155,6 +1155,7 @@ MOVED = {
     "store.reviews.projection_progress:versions": "store.reviews.projection_progress:load_earlier_versions",
     "store.reviews.proposals": "store.patients.proposals",
     "store.reviews.rekeying": "store.patients.rekeying",
+    "store.reviews.reviews:all_numbers": "store._legacy",
     "store.reviews.reviews:note_query": "store.reviews.reviews:log_query",
     "store.reviews.reviews:note_refusal": "store.reviews.reviews:log_refusal",
     "store.reviews.reviews:numbers_of": "store.reviews.reviews:load_prescriber_numbers",

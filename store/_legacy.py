@@ -39,6 +39,7 @@ from store.patients.rekeying import _record
 from store.patients.rekeying import load_rekeying_records as rekeying_records_in
 from store.recovery.changes import Table, parse_lines
 from store.reviews.projection_progress import Page, load_page
+from store.reviews.reviews import find_number_accounts, load_prescriber_numbers
 from store.reviews.spans import Position, Span
 from store.reviews.treatments import request_recount
 
@@ -237,6 +238,14 @@ async def between(tx: Transaction, from_at: datetime, to_at: datetime) -> Sequen
     """Return the requests that were made between two moments, oldest first."""
     rows = await tx.rows("history.between", from_at=format_db_timestamp(from_at), to_at=format_db_timestamp(to_at))
     return [request_from_row(row) for row in rows]
+
+
+async def all_numbers(tx: Transaction, number: str) -> set[str]:
+    """Return a prescriber's number, and the other numbers of the accounts that have it."""
+    numbers = {number}
+    for account_id in await find_number_accounts(tx, number):
+        numbers.update(await load_prescriber_numbers(tx, account_id))
+    return numbers
 
 
 async def expire(tx: Transaction, *, today: date) -> int:

@@ -75,14 +75,6 @@ async def load_prescriber_numbers(tx: Transaction, account_id: str) -> Numbers:
     return Numbers() if row is None else _read_numbers(row)
 
 
-async def all_numbers(tx: Transaction, number: str) -> set[str]:
-    """Return a prescriber's number, and the other numbers of the accounts that have it."""
-    numbers = {number}
-    for account_id in await find_number_accounts(tx, number):
-        numbers.update(await load_prescriber_numbers(tx, account_id))
-    return numbers
-
-
 async def find_number_accounts(tx: Transaction, number: str) -> list[str]:
     """Return the IDs of the accounts and registrations that have a DEA number or NPI."""
     return [row["account_id"] for row in await tx.rows("reviews.accounts_with", number=number)]
