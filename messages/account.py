@@ -309,6 +309,7 @@ class AccountRenewalRecorded(FromAdministrator):
         "not_possible",
         "not_valid",
         "number_unknown",
+        "superseded",
         credential_revoked=(
             "The licensing office has suspended or revoked the registration, or its holder has surrendered it.",
             "Ask the licensing office to report the registration as active.",

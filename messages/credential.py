@@ -5,9 +5,16 @@ An account is suspended while a credential that it needs is not valid.
 
 from __future__ import annotations
 
-from typing import Annotated, Final, Literal
+from typing import Annotated, Any, Final, Literal
 
-from pydantic import BeforeValidator, Field, ValidationError, model_validator
+from pydantic import (
+    BeforeValidator,
+    Field,
+    SerializerFunctionWrapHandler,
+    ValidationError,
+    model_serializer,
+    model_validator,
+)
 
 from messages.message import (
     ANY_CASE,
@@ -68,7 +75,10 @@ class CredentialChanged(Message):
     ``number`` is the license or registration number. If you also send ``account_id``, the number is assigned to that account.
     If you omit ``number``, the change applies to the number already on the account. ``expires_on`` is the first day on which
     the credential is no longer valid. The message with the latest ``as_of`` takes precedence, regardless of the order of
-    arrival, but ``lapsed`` never replaces a suspension, surrender or revocation.
+    arrival, but ``lapsed`` never replaces a suspension, surrender or revocation. ``as_of`` defaults to the time of receipt.
+    An active credential without ``expires_on`` never expires, and the reply warns if that erases a date.
+
+    Different boards issue the same license numbers, so a license's status with ``account_id`` applies only to that account.
 
     An additional DEA number on the account becomes the primary number only if it is valid and the primary number has lapsed.
     When you report a new DEA number, the previous one is kept as an additional number unless it has lapsed.
@@ -105,7 +115,11 @@ class CredentialChanged(Message):
 
 
 class CspHolder(Part):
-    """One holder of a CSP (state controlled substance) registration. ``expires_on`` is its last valid day."""
+    """One holder of a CSP (state controlled substance) registration. ``expires_on`` is its last valid day.
+
+    Without ``status``, the registration counts as active unless it is under a sanction. An active one without ``expires_on``
+    keeps the expiration date that is on file.
+    """
 
     csp_number: Number
     name: Line
@@ -113,6 +127,14 @@ class CspHolder(Part):
     npi: OrBlank[ShortLine] = None
     status: Annotated[ListedStatus, from_text(lambda text: "_".join(text.lower().split()))] = "active"
     expires_on: OrBlank[Day] = None
+
+    @model_serializer(mode="wrap")
+    def _keep_status_omitted(self, serialize: SerializerFunctionWrapHandler) -> Any:
+        """Leave out the default status, which would otherwise be sent as a statement that ends a sanction."""
+        values = serialize(self)
+        if "status" not in self.model_fields_set:
+            values.pop("status", None)
+        return values
 
 
 class PartlyReadHolder(CspHolder):
@@ -142,7 +164,9 @@ def _drop_invalid_fields(raw_holder: object) -> object:
     if "expires_on" in left_out and holder.status in ("active", IN_RENEWAL):
         return raw_holder
     name = "" if "name" in left_out else raw_holder["name"].strip()
-    return PartlyReadHolder.model_construct(**vars(holder) | {"name": name, "left_out": left_out})
+    return PartlyReadHolder.model_construct(
+        holder.model_fields_set, **vars(holder) | {"name": name, "left_out": left_out}
+    )
 
 
 class CredentialRosterReceived(Message):

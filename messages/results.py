@@ -88,6 +88,8 @@ class AppliedCredential(Result):
 
     accounts_changed: int
     """How many accounts were suspended or reinstated."""
+    warnings: tuple[str, ...] = ()
+    """What the sender should check, such as an expiration date that the message has erased."""
 
 
 class AppliedRoster(AppliedCredential):

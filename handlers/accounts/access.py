@@ -13,7 +13,13 @@ from pydantic import JsonValue
 
 from handlers.accounts.numbers import check_may_reopen
 from handlers.accounts.states import NEXT_ACCOUNT_STATE, REASON_TEXTS, Decision, State
-from handlers.accounts.suspensions import CREDENTIAL_CAUSES, record_account_change, reinstate, set_account_state
+from handlers.accounts.suspensions import (
+    CREDENTIAL_CAUSES,
+    list_unneeded_causes,
+    record_account_change,
+    reinstate,
+    set_account_state,
+)
 from handlers.accounts.validity import assess_validity
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import Done, Refuse
@@ -96,7 +102,8 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
     message = context.message
     account, state = await _load_for_decision(context, "reinstated")
     is_suspended = account.state == "suspended"
-    if is_suspended and "administrator" not in await suspensions.list_causes(context.tx, account.account_id):
+    causes = await suspensions.list_causes(context.tx, account.account_id)
+    if is_suspended and {"administrator", *list_unneeded_causes(context, account)}.isdisjoint(causes):
         raise Refuse(
             "credential_lapsed",
             "This account was not suspended by an administrator. "
@@ -135,11 +142,13 @@ async def _sync_credential_suspensions(context: Context, account: Account) -> bo
 
     Credentials are not checked while an account is closed, so they may have expired or been renewed in the meantime.
     """
-    required_kinds = context.programme.roles.named(account.role).credentials
+    unneeded_causes = list_unneeded_causes(context, account)
+    for cause in unneeded_causes:
+        await suspensions.end(context.tx, account.account_id, cause=cause, now=context.now)
     for credential in await credentials.list_for_account(context.tx, account.account_id):
         cause = CREDENTIAL_CAUSES[credential.kind]
-        validity = assess_validity(context, credential) if credential.kind in required_kinds else "valid"
-        if validity == "lapsed":
+        validity = assess_validity(context, credential)
+        if validity == "lapsed" and cause not in unneeded_causes:
             await suspensions.begin(context.tx, account.account_id, cause=cause, until_on=None, now=context.now)
         elif validity == "valid":
             await suspensions.end(context.tx, account.account_id, cause=cause, now=context.now)

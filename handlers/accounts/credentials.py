@@ -6,13 +6,17 @@ each kind of credential, on which its access depends. A prescriber may also have
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from datetime import date
+from typing import Final, get_args
 
 from pydantic import JsonValue
 
 from handlers.accounts.holds import apply_list
+from handlers.accounts.license_scopes import find_reach
 from handlers.accounts.numbers import check_numbers_unused, flag_patients_for_recount, has_lapsed_dea
-from handlers.accounts.precedence import store_reports
+from handlers.accounts.precedence import Report, store_reports
 from handlers.accounts.states import compute_lapse_date
 from handlers.accounts.suspensions import (
     CREDENTIAL_CAUSES,
@@ -20,7 +24,7 @@ from handlers.accounts.suspensions import (
     record_account_change,
     update_credential_suspensions,
 )
-from handlers.accounts.validity import build_listed_status
+from handlers.accounts.validity import add_expiration, build_listed_status
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
@@ -29,44 +33,131 @@ from messages.credential import CredentialChanged, CredentialRosterReceived, Csp
 from messages.values.identifiers import dea_is_valid
 from messages.values.typed import normalize_identifier, read_npi, split_dea
 from store.accounts import accounts, credentials
-from store.accounts.credentials import CredentialStatus
+from store.accounts.credentials import UNDATED, CredentialStatus
+from store.registration import registrations
 from store.reviews import additional_dea_numbers
+
+_SUPERSEDED_TEXT: Final = "A more recent status is already on file for this credential."
+_ERASED_TEXT: Final = (
+    "The message has no expires_on, so the expiration date on file was erased and the credential never expires. "
+    "If it does expire, send the message again with expires_on."
+)
+_SANCTION_KEPT_TEXT: Final = (
+    "Several people have this license number, so a sanction that was reported for one of them remains. "
+    "To end it, send the message with that person's account_id."
+)
 
 
 @handles(CredentialChanged)
 async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
     """Store the status of one credential, and apply it to the accounts that need it (rule 21)."""
     message = context.message
-    if message.account_id is not None and await accounts.get_for_update(context.tx, message.account_id) is None:
-        raise ACCOUNT_UNKNOWN
-    number = await _resolve_number(context)
-    if message.account_id is not None and message.credential == "dea":
-        main_number = await credentials.get_number(context.tx, message.account_id, kind="dea")
-        if main_number != normalize_identifier(number):
-            await check_numbers_unused(context.tx, message.account_id, [number], field="number")
+    account = await accounts.get_for_update(context.tx, message.account_id) if message.account_id else None
+    is_for_applicant = message.account_id is not None and account is None
+    number = await (_find_applicants_number(context) if is_for_applicant else _resolve_number(context))
+    status = _build_reported_status(context, number)
+    is_new_number = account is not None and await _check_new_number(context, account.account_id, status)
 
-    # ``as_of`` is when the licensing system knew this status. The lapse date is the first day on which it is not valid.
-    as_of = min(message.as_of or context.now, context.now)
-    lapse_date = compute_lapse_date(message.status, message.expires_on, context.policy.local_date(as_of))
-    status = CredentialStatus(
-        kind=message.credential, number=number, status=message.status, lapses_on=lapse_date, as_of=as_of
-    )
-    (report,) = await store_reports(context, [status])
-    if (
-        message.account_id is not None
-        and message.number is not None
-        and not await _remains_additional_number(context, status)
-    ):
-        await _set_main_number(context, message.account_id, status)
-    elif not report.is_accepted:
-        raise Refuse("superseded", "A more recent status is already on file for this credential.", field="as_of")
-    changed_count = await _apply_changed_statuses(context)
-    if message.account_id is not None:
-        changed_count += await update_credential_suspensions(
-            context, await credentials.list_for_account(context.tx, message.account_id)
-        )
+    reach = await find_reach(context, status, message.account_id)
+    reports = [(await store_reports(context, [replace(status, scope=scope)]))[0] for scope in reach.scopes]
+    is_accepted = any(report.is_accepted for report in reports)
+    if is_accepted and message.account_id is None and "" not in reach.scopes:
+        await store_reports(context, [status])  # The next holder of the number starts from this status.
+    if not is_accepted and not is_new_number and not await _repeats_main_number(context, reports[0]):
+        raise Refuse("superseded", _SUPERSEDED_TEXT, field="as_of")
+
+    changed_count = 0
+    if account is not None:
+        await _update_main_number(context, account.account_id, status, is_new=is_new_number)
+        held_credentials = await credentials.list_for_account(context.tx, account.account_id)
+        changed_count += await update_credential_suspensions(context, held_credentials)
+    changed_count += await _apply_changed_statuses(context)
     context.publish("credential.changed", {"credential": message.credential, "account_id": message.account_id})
-    return Done({"accounts_changed": changed_count})
+    warnings = [_ERASED_TEXT] if any(map(_erases_expiration, reports)) else []
+    if reach.keeps_sanction:
+        warnings.append(_SANCTION_KEPT_TEXT)
+    return _reply({"accounts_changed": changed_count}, warnings)
+
+
+def _reply(result: dict[str, JsonValue], warnings: Sequence[str]) -> Done:
+    return Done(result | {"warnings": list(warnings)} if warnings else result)
+
+
+def _build_reported_status(context: HandlerContext[CredentialChanged], number: str) -> CredentialStatus:
+    """Return the message's status. It is no newer than its receipt, however long the message has waited since."""
+    message = context.message
+    as_of = min(message.as_of or context.received_at, context.received_at)
+    lapses_on = compute_lapse_date(message.status, message.expires_on, context.policy.local_date(as_of))
+    status = CredentialStatus(message.credential, number, message.status, lapses_on, as_of)
+    return add_expiration(status, message.expires_on)
+
+
+def _erases_expiration(report: Report) -> bool:
+    had_date = report.previous is not None and report.previous.expiration not in (None, date.max)
+    return report.is_accepted and had_date and report.status.status == "active" and report.status.expiration is None
+
+
+async def _find_applicants_number(context: HandlerContext[CredentialChanged]) -> str:
+    """Return the number on a pending registration that the message is about, because approval can take weeks (rule 11).
+
+    Raises:
+        Defer: The message needs the account. That includes a renewal without a number, because nobody has checked yet that
+            the number on the form is not another person's.
+    """
+    message = context.message
+    registration = await registrations.get(context.tx, message.account_id or "")
+    if registration is None or registration.state in get_args(registrations.Closed):
+        raise ACCOUNT_UNKNOWN
+    number: str | None = getattr(registration.applicant, f"{message.credential}_number")
+    if not number or (message.number is None and message.status == "active"):
+        raise ACCOUNT_UNKNOWN
+    keys = {credentials.match_key(message.credential, spelling) for spelling in (number, message.number or number)}
+    if len(keys) > 1:
+        raise ACCOUNT_UNKNOWN
+    return message.number or number
+
+
+async def _is_main_number(context: AnyContext, account_id: str, status: CredentialStatus) -> bool:
+    main_number = await credentials.get_number(context.tx, account_id, status.kind)
+    return main_number is not None and credentials.match_key(status.kind, main_number) == status.key
+
+
+async def _check_new_number(
+    context: HandlerContext[CredentialChanged], account_id: str, status: CredentialStatus
+) -> bool:
+    """Return whether the message gives the account another main number.
+
+    Raises:
+        Refuse: The number is another account's, or a message that was received later has settled the account's number. The
+            end of a credential is stored anyway in the second case.
+    """
+    if await _is_main_number(context, account_id, status):
+        return False
+    if status.kind == "dea":
+        await check_numbers_unused(context.tx, account_id, [status.number], field="number")
+    if await _remains_additional_number(context, status):
+        return False
+    if await credentials.get_later_number(context.tx, account_id, status.kind, context.seq) is None:
+        return True
+    if status.status == "active":
+        raise Refuse("superseded", "A more recent message has another number for this account.", field="number")
+    return False
+
+
+async def _repeats_main_number(context: HandlerContext[CredentialChanged], report: Report) -> bool:
+    """Return whether the message assigns the number that the account has. That is accepted even with an old status."""
+    message = context.message
+    if message.account_id is None or message.number is None or report.is_overtaken:
+        return False
+    return await _is_main_number(context, message.account_id, report.status)
+
+
+async def _update_main_number(context: AnyContext, account_id: str, status: CredentialStatus, *, is_new: bool) -> None:
+    """Assign a new number, and keep messages that were received earlier from assigning another one."""
+    if is_new:
+        await _set_main_number(context, account_id, status)
+    if await _is_main_number(context, account_id, status):
+        await credentials.confirm_number(context.tx, account_id, status.kind, context.seq)
 
 
 async def _set_main_number(context: AnyContext, account_id: str, status: CredentialStatus) -> None:
@@ -74,11 +165,6 @@ async def _set_main_number(context: AnyContext, account_id: str, status: Credent
     tx = context.tx
     kind = status.kind
     previous_number = await credentials.get_number(tx, account_id, kind)
-    # ``match_key`` normalizes a number, so that different spellings compare equal.
-    if previous_number is not None and credentials.match_key(kind, previous_number) == credentials.match_key(
-        kind, status.number
-    ):
-        return
     keeps_previous_number = kind == "dea" and not await has_lapsed_dea(context, account_id)
     await credentials.set_number(tx, account_id, kind, status.number)
     if previous_number is not None and keeps_previous_number:
@@ -144,7 +230,7 @@ async def store_roster(context: HandlerContext[CredentialRosterReceived]) -> Don
     The reply lists the cells that cannot be read. Only those cells are skipped, not their rows, so that no revocation
     is lost.
     """
-    as_of = min(context.message.as_of, context.now)
+    as_of = min(context.message.as_of, context.received_at)
     statuses = list[CredentialStatus]()
     unreadable_paths = list[JsonValue]()
     for row_index, holder in enumerate(context.message.holders):
@@ -155,7 +241,16 @@ async def store_roster(context: HandlerContext[CredentialRosterReceived]) -> Don
     new_count = len({report.status.key for report in reports if report.is_accepted})
     changed_count = sum(effect in ("suspended", "reinstated") for _, effect in await apply_list(context, reports))
     context.publish("credential.roster_received", {"holders": len(statuses), "as_of": as_of.isoformat()})
-    return Done({"news": new_count, "accounts_changed": changed_count, "wrong": unreadable_paths})
+    result: dict[str, JsonValue] = {"news": new_count, "accounts_changed": changed_count, "wrong": unreadable_paths}
+    return _reply(result, list(_describe_omissions(reports)))
+
+
+def _describe_omissions(reports: Sequence[Report]) -> Iterator[str]:
+    """Yield how many rows of a roster did not count, because they lack a value."""
+    if count := sum(report.verdict == "no_expiration" for report in reports):
+        yield f"Holders without expires_on, who keep the expiration date on file: {count:,}."
+    if count := sum(report.verdict == "sanctioned" and report.status.is_status_omitted for report in reports):
+        yield f"Holders without a status, who remain under a sanction: {count:,}."
 
 
 def _parse_roster_row(
@@ -172,6 +267,8 @@ def _parse_roster_row(
     status = build_listed_status(
         context, holder.csp_number, holder.status, expires_on=holder.expires_on, as_of=context.message.as_of
     )
+    if "status" not in holder.model_fields_set:
+        status = replace(status, active_as_of=UNDATED)
     return replace(status, holder_name=holder.name, holder_email=holder.email or "", npi=npi), unreadable_cells
 
 

@@ -20,6 +20,7 @@ from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from handlers.rights.refused_queries import record_refused_query
+from handlers.rights.users import can_have_delegates
 from messages.history import HistoryRequested
 from messages.session import Launched, SessionLaunched
 from store.accounts import accounts, delegates, last_uses, launches
@@ -97,7 +98,8 @@ async def _find_supervisor_id(context: AnyContext, account: Account) -> str | No
     if not context.programme.roles.named(account.role).is_delegate:
         return None
     links = await delegates.list_supervisors(context.tx, account.account_id)
-    supervisors = [link.supervisor_id for link in links if link.state == "approved" and link.is_supervisor_active]
+    linked_ids = [link.supervisor_id for link in links if link.state == "approved" and link.is_supervisor_active]
+    supervisors = [linked_id for linked_id in linked_ids if await can_have_delegates(context, linked_id)]
     if len(supervisors) != 1:
         raise Refuse(
             "supervisor_unclear",

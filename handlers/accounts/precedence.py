@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
 from typing import Final, Literal
 
-from handlers.accounts.validity import ACTIVE_STATUSES
+from handlers.accounts.validity import ACTIVE_STATUSES, add_expiration
 from handlers.context import AnyContext
 from messages.credential import IN_RENEWAL, SANCTIONS
 from store.accounts import credentials
@@ -21,8 +21,9 @@ from store.accounts.credentials import UNDATED, CredentialStatus, StoredStatus
 _LIST_DELAY_MAX: Final = timedelta(days=7)
 """A state that makes its list every week can take this long to show a sanction."""
 
-_Rejection = Literal["older", "outranked", "sanctioned"]
-"""The status is older than the stored one, gives way to another row of the same time, or is too weak to end a sanction."""
+_Rejection = Literal["older", "outranked", "sanctioned", "no_expiration"]
+"""The status is older than the stored one, gives way to another row of the same time, is too weak to end a sanction, or is an
+active row that lacks the expiration date which is on file."""
 _Verdict = Literal["stored", "unchanged", _Rejection]
 
 
@@ -34,6 +35,8 @@ class Report:
     verdict: _Verdict
     previous: CredentialStatus | None
     """The status that was on file."""
+    is_overtaken: bool = False
+    """Whether that status was received after this one, which was retried, replayed or woken."""
 
     @property
     def is_accepted(self) -> bool:
@@ -42,29 +45,55 @@ class Report:
 
 
 async def store_reports(context: AnyContext, statuses: Sequence[CredentialStatus]) -> list[Report]:
-    """Store those statuses of one message that take precedence, and return a report for each. All are of the same kind."""
+    """Store those statuses of one message that take precedence, and return a report for each. All share a kind and scope."""
     positions_by_key = defaultdict[str, list[int]](list)
     for position, status in enumerate(statuses):
         positions_by_key[status.key].append(position)
-    stored_by_key = await credentials.lock_all(context.tx, statuses[0].kind, list(positions_by_key))
+    stored_by_key = await _lock_stored(context, statuses[0], list(positions_by_key))
     reports = dict[int, Report]()
     newer_statuses = []
+    statuses_with_new_details = []
     for key, positions in positions_by_key.items():
         stored = stored_by_key.get(key)
         previous = stored.status if stored else None
-        winner, verdicts = _choose([statuses[position] for position in positions], stored, context.today)
+        is_overtaken = stored is not None and stored.seq > context.seq
+        rows = [statuses[position] for position in positions]
+        winner, verdicts = _choose(rows, stored, context.today, is_overtaken=is_overtaken)
         for position, verdict in zip(positions, verdicts, strict=True):
-            reports[position] = Report(statuses[position], verdict, previous)
-        if winner and previous and winner.as_of < previous.as_of:
+            reports[position] = Report(statuses[position], verdict, previous, is_overtaken)
+        if winner is None:
+            continue
+        winner = replace(winner, scope=rows[0].scope)
+        if previous and winner.as_of < previous.as_of:
             await credentials.overrule(context.tx, winner, context.seq)
-        elif winner:
+        else:
             newer_statuses.append(winner)
+        if _has_new_details(winner, stored):
+            statuses_with_new_details.append(winner)
     await credentials.store_all(context.tx, newer_statuses, context.seq)
+    await credentials.store_details(context.tx, statuses_with_new_details, context.seq)
+    await credentials.note_listed(
+        context.tx, [one.status for one in reports.values() if one.verdict == "no_expiration"]
+    )
     return [reports[position] for position in range(len(statuses))]
 
 
+async def _lock_stored(context: AnyContext, first: CredentialStatus, keys: Sequence[str]) -> dict[str, StoredStatus]:
+    """Return the statuses in force. A holder without a status of their own has the one that all holders of the number share."""
+    shared = await credentials.lock_all(context.tx, first.kind, keys)
+    return shared | await credentials.lock_all(context.tx, first.kind, keys, first.scope) if first.scope else shared
+
+
+def _has_new_details(new: CredentialStatus, stored: StoredStatus | None) -> bool:
+    """Return whether ``credentials.store_details`` may have something to write."""
+    details = (new.term_ends_on, new.active_as_of)
+    if stored is None or stored.status.scope != new.scope:
+        return any(details)
+    return stored.is_on_hold or details != (stored.status.term_ends_on, stored.status.active_as_of)
+
+
 def _choose(
-    rows: Sequence[CredentialStatus], stored: StoredStatus | None, today: date
+    rows: Sequence[CredentialStatus], stored: StoredStatus | None, today: date, *, is_overtaken: bool
 ) -> tuple[CredentialStatus | None, list[_Verdict]]:
     """Return the status to write for one number, if any, and the verdict on each of its rows."""
     current = stored.status if stored else None
@@ -75,7 +104,7 @@ def _choose(
     verdict_by_time = dict[datetime, _Verdict]()
     for index in best_index_by_time.values():
         row = rows[index]
-        result = _decide(current, row, last_message_at or UNDATED, today) if current else row
+        result = _merge(current, row, last_message_at or UNDATED, today, is_overtaken=is_overtaken) if current else row
         if isinstance(result, str):
             verdict_by_time[row.as_of] = result
             continue
@@ -93,13 +122,59 @@ def _choose(
     return winner, verdicts
 
 
-def _decide(
-    stored: CredentialStatus, new: CredentialStatus, last_message_at: datetime, today: date
+def _merge(
+    stored: CredentialStatus, new: CredentialStatus, last_message_at: datetime, today: date, *, is_overtaken: bool
 ) -> CredentialStatus | _Rejection:
-    """Return the status that results from a new report, or why the stored one remains."""
-    if new.as_of < stored.as_of:
+    """Return the status that results from a new report, or why the stored one remains. What the report omits is kept."""
+    if stored.source == "message":
+        last_message_at = stored.as_of
+    rival = _date_by_last_statement(stored, new)
+    if new.as_of < rival.as_of or (is_overtaken and _goes_by_order_of_receipt(stored, new)):
         is_late_sanction = new.status in SANCTIONS and stored.status not in SANCTIONS and new.as_of != UNDATED
-        return _decide_late_sanction(stored, new, last_message_at) if is_late_sanction else "older"
+        result = _decide_late_sanction(rival, new, last_message_at) if is_late_sanction else "older"
+    else:
+        completed = _complete_row(stored, new, today)
+        result = completed if isinstance(completed, str) else _decide(rival, completed, today)
+    if isinstance(result, str) or result.status == "active":
+        return result
+    return add_expiration(replace(result, active_as_of=None), stored.expiration)
+
+
+def _date_by_last_statement(stored: CredentialStatus, new: CredentialStatus) -> CredentialStatus:
+    """Return the stored status with the time that a sanction or lapse must beat, if a list's row has omitted a value."""
+    if stored.active_as_of is None or stored.status not in ACTIVE_STATUSES or new.status in ACTIVE_STATUSES:
+        return stored
+    if stored.is_status_omitted and new.status not in SANCTIONS:
+        return stored
+    return replace(stored, as_of=stored.active_as_of, source="list" if stored.source == "message" else stored.source)
+
+
+def _goes_by_order_of_receipt(stored: CredentialStatus, new: CredentialStatus) -> bool:
+    """Return whether the times of two statuses cannot tell which is newer, so that the one received later counts."""
+    is_sanction = new.status in SANCTIONS
+    if stored.source == "administrator":
+        return new.source == "message" and not is_sanction
+    return new.as_of == stored.as_of and (new.source == "message" or (new.as_of == UNDATED and not is_sanction))
+
+
+def _complete_row(stored: CredentialStatus, row: CredentialStatus, today: date) -> CredentialStatus | _Rejection:
+    """Fill in what a list's row omits from the stored status. Return why the row does not count if it needs its own value."""
+    if row.source != "list" or row.status != "active":
+        return row
+    if row.is_status_omitted:
+        if stored.status in SANCTIONS:
+            return "sanctioned"
+        if stored.status in ACTIVE_STATUSES:
+            row = replace(row, active_as_of=stored.active_as_of or stored.as_of)
+    if row.expiration is not None or stored.expiration is None or stored.expiration == date.max:
+        return row
+    if stored.status == "active" or stored.expiration <= today:
+        return "no_expiration"
+    return replace(row, lapses_on=stored.expiration)
+
+
+def _decide(stored: CredentialStatus, new: CredentialStatus, today: date) -> CredentialStatus | _Rejection:
+    """Return the status that results from a report that is not older than the stored one, or why that remains."""
     if new.source == "list" and (rejection := _find_rejection(stored, new, today)):
         return rejection
     if stored.status in SANCTIONS and _is_lapse(new):
@@ -145,6 +220,8 @@ def _rank(status: CredentialStatus) -> tuple[int, date, str]:
         return 3 + SANCTIONS.index(status.status), date.min, ""
     if status.status == "lapsed":
         return 0, date.min, ""
+    if status.status == "active" and status.expiration is None:  # Any row with an expiration date says more.
+        return 1, date.min, ""
     return (1 if _is_lapse(status) else 2), status.lapses_on, status.status
 
 
@@ -157,7 +234,7 @@ def _is_lapse(status: CredentialStatus) -> bool:
 
 def _keep_sanction(sanction: CredentialStatus, lapse: CredentialStatus) -> CredentialStatus:
     """Return the sanction with the time of a later lapse, which shows that the credential was still not valid then."""
-    return replace(lapse, status=sanction.status, lapses_on=sanction.lapses_on)
+    return replace(lapse, status=sanction.status, lapses_on=sanction.lapses_on, term_ends_on=lapse.expiration)
 
 
 def _adds_nothing(new: CredentialStatus, stored: CredentialStatus) -> bool:
@@ -166,6 +243,7 @@ def _adds_nothing(new: CredentialStatus, stored: CredentialStatus) -> bool:
         new.source == "list"
         and stored.source != "administrator"
         and (new.as_of, new.lapses_on, new.status) == (stored.as_of, stored.lapses_on, stored.status)
+        and (new.is_status_omitted or not stored.is_status_omitted)
         and new.holder_name in ("", stored.holder_name)
         and new.holder_email in ("", stored.holder_email)
         and new.npi in ("", stored.npi)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import date, timedelta
 from typing import Final
 
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, end_suspension, record_account_change
@@ -34,7 +34,7 @@ async def record_renewal(context: HandlerContext[AccountRenewalRecorded]) -> Don
     number = await _find_renewable_number(context)
     lapses_on = compute_day_after(message.expires_on)
     if not await credentials.record_renewal(
-        context.tx, number, lapses_on=lapses_on, today=context.today, seq=context.seq
+        context.tx, number, lapses_on=lapses_on, today=context.received_on, seq=context.seq
     ):
         raise Conflict("The licensing system has just reported a sanction.")
 
@@ -54,7 +54,7 @@ async def record_renewal(context: HandlerContext[AccountRenewalRecorded]) -> Don
 
 
 async def _find_renewable_number(context: HandlerContext[AccountRenewalRecorded]) -> str:
-    """Return the account's CSP number as it is stored. Refuse the message if there is none, or if it is under a sanction."""
+    """Return the account's CSP number as it is stored. Refuse the message if there is none, or if its status takes precedence."""
     number = await credentials.get_number(context.tx, context.message.account_id, "csp")
     if number is None:
         text = "The account has no state controlled substance registration number on file."
@@ -67,4 +67,8 @@ async def _find_renewable_number(context: HandlerContext[AccountRenewalRecorded]
     if stored.status in SANCTIONS:
         text = f"This registration is {stored.status}, so only the licensing office can restore it (rule 21)."
         raise Refuse("credential_revoked", text, field="account_id")
+    # A list replaces a recorded renewal only if it is from a later day.
+    is_replacement = stored.source != "list" or (stored.listed_on or date.min) > context.received_on
+    if stored_by_key[key].seq > context.seq and is_replacement:
+        raise Refuse("superseded", "A more recent status is already on file for this registration.", field="expires_on")
     return stored.number

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final
 
 from handlers.context import Context
+from handlers.rights.users import can_have_delegates
 from handlers.sweeps import change
 from store.accounts import delegates, last_uses, roster_reminders
 from store.accounts.delegates import Roster
@@ -41,6 +42,8 @@ async def follow_up_rosters(context: Context) -> AsyncIterator[None]:
     before = policy.day_begins(context.today - timedelta(days=policy.roster_days - 1))
     async for rosters in delegates.rosters_unconfirmed(context.tx, before=before):
         for roster in rosters:
+            if not await can_have_delegates(context, roster.supervisor_id):
+                continue
             if reminded := reminded_by_id.pop(roster.supervisor_id, None):
                 await _take_next_step(context, roster, reminded)
             else:

@@ -23,6 +23,8 @@ LICENSING_ACTOR = "licensing register"
 """The actor in an account's history for changes that the licensing system caused."""
 CALENDAR_ACTOR = "date"
 """The actor in an account's history for changes that happen because a date was reached."""
+ROLES_ACTOR = "roles file"
+"""The actor in an account's history for changes that happen because a role no longer needs a credential."""
 
 CREDENTIAL_CAUSES: dict[Kind, Cause] = {
     "csp": "credential:csp",
@@ -98,6 +100,18 @@ async def end_suspension(context: Context, account: Account, cause: Cause, reaso
     return True
 
 
+async def end_unneeded_suspension(context: Context, account: Account, kind: Kind, *, actor: str) -> bool:
+    """End the suspension for a credential on which the account no longer depends. Return False if there is none."""
+    reason = f"Your access no longer depends on the {CREDENTIAL_NAMES[kind]} that is no longer active."
+    return await end_suspension(context, account, CREDENTIAL_CAUSES[kind], reason, actor=actor)
+
+
+def list_unneeded_causes(context: Context, account: Account) -> dict[Cause, Kind]:
+    """Return the causes of suspension whose credential the account's role does not need, each with that credential."""
+    required_kinds = context.programme.roles.named(account.role).credentials
+    return {cause: kind for kind, cause in CREDENTIAL_CAUSES.items() if kind not in required_kinds}
+
+
 async def reinstate(context: Context, account: Account, reason: str | None) -> None:
     """Make an account active again, and email its user."""
     await set_account_state(context, account, "active")
@@ -123,6 +137,7 @@ async def update_credential_suspensions(context: Context, held_credentials: Iter
         if account is None or account.state not in ("active", "suspended"):
             continue
         if credential.kind not in context.programme.roles.named(account.role).credentials:
+            changed_count += await end_unneeded_suspension(context, account, credential.kind, actor=ROLES_ACTOR)
             continue
         cause = CREDENTIAL_CAUSES[credential.kind]
         validity = assess_validity(context, credential)

@@ -11,7 +11,14 @@ from handlers.accounts.mfa import encrypt_to_newest_key
 from handlers.accounts.passwords import warn_of_expiring_password
 from handlers.accounts.rosters import follow_up_rosters
 from handlers.accounts.states import CREDENTIAL_NAMES
-from handlers.accounts.suspensions import CALENDAR_ACTOR, end_suspension, update_credential_suspensions
+from handlers.accounts.suspensions import (
+    CALENDAR_ACTOR,
+    ROLES_ACTOR,
+    end_suspension,
+    end_unneeded_suspension,
+    list_unneeded_causes,
+    update_credential_suspensions,
+)
 from handlers.accounts.validity import (
     assess_validity,
     compute_day_after,
@@ -23,7 +30,7 @@ from handlers.program.expiration_limits import is_implausible
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.sweeps import ChoreSweep, change, daily, every
 from store.accounts import accounts, credentials, entry_links, license_holds, logins, reset_links, sessions, suspensions
-from store.accounts.credentials import CredentialHolder, HeldCredential
+from store.accounts.credentials import UNDATED, CredentialHolder, HeldCredential, Kind
 from store.operations import sweep_runs
 
 _LIST_COMPLETE_AFTER = timedelta(minutes=10)
@@ -83,6 +90,28 @@ async def credential_expiry(context: Context) -> AsyncIterator[None]:
         yield
     async for _ in _judge_pending_rows(context):
         yield
+    # This comes last, so that an account whose role needs another credential instead is not reinstated in between.
+    async for _ in _end_unneeded_suspensions(context):
+        yield
+
+
+async def _end_unneeded_suspensions(context: Context) -> AsyncIterator[None]:
+    """End the suspensions for credentials that the roles file no longer requires."""
+    async for page in credentials.iter_recent_suspensions(context.tx, since=UNDATED):
+        for suspension in page:
+            account = await accounts.get(context.tx, suspension.account_id)
+            assert account is not None  # accounts are never deleted
+            if kind := list_unneeded_causes(context, account).get(suspension.cause):
+                await change(context, partial(_end_if_unneeded, account_id=account.account_id, kind=kind))
+        yield
+
+
+async def _end_if_unneeded(context: Context, account_id: str, kind: Kind) -> None:
+    account = await accounts.get_for_update(context.tx, account_id)
+    if (
+        account is not None and kind in list_unneeded_causes(context, account).values()
+    ):  # It may have a new role by now.
+        await end_unneeded_suspension(context, account, kind, actor=ROLES_ACTOR)
 
 
 async def _suspend_or_hold(context: Context, expirations: Sequence[HeldCredential]) -> AsyncIterator[None]:

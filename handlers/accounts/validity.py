@@ -6,13 +6,14 @@ renewed on February 20. From March 1 on, that registration is *unconfirmed*, whi
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import date, datetime, timedelta
 from typing import Final, Literal
 
 from pydantic import JsonValue
 
 from handlers.accounts.states import compute_lapse_date
-from handlers.context import Context
+from handlers.context import Context, HandlerContext
 from messages.credential import IN_RENEWAL
 from store.accounts.credentials import UNDATED, CredentialHolder, CredentialStatus, HeldCredential, Source
 
@@ -47,7 +48,10 @@ def build_listed_status(
     context: Context, number: str, status: str, *, expires_on: date | None, as_of: datetime | None
 ) -> CredentialStatus:
     """Return the status of a CSP registration in a license list. A list with a future date counts as undated."""
-    if as_of is None or not UNDATED < as_of < context.policy.day_begins(context.today + _DAY):
+    # A list that is retried or replayed must not become newer than what was reported in the meantime.
+    received_at = context.received_at if isinstance(context, HandlerContext) else context.now
+    received_on = context.policy.local_date(received_at)
+    if as_of is None or not UNDATED < as_of < context.policy.day_begins(received_on + _DAY):
         as_of = UNDATED
     listed_on = None if as_of == UNDATED else context.policy.local_date(as_of)
     if expires_on is not None and status in ACTIVE_STATUSES:
@@ -55,10 +59,16 @@ def build_listed_status(
     elif status in ACTIVE_STATUSES:
         lapses_on = date.max
     else:
-        lapses_on = compute_lapse_date(status, expires_on, reported_on=listed_on or context.today)
-    return CredentialStatus(
-        "csp", number, status, lapses_on, min(as_of, context.now), source="list", listed_on=listed_on
+        lapses_on = compute_lapse_date(status, expires_on, reported_on=listed_on or received_on)
+    listed = CredentialStatus(
+        "csp", number, status, lapses_on, min(as_of, received_at), source="list", listed_on=listed_on
     )
+    return add_expiration(listed, expires_on and compute_day_after(expires_on))
+
+
+def add_expiration(status: CredentialStatus, expiration: date | None) -> CredentialStatus:
+    """Return a status that has this expiration, unless it has one already."""
+    return status if status.expiration else replace(status, term_ends_on=expiration)
 
 
 def describe_license_list(credential: HeldCredential | CredentialHolder) -> dict[str, JsonValue]:

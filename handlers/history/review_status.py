@@ -12,6 +12,7 @@ from handlers.history.permission import Asker
 from handlers.history.required import find_own_namesakes, has_due_review, load_running_treatments
 from handlers.patients.search import Search
 from handlers.reviews.treatments import apply_reviews
+from handlers.rights.users import can_have_delegates
 from messages.history import Period
 from messages.history_report import OtherDueReview, ReviewStatus
 from store.accounts import delegates
@@ -93,6 +94,8 @@ async def _find_other_due_reviews(
     due = []
     for link in links:
         if link.state != "approved" or not link.is_supervisor_active or link.supervisor_id == asker.on_behalf_of:
+            continue
+        if not await can_have_delegates(context, link.supervisor_id):
             continue
         numbers = await reviews.load_prescriber_numbers(context.tx, link.supervisor_id)
         for shared_id in sorted(shared_ids):

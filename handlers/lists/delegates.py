@@ -28,7 +28,7 @@ async def delegates(context: AnyContext, rows: Sequence[Row]) -> Sequence[Delega
             **_describe_both_people(row),
             registration=row["delegate_state"] == "applicant",
             delegate_standing=_public_state(row["delegate_state"]),
-            supervisor_standing=_public_state(row["supervisor_state"]),
+            supervisor_standing=_describe_supervisor_state(context, row),
             delegate_employer=row["facility"] or Applicant.model_validate_json(row["applicant"]).employer_name,
             roster_due_on=due_on if row["state"] == "approved" else None,
         )
@@ -47,6 +47,13 @@ def _describe_both_people(row: Row) -> dict[str, LinkedPerson]:
         side: LinkedPerson(id=row[f"{side}_id"], name=row[f"{side}_name"], email=row[f"{side}_email"])
         for side in ("delegate", "supervisor")
     }
+
+
+def _describe_supervisor_state(context: AnyContext, row: Row) -> str:
+    """Return the supervisor's public state. A role that may not have delegates pauses the link, as a suspension does."""
+    state = _public_state(row["supervisor_state"])
+    is_paused = state == "active" and not context.programme.roles.named(row["supervisor_role"]).delegates
+    return "suspended" if is_paused else state
 
 
 def _public_state(state: str) -> str:

@@ -96,7 +96,7 @@ def _describe_absence(registration: AccountRegistration, policy: Policy, since: 
     if registration.as_of is None:
         return "on no license list"
     as_of = None if registration.as_of == UNDATED else policy.local_date(registration.as_of)
-    reported_on = max(filter(None, (as_of, registration.listed_on)), default=None)
+    reported_on = max(filter(None, (as_of, registration.listed_on, registration.last_listed_on)), default=None)
     if reported_on is None:
         return "on no dated license list"
     return f"on no license list since {format_date(reported_on)}" if reported_on < since else None

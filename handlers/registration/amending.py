@@ -10,8 +10,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Final
 
-from handlers.accounts.states import CREDENTIAL_NAMES
-from handlers.accounts.suspensions import CREDENTIAL_CAUSES, end_suspension, update_credential_suspensions
+from handlers.accounts.license_scopes import inherit_license_status
+from handlers.accounts.suspensions import CREDENTIAL_CAUSES, end_unneeded_suspension, update_credential_suspensions
 from handlers.accounts.validity import assess_validity
 from handlers.context import Context
 from handlers.outcomes import Refuse
@@ -98,16 +98,18 @@ async def recheck_credentials(context: Context, account_id: str, changed: Collec
     credential.
     """
     account = await lock_account(context, account_id)
-    reported_credentials = await credentials.list_for_account(context.tx, account_id)
-    await update_credential_suspensions(context, reported_credentials)
+    await inherit_license_status(context, account_id)
     required_kinds = context.programme.roles.named(account.role).credentials
+    reported_credentials = await credentials.list_for_account(context.tx, account_id)
+    await update_credential_suspensions(context, [one for one in reported_credentials if one.kind in required_kinds])
     reported_kinds = {
         credential.kind for credential in reported_credentials if assess_validity(context, credential) != "unconfirmed"
     }
-    for kind, cause in CREDENTIAL_CAUSES.items():
+    for kind in CREDENTIAL_CAUSES:
+        if kind in changed and context.seq is not None:
+            await credentials.confirm_number(context.tx, account_id, kind, context.seq)
         # A new number for which the licensing system has reported no current status counts as valid.
         has_unreported_number = kind in changed and kind not in reported_kinds
         if kind not in required_kinds or has_unreported_number:
-            reason = f"Your access no longer depends on the {CREDENTIAL_NAMES[kind]} that is no longer active."
             account = await lock_account(context, account_id)  # its state may have changed above
-            await end_suspension(context, account, cause, reason, actor=by)
+            await end_unneeded_suspension(context, account, kind, actor=by)

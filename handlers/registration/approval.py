@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Literal
 
 from handlers.accounts.delegates import notify_delegate
+from handlers.accounts.license_scopes import inherit_license_status
 from handlers.accounts.passwords import compute_password_expiry
 from handlers.accounts.suspensions import update_credential_suspensions
 from handlers.context import HandlerContext
@@ -133,6 +134,7 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
     notices.send_approval(context, registration, supervisor_names, is_limited=is_limited)
     access = "limited" if is_limited else "full"
     context.publish("account.approved", {"account_id": account_id, "role": registration.role, "access": access})
+    await inherit_license_status(context, account_id)
     # A credential may have expired while the registration waited. Then the account is suspended at once (rule 21).
     await update_credential_suspensions(context, await credentials.list_for_account(context.tx, account_id))
     return Done(brings=(f"account_id:{account_id}",))  # wakes the messages that wait for this account

@@ -9,8 +9,9 @@ from typing import Final
 from handlers.context import AnyContext, Context
 from handlers.outcomes import Defer, Refuse
 from handlers.program.roles import Role
-from store.accounts import accounts, addresses, delegates
+from store.accounts import accounts, addresses, credentials, delegates, suspensions
 from store.accounts.accounts import Account
+from store.accounts.addresses import KnownAccount
 from store.contract import Transaction
 from store.registration import agencies, registrations
 
@@ -68,13 +69,19 @@ async def resolve_actor(context: AnyContext, account_id: str, on_behalf_of: str 
         )
     # This is None unless the supervisor has approved a link to this delegate.
     linked_since = await delegates.get_approval_time(context.tx, account_id, on_behalf_of)
-    if linked_since is None:
+    if linked_since is None or not await can_have_delegates(context, on_behalf_of):
         raise Refuse(
             "not_linked",
             "This delegate is not authorized to act on behalf of this supervisor (rules 7, 23).",
             field="on_behalf_of",
         )
     return Actor(account_id, role, acts_for=on_behalf_of, linked_since=linked_since, name=name)
+
+
+async def can_have_delegates(context: Context, account_id: str) -> bool:
+    """Return whether the account's role may supervise today. Its links stay stored while it may not (rule 7)."""
+    account = await accounts.get(context.tx, account_id)
+    return account is not None and context.programme.roles.named(account.role).delegates
 
 
 async def has_full_access(tx: Transaction, account_id: str, role: Role) -> bool:
@@ -121,14 +128,27 @@ async def check_user(context: AnyContext, account_id: str, field: str) -> None:
 
 
 async def is_barred(context: Context, address: str) -> bool:
-    """Return whether the account of an email address is suspended or revoked. A deactivated account bars nobody.
+    """Return whether the account of an email address is suspended or revoked, or is deactivated but still under a ban.
 
     If an open account has the address now, only that one counts. Otherwise, all accounts that ever had it do.
     """
     all_accounts = await addresses.list_accounts(context.tx, address)
     # ``is_present`` marks the open account that has the address now.
     current_accounts = [account for account in all_accounts if account.is_present]
-    return any(account.state in ("suspended", "revoked") for account in current_accounts or all_accounts)
+    for account in current_accounts or all_accounts:
+        if await _is_banned(context, account):
+            return True
+    return False
+
+
+async def _is_banned(context: Context, account: KnownAccount) -> bool:
+    """Return whether an account bars its user. Deactivation ends no sanction and no administrator's suspension (rule 20)."""
+    if account.state != "deactivated":
+        return account.state != "active"
+    if "administrator" in await suspensions.list_causes(context.tx, account.account_id):
+        return True
+    sanctioned_kinds = await credentials.list_sanctioned_kinds(context.tx, account.account_id)
+    return any(kind in context.programme.roles.named(account.role).credentials for kind in sanctioned_kinds)
 
 
 async def check_contact(context: AnyContext, address: str, field: str) -> None:

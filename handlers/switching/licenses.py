@@ -87,6 +87,8 @@ def _describe_rejection(report: Report) -> _Warning | None:
             "csp_number",
             "has another row with the same date, which counts because it has a sanction or expires later",
         )
+    if report.verdict == "no_expiration":
+        return "expires_on", "is missing, so the expiration date on file was kept, and the account was not changed"
     if report.is_accepted or previous is None:
         return None
     is_active, was_active = row.status in ACTIVE_STATUSES, previous.status in ACTIVE_STATUSES
@@ -98,7 +100,8 @@ def _describe_rejection(report: Report) -> _Warning | None:
     cause = "because the row is undated or a more recent status is on file"
     if is_active != was_active:
         return "status", f"was not applied, {cause}. The registration remains {'active' if was_active else 'inactive'}"
-    return ("expires_on", f"was not extended, {cause}") if is_active and row.lapses_on > previous.lapses_on else None
+    is_extension = is_active and row.expiration is not None and row.lapses_on > previous.lapses_on
+    return ("expires_on", f"was not extended, {cause}") if is_extension else None
 
 
 @handles(ImportLicensesFinished)

@@ -9,11 +9,20 @@ from datetime import UTC, date, datetime
 from types import MappingProxyType
 from typing import Final, Literal
 
+from messages.credential import IN_RENEWAL
 from messages.message import normalize_address
 from messages.registration import Applicant
 from messages.values.typed import normalize_identifier
+from store.accounts import license_scopes
 from store.accounts.suspensions import Suspension
-from store.contract import Row, Transaction, Value, format_db_timestamp, parse_optional_timestamp
+from store.contract import (
+    Row,
+    Transaction,
+    Value,
+    format_db_timestamp,
+    format_optional_timestamp,
+    parse_optional_timestamp,
+)
 from store.fields import build_from_row, collect_parameters, full_name, run_with_attribute_parameters
 from store.paging import PageKey, SortColumn, paged
 
@@ -50,6 +59,31 @@ class CredentialStatus:
     source: Source = "message"
     listed_on: date | None = None
     """The date of the list or of the administrator's entry. It is None for a message and for an undated list."""
+    term_ends_on: date | None = None
+    """The first day after the last reported expiration date, if ``lapses_on`` does not show it, as after a revocation."""
+    active_as_of: datetime | None = None
+    """When a source last said that the credential is active, if that was not at ``as_of``.
+
+    It is earlier if the list's row had no status, and later if a newer row had no expiration date.
+    """
+    scope: str = ""
+    """Whose status this is, as ``license_scopes`` explains."""
+
+    @property
+    def expiration(self) -> date | None:
+        """Return the first day after the expiration date, or None if no date is known."""
+        is_shown = self.status in ("active", IN_RENEWAL) and self.lapses_on != date.max
+        return self.lapses_on if is_shown else self.term_ends_on
+
+    @property
+    def is_status_omitted(self) -> bool:
+        """Return whether the credential is only assumed to be active."""
+        return self.active_as_of is not None and self.active_as_of <= self.as_of
+
+    @property
+    def stored_kind(self) -> str:
+        """Return the value of the column ``credential``."""
+        return self.kind + self.scope
 
     @property
     def key(self) -> str:
@@ -59,7 +93,7 @@ class CredentialStatus:
     def as_row(self, seq: int) -> tuple[Value, ...]:
         """Return the values in the order of the parameters of ``credentials.put``."""
         return (
-            self.kind,
+            self.stored_kind,
             normalize_identifier(self.number),
             self.status,
             self.lapses_on.isoformat(),
@@ -80,6 +114,8 @@ class StoredStatus:
     is_on_hold: bool
     message_as_of: datetime | None
     """The time of the last message whose status a list or an administrator has replaced."""
+    seq: int = 0
+    """The message that wrote the status."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +173,7 @@ async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: 
     A status that is older than the stored one is ignored. If the message repeats a number, its last status counts. A number
     that is already stored keeps its stored spelling.
     """
-    latest = {(status.kind, status.key): status for status in statuses}
+    latest = {(status.stored_kind, status.key): status for status in statuses}
     match_keys = [key for _kind, key in latest]
     # The column ``credential`` is the ``Kind``, and ``number_key`` is the normalized number.
     for row in await tx.rows("credentials.stored_forms", match_keys=json.dumps(match_keys)):
@@ -155,27 +191,68 @@ async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: 
     for statement, rows in (("credentials.put", message_rows), ("credentials.put_listed", list_rows)):
         if rows:
             stored_count += await tx.insert_all(statement, rows)
+    for status in latest.values():
+        if status.scope:
+            await license_scopes.follow(tx, license_scopes.get_owner_id(status.scope), status.scope)
     return stored_count
 
 
-async def lock_all(tx: Transaction, kind: Kind, keys: Sequence[str]) -> dict[str, StoredStatus]:
+async def store_details(tx: Transaction, statuses: Sequence[CredentialStatus], seq: int) -> None:
+    """Store ``term_ends_on`` and ``active_as_of`` of statuses that this message has written.
+
+    They seldom change, so the statements that write a whole list leave them out.
+    """
+    rows = [
+        (
+            status.term_ends_on.isoformat() if status.term_ends_on else "",
+            format_optional_timestamp(status.active_as_of) or "",
+            status.stored_kind,
+            status.key,
+            seq,
+        )
+        for status in statuses
+    ]
+    if rows:
+        await tx.insert_all("credentials.put_details", rows)
+
+
+async def note_listed(tx: Transaction, statuses: Sequence[CredentialStatus]) -> None:
+    """Store that a list has these CSP registrations as active, and who holds them, without replacing their stored statuses."""
+    rows = [
+        (
+            status.listed_on.isoformat() if status.listed_on else "",
+            "" if status.is_status_omitted else format_db_timestamp(status.as_of),
+            status.holder_name,
+            status.holder_email,
+            normalize_address(status.holder_email),
+            status.npi,
+            status.key,
+        )
+        for status in statuses
+    ]
+    if rows:
+        await tx.insert_all("credentials.note_listed", rows)
+
+
+async def lock_all(tx: Transaction, kind: Kind, keys: Sequence[str], scope: str = "") -> dict[str, StoredStatus]:
     """Return the stored statuses by their ``match_key``, and lock them until the transaction ends."""
-    rows = await tx.rows("credentials.lock", credential=kind, match_keys=json.dumps(keys))
-    return {row["match_key"]: _read_stored_status(kind, row) for row in rows}
+    rows = await tx.rows("credentials.lock", credential=kind + scope, match_keys=json.dumps(keys))
+    return {row["match_key"]: _read_stored_status(kind, scope, row) for row in rows}
 
 
-def _read_stored_status(kind: Kind, row: Row) -> StoredStatus:
+def _read_stored_status(kind: Kind, scope: str, row: Row) -> StoredStatus:
     is_on_hold = row["hold"] != ""
-    status = build_from_row(CredentialStatus, row, kind=kind, number=row["number_key"])
+    status = build_from_row(CredentialStatus, row, kind=kind, scope=scope, number=row["number_key"])
     if is_on_hold and row["ended_sanction"]:
-        status = replace(status, status=row["ended_sanction"], lapses_on=status.listed_on or status.as_of.date())
-    return StoredStatus(status, is_on_hold, parse_optional_timestamp(row["message_as_of"] or None))
+        lapses_on = status.listed_on or status.as_of.date()
+        status = replace(status, status=row["ended_sanction"], lapses_on=lapses_on, term_ends_on=status.expiration)
+    return StoredStatus(status, is_on_hold, parse_optional_timestamp(row["message_as_of"] or None), row["seq"])
 
 
 async def overrule(tx: Transaction, sanction: CredentialStatus, seq: int) -> None:
     """Replace a stored status with a sanction from a message, although the message is older."""
     await run_with_attribute_parameters(
-        tx, "credentials.overrule", sanction, credential=sanction.kind, match_key=sanction.key, seq=seq
+        tx, "credentials.overrule", sanction, credential=sanction.stored_kind, match_key=sanction.key, seq=seq
     )
 
 
@@ -193,7 +270,9 @@ async def record_renewal(tx: Transaction, number: str, *, lapses_on: date, today
 async def csp_status(tx: Transaction, number: str) -> CredentialStatus | None:
     """Return what is known about a CSP registration, with its number as it is stored, or None."""
     row = await tx.row("credentials.csp", match_key=match_key("csp", number))
-    return None if row is None else build_from_row(CredentialStatus, row, kind="csp", number=row["number_key"])
+    return (
+        None if row is None else build_from_row(CredentialStatus, row, kind="csp", scope="", number=row["number_key"])
+    )
 
 
 async def set_number(tx: Transaction, account_id: str, kind: Kind, number: str) -> None:
@@ -201,6 +280,24 @@ async def set_number(tx: Transaction, account_id: str, kind: Kind, number: str) 
     await tx.run(
         "credentials.hold_number", account_id=account_id, credential=kind, number_key=normalize_identifier(number)
     )
+    if kind == "license":
+        await license_scopes.follow(tx, account_id, license_scopes.build_scope(account_id))
+
+
+async def confirm_number(tx: Transaction, account_id: str, kind: Kind, seq: int) -> None:
+    """Store that a message has assigned or used the account's current number."""
+    await tx.run("credentials.confirm_number", account_id=account_id, credential=kind, seq=seq)
+
+
+async def get_later_number(tx: Transaction, account_id: str, kind: Kind, seq: int) -> str | None:
+    """Return the account's number if a message that was received after this one has assigned or used it."""
+    row = await tx.row("credentials.later_number", account_id=account_id, credential=kind, seq=seq)
+    return None if row is None else str(row["number_key"])
+
+
+async def list_sanctioned_kinds(tx: Transaction, account_id: str) -> set[Kind]:
+    """Return which of an account's credentials are under a sanction."""
+    return {row["credential"] for row in await tx.rows("credentials.sanctioned", account_id=account_id)}
 
 
 async def set_numbers(tx: Transaction, account_id: str, form: Applicant) -> None:

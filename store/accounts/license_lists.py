@@ -50,6 +50,8 @@ class AccountRegistration:
     listed_on: date | None
     first_listed_on: date | None
     hold: str | None
+    last_listed_on: date | None = None
+    """The date of the last list that had the registration without its expiration date."""
 
 
 async def get_newest(tx: Transaction) -> LicenseList | None:

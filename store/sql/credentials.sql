@@ -47,21 +47,34 @@ UPDATE credentials SET status = :status, lapses_on = :lapses_on, as_of = :as_of,
     hold = '', ended_sanction = '', first_listed_on = ''
 WHERE credential = :credential AND match_key = :match_key
 
+-- name: put_details
+UPDATE credentials SET term_ends_on = :term_ends_on, active_as_of = :active_as_of
+WHERE credential = :credential AND match_key = :match_key AND seq = :seq
+
+-- name: note_listed
+-- A list has the number, but the stored status stays. A row shows that a registration was active only until it expires.
+UPDATE credentials SET last_listed_on = CASE WHEN last_listed_on < :listed_on THEN :listed_on ELSE last_listed_on END,
+    active_as_of = CASE WHEN status IN ('active', 'active_in_renewal') AND lapses_on > :listed_on
+        AND as_of < :active_as_of AND active_as_of < :active_as_of THEN :active_as_of ELSE active_as_of END,
+    holder_name = coalesce(nullif(:holder_name, ''), holder_name), holder_email = coalesce(nullif(:holder_email, ''), holder_email),
+    holder_email_key = coalesce(nullif(:holder_email_key, ''), holder_email_key), npi = coalesce(nullif(:npi, ''), npi)
+WHERE credential = 'csp' AND match_key = :match_key
+
 -- name: lock sqlite
 SELECT match_key, number_key, status, lapses_on, as_of, holder_name, holder_email, npi, source, listed_on, hold, ended_sanction,
-    message_as_of
+    message_as_of, term_ends_on, active_as_of, seq
 FROM credentials WHERE match_key IN (SELECT value FROM json_each(:match_keys)) AND (credential = :credential) IS TRUE
 
 -- name: lock postgres
 SELECT match_key, number_key, status, lapses_on, as_of, holder_name, holder_email, npi, source, listed_on, hold, ended_sanction,
-    message_as_of
+    message_as_of, term_ends_on, active_as_of, seq
 FROM credentials
 WHERE match_key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:match_keys AS jsonb)))) AND credential = :credential
 FOR UPDATE
 
 -- name: csp
-SELECT number_key, status, lapses_on, as_of, holder_name, holder_email, npi, source, listed_on FROM credentials
-WHERE credential = 'csp' AND match_key = :match_key
+SELECT number_key, status, lapses_on, as_of, holder_name, holder_email, npi, source, listed_on, term_ends_on, active_as_of
+FROM credentials WHERE credential = 'csp' AND match_key = :match_key
 
 -- name: stored_forms sqlite
 -- How the numbers with these keys were first written.
@@ -75,7 +88,21 @@ WHERE match_key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:match_keys A
 -- name: hold_number
 -- From now on, the account has the credential with this number.
 INSERT INTO held_credentials (account_id, credential, number_key) VALUES (:account_id, :credential, :number_key)
-ON CONFLICT (account_id, credential) DO UPDATE SET number_key = excluded.number_key
+ON CONFLICT (account_id, credential) DO UPDATE SET number_key = excluded.number_key,
+    scope = CASE WHEN held_credentials.number_key = excluded.number_key THEN held_credentials.scope ELSE '' END
+
+-- name: confirm_number
+UPDATE held_credentials SET seq = :seq WHERE account_id = :account_id AND credential = :credential AND seq < :seq
+
+-- name: later_number
+SELECT number_key FROM held_credentials WHERE account_id = :account_id AND credential = :credential AND seq > :seq
+
+-- name: sanctioned
+-- A row on hold has not ended its sanction yet.
+SELECT held.credential FROM held_credentials AS held
+JOIN credentials ON credentials.credential = held.credential || held.scope AND credentials.match_key = held.match_key
+WHERE held.account_id = :account_id
+    AND (status IN ('suspended', 'surrendered', 'revoked') OR (hold <> '' AND ended_sanction <> '')) IS TRUE
 
 -- name: held_number
 SELECT number_key FROM held_credentials WHERE account_id = :account_id AND credential = :credential
@@ -84,7 +111,7 @@ SELECT number_key FROM held_credentials WHERE account_id = :account_id AND crede
 -- The credentials of an account that the licensing system knows.
 SELECT held.credential, credentials.lapses_on, credentials.status, credentials.source, credentials.listed_on, credentials.hold
 FROM held_credentials AS held
-JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
+JOIN credentials ON credentials.credential = held.credential || held.scope AND credentials.match_key = held.match_key
 WHERE held.account_id = :account_id ORDER BY held.credential
 
 -- name: lapsed_unnoticed
@@ -94,7 +121,7 @@ SELECT credentials.no, credentials.lapses_on, credentials.status, credentials.so
     held.credential, credentials.hold
 FROM credentials
 JOIN held_credentials AS held
-    ON held.credential = credentials.credential AND held.match_key = credentials.match_key
+    ON held.credential || held.scope = credentials.credential AND held.match_key = credentials.match_key
 JOIN accounts ON accounts.account_id = held.account_id AND (accounts.state IN ('active', 'suspended')) IS TRUE
 WHERE credentials.lapses_on <= :today AND credentials.lapses_on >= :after_date
     AND (credentials.lapses_on > :after_date OR (credentials.lapses_on = :after_date AND (credentials.no > :after_no
@@ -109,7 +136,7 @@ SELECT credentials.no, credentials.lapses_on, credentials.status, credentials.so
     held.credential, credentials.hold
 FROM credentials
 JOIN held_credentials AS held
-    ON held.credential = credentials.credential AND held.match_key = credentials.match_key
+    ON held.credential || held.scope = credentials.credential AND held.match_key = credentials.match_key
 JOIN accounts ON accounts.account_id = held.account_id AND accounts.state IN ('active', 'suspended')
 WHERE credentials.seq = :seq
     AND (credentials.no > :after_no OR (credentials.no = :after_no AND held.account_id > :after_account))
@@ -121,7 +148,7 @@ SELECT credentials.no, held.account_id, held.credential, accounts.email, account
     accounts.last_name, credentials.source, credentials.listed_on
 FROM credentials
 JOIN held_credentials AS held
-    ON held.credential = credentials.credential AND held.match_key = credentials.match_key
+    ON held.credential || held.scope = credentials.credential AND held.match_key = credentials.match_key
 JOIN accounts ON accounts.account_id = held.account_id AND accounts.state IN ('active', 'suspended')
 WHERE credentials.lapses_on = :lapses_on
     AND (credentials.no > :after_no OR (credentials.no = :after_no AND held.account_id > :after_account))
@@ -153,7 +180,8 @@ UPDATE credentials SET invited_on = :invited_on, invitation_count = invitation_c
 WHERE credential = 'csp' AND number_key = :number_key AND invited_on <> :invited_on
 
 -- name: suspended_since
--- Accounts that were suspended since a moment because of a credential, and still are, page by page.
+-- Open accounts that were suspended since a moment because of a credential, and still are, page by page.
 SELECT no, account_id, cause FROM suspensions
 WHERE ended_at IS NULL AND cause LIKE 'credential:%' AND since_at >= :moment AND no > :after_no
+    AND (SELECT state FROM accounts WHERE accounts.account_id = suspensions.account_id) = 'suspended'
 ORDER BY no LIMIT :most

@@ -59,6 +59,7 @@ LIMIT :most) AS suspended
 -- Here and below, IS TRUE keeps the database from looking up a registration by its kind instead of its number.
 SELECT role, count(*) AS number FROM accounts
 WHERE state = 'active' AND (:since = '' OR (SELECT credentials.listed_on >= :since OR credentials.as_of >= :since
+        OR credentials.last_listed_on >= :since
     FROM held_credentials AS held
     JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
     WHERE held.account_id = accounts.account_id AND (held.credential = 'csp') IS TRUE))
@@ -66,22 +67,25 @@ GROUP BY role
 
 -- name: doubtful
 -- Active accounts whose registration nobody has reported since a day, or is in renewal, or is held.
-SELECT accounts.account_id, role, approved_at, status, lapses_on, as_of, source, listed_on, first_listed_on, hold FROM accounts
+SELECT accounts.account_id, role, approved_at, status, lapses_on, as_of, source, listed_on, first_listed_on, hold,
+    last_listed_on FROM accounts
 JOIN held_credentials AS held ON held.account_id = accounts.account_id AND (held.credential = 'csp') IS TRUE
 LEFT JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
 WHERE accounts.state = 'active' AND (coalesce(listed_on, '') < :since AND coalesce(as_of, '') < :since
-    OR status = 'active_in_renewal' OR hold = 'held')
+    AND coalesce(last_listed_on, '') < :since OR status = 'active_in_renewal' OR hold = 'held')
 ORDER BY accounts.account_id
 
 -- name: of_accounts sqlite
-SELECT accounts.account_id, role, approved_at, status, lapses_on, as_of, source, listed_on, first_listed_on, hold FROM accounts
+SELECT accounts.account_id, role, approved_at, status, lapses_on, as_of, source, listed_on, first_listed_on, hold,
+    last_listed_on FROM accounts
 JOIN held_credentials AS held ON held.account_id = accounts.account_id AND (held.credential = 'csp') IS TRUE
 LEFT JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
 WHERE accounts.account_id IN (SELECT value FROM json_each(:account_ids)) AND (accounts.state = 'active') IS TRUE
 ORDER BY accounts.account_id
 
 -- name: of_accounts postgres
-SELECT accounts.account_id, role, approved_at, status, lapses_on, as_of, source, listed_on, first_listed_on, hold FROM accounts
+SELECT accounts.account_id, role, approved_at, status, lapses_on, as_of, source, listed_on, first_listed_on, hold,
+    last_listed_on FROM accounts
 JOIN held_credentials AS held ON held.account_id = accounts.account_id AND (held.credential = 'csp') IS TRUE
 LEFT JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
 WHERE accounts.account_id = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:account_ids AS jsonb))))

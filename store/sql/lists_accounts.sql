@@ -69,7 +69,7 @@ SELECT cause, since_at, until_on FROM suspensions WHERE account_id = :account_id
 SELECT held.credential AS credential, held.number_key AS number, credentials.lapses_on, 0 AS is_further,
     credentials.status, credentials.source, credentials.listed_on, credentials.hold
 FROM held_credentials AS held
-LEFT JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
+LEFT JOIN credentials ON credentials.credential = held.credential || held.scope AND credentials.match_key = held.match_key
 WHERE held.account_id = :account_id
 UNION ALL
 SELECT 'dea', f.number_key, (SELECT lapses_on FROM credentials WHERE credential = 'dea' AND number_key = f.number_key), 1,

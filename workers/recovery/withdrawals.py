@@ -168,6 +168,9 @@ async def _close_account(entry: _Row, context: Context) -> None:
         await record_account_change(
             context, account.account_id, state, entry["ground"], entry["actor"], entry["reason"]
         )
+        await suspensions.decide_eligibility(
+            context.tx, account.account_id, state="closed", by=entry["actor"], now=context.now
+        )
         await set_account_state(context, account, state)
         context.publish(f"account.{state}", {"account_id": account.account_id})
 
@@ -188,16 +191,20 @@ async def _suspend(suspension: _Row, context: Context) -> None:
 async def _store_credential(row: _Row, context: Context) -> None:
     if await journal.has_credential_status(context.tx, row):
         return
+    kind = row["credential"].partition(":")[0]
     status = CredentialStatus(
-        kind=row["credential"],
+        kind=kind,
+        scope=row["credential"].removeprefix(kind),
         number=row["number_key"],
         status=row["status"],
         lapses_on=date.fromisoformat(row["lapses_on"]),
         as_of=parse_timestamp(row["as_of"]),
         source=row["source"],
         listed_on=_parse_optional_date(row["listed_on"]),
+        term_ends_on=_parse_optional_date(row.get("term_ends_on")),  # Rows from release 0.8.0 lack that column.
     )
     await credentials.store_all(context.tx, [status], _NO_MESSAGE_SEQ)
+    await credentials.store_details(context.tx, [status], _NO_MESSAGE_SEQ)
 
 
 async def _end_link(link: _Row, context: Context) -> None:

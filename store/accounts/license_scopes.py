@@ -1,0 +1,47 @@
+"""Store whose status a professional license has, because different boards issue the same numbers (rule 21).
+
+A *scope* is empty for the status that all holders of a number share. A status that was reported for one account or
+registration has a colon and that ID as its scope. A ``key`` is the ``credentials.match_key`` of a license number.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from store.contract import Transaction
+from store.fields import build_from_row
+
+
+@dataclass(frozen=True, slots=True)
+class LicenseHolder:
+    """An account that has a license number, in any state."""
+
+    account_id: str
+    state: str
+    scope: str
+
+
+def build_scope(account_id: str) -> str:
+    """Return the scope of an account's own status."""
+    return f":{account_id}"
+
+
+def get_owner_id(scope: str) -> str:
+    """Return the ID of the account or registration for which a status was reported."""
+    return scope.removeprefix(":")
+
+
+async def load_statuses(tx: Transaction, key: str) -> dict[str, str]:
+    """Return the statuses that were reported for single holders of a number, by scope and the newest first."""
+    rows = await tx.rows("license_scopes.list", match_key=key)
+    return {row["credential"].removeprefix("license"): row["status"] for row in rows}
+
+
+async def list_holders(tx: Transaction, key: str) -> list[LicenseHolder]:
+    """Return the accounts that have a license number."""
+    return [build_from_row(LicenseHolder, row) for row in await tx.rows("license_scopes.holders", match_key=key)]
+
+
+async def follow(tx: Transaction, account_id: str, scope: str) -> None:
+    """Give an account the status in this scope instead of the shared one. Do nothing if its number has none there."""
+    await tx.run("license_scopes.follow", account_id=account_id, scope=scope)
