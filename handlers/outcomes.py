@@ -41,6 +41,8 @@ class Refuse(Exception):
     effect: a failed login is counted (rule 37), and a refused query is recorded (rule 24)."""
     result: Mapping[str, JsonValue] | None = None
     """Additional machine-readable values for the reply."""
+    superseded_by: int | None = None
+    """The inbox number of a later message that the handler itself has found to take precedence."""
 
 
 @dataclass

@@ -64,11 +64,12 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
     if is_accepted and message.account_id is None and "" not in reach.scopes:
         await store_reports(context, [status])  # The next holder of the number starts from this status.
     if not is_accepted and not is_new_number and not await _repeats_main_number(context, reports[0]):
-        raise Refuse("superseded", _SUPERSEDED_TEXT, field="as_of")
+        raise Refuse("superseded", _SUPERSEDED_TEXT, field="as_of", superseded_by=reports[0].overtaken_by)
 
     changed_count = 0
     if account is not None:
-        await _update_main_number(context, account.account_id, status, is_new=is_new_number)
+        if is_new_number:
+            await _set_main_number(context, account.account_id, status)
         held_credentials = await credentials.list_for_account(context.tx, account.account_id)
         changed_count += await update_credential_suspensions(context, held_credentials)
     changed_count += await _apply_changed_statuses(context)
@@ -125,39 +126,20 @@ async def _is_main_number(context: AnyContext, account_id: str, status: Credenti
 async def _check_new_number(
     context: HandlerContext[CredentialChanged], account_id: str, status: CredentialStatus
 ) -> bool:
-    """Return whether the message gives the account another main number.
-
-    Raises:
-        Refuse: The number is another account's, or a message that was received later has settled the account's number. The
-            end of a credential is stored anyway in the second case.
-    """
+    """Return whether the message gives the account another main number. Refuse another account's DEA number."""
     if await _is_main_number(context, account_id, status):
         return False
     if status.kind == "dea":
         await check_numbers_unused(context.tx, account_id, [status.number], field="number")
-    if await _remains_additional_number(context, status):
-        return False
-    if await credentials.get_later_number(context.tx, account_id, status.kind, context.seq) is None:
-        return True
-    if status.status == "active":
-        raise Refuse("superseded", "A more recent message has another number for this account.", field="number")
-    return False
+    return not await _remains_additional_number(context, status)
 
 
 async def _repeats_main_number(context: HandlerContext[CredentialChanged], report: Report) -> bool:
     """Return whether the message assigns the number that the account has. That is accepted even with an old status."""
     message = context.message
-    if message.account_id is None or message.number is None or report.is_overtaken:
+    if message.account_id is None or message.number is None or report.overtaken_by is not None:
         return False
     return await _is_main_number(context, message.account_id, report.status)
-
-
-async def _update_main_number(context: AnyContext, account_id: str, status: CredentialStatus, *, is_new: bool) -> None:
-    """Assign a new number, and keep messages that were received earlier from assigning another one."""
-    if is_new:
-        await _set_main_number(context, account_id, status)
-    if await _is_main_number(context, account_id, status):
-        await credentials.confirm_number(context.tx, account_id, status.kind, context.seq)
 
 
 async def _set_main_number(context: AnyContext, account_id: str, status: CredentialStatus) -> None:

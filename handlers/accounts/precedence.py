@@ -35,8 +35,8 @@ class Report:
     verdict: _Verdict
     previous: CredentialStatus | None
     """The status that was on file."""
-    is_overtaken: bool = False
-    """Whether that status was received after this one, which was retried, replayed or woken."""
+    overtaken_by: int | None = None
+    """The inbox number of that status, if it was received after this one, which was retried, replayed or woken."""
 
     @property
     def is_accepted(self) -> bool:
@@ -56,11 +56,11 @@ async def store_reports(context: AnyContext, statuses: Sequence[CredentialStatus
     for key, positions in positions_by_key.items():
         stored = stored_by_key.get(key)
         previous = stored.status if stored else None
-        is_overtaken = stored is not None and stored.seq > context.seq
+        overtaken_by = stored.seq if stored and stored.seq > context.seq else None
         rows = [statuses[position] for position in positions]
-        winner, verdicts = _choose(rows, stored, context.today, is_overtaken=is_overtaken)
+        winner, verdicts = _choose(rows, stored, context.today, is_overtaken=overtaken_by is not None)
         for position, verdict in zip(positions, verdicts, strict=True):
-            reports[position] = Report(statuses[position], verdict, previous, is_overtaken)
+            reports[position] = Report(statuses[position], verdict, previous, overtaken_by)
         if winner is None:
             continue
         winner = replace(winner, scope=rows[0].scope)

@@ -69,6 +69,8 @@ async def _find_renewable_number(context: HandlerContext[AccountRenewalRecorded]
         raise Refuse("credential_revoked", text, field="account_id")
     # A list replaces a recorded renewal only if it is from a later day.
     is_replacement = stored.source != "list" or (stored.listed_on or date.min) > context.received_on
-    if stored_by_key[key].seq > context.seq and is_replacement:
-        raise Refuse("superseded", "A more recent status is already on file for this registration.", field="expires_on")
+    stored_seq = stored_by_key[key].seq
+    if stored_seq > context.seq and is_replacement:
+        text = "A more recent status is already on file for this registration."
+        raise Refuse("superseded", text, field="expires_on", superseded_by=stored_seq)
     return stored.number

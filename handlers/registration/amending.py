@@ -106,8 +106,6 @@ async def recheck_credentials(context: Context, account_id: str, changed: Collec
         credential.kind for credential in reported_credentials if assess_validity(context, credential) != "unconfirmed"
     }
     for kind in CREDENTIAL_CAUSES:
-        if kind in changed and context.seq is not None:
-            await credentials.confirm_number(context.tx, account_id, kind, context.seq)
         # A new number for which the licensing system has reported no current status counts as valid.
         has_unreported_number = kind in changed and kind not in reported_kinds
         if kind not in required_kinds or has_unreported_number:

@@ -284,17 +284,6 @@ async def set_number(tx: Transaction, account_id: str, kind: Kind, number: str) 
         await license_scopes.follow(tx, account_id, license_scopes.build_scope(account_id))
 
 
-async def confirm_number(tx: Transaction, account_id: str, kind: Kind, seq: int) -> None:
-    """Store that a message has assigned or used the account's current number."""
-    await tx.run("credentials.confirm_number", account_id=account_id, credential=kind, seq=seq)
-
-
-async def get_later_number(tx: Transaction, account_id: str, kind: Kind, seq: int) -> str | None:
-    """Return the account's number if a message that was received after this one has assigned or used it."""
-    row = await tx.row("credentials.later_number", account_id=account_id, credential=kind, seq=seq)
-    return None if row is None else str(row["number_key"])
-
-
 async def list_sanctioned_kinds(tx: Transaction, account_id: str) -> set[Kind]:
     """Return which of an account's credentials are under a sanction."""
     return {row["credential"] for row in await tx.rows("credentials.sanctioned", account_id=account_id)}

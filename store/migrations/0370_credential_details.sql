@@ -8,7 +8,5 @@ UPDATE credentials SET term_ends_on = lapses_on WHERE status NOT IN ('active', '
     AND lapses_on < CASE WHEN source = 'message' THEN substr(as_of, 1, 10) WHEN first_listed_on = '' THEN listed_on
         ELSE first_listed_on END;
 
--- The status of a held credential is in the row of credentials whose kind is credential || scope. seq is the last message that
--- assigned or used the number.
+-- The status of a held credential is in the row of credentials whose kind is credential || scope.
 ALTER TABLE held_credentials ADD COLUMN scope TEXT NOT NULL DEFAULT '';
-ALTER TABLE held_credentials ADD COLUMN seq BIGINT NOT NULL DEFAULT 0;

@@ -91,12 +91,6 @@ INSERT INTO held_credentials (account_id, credential, number_key) VALUES (:accou
 ON CONFLICT (account_id, credential) DO UPDATE SET number_key = excluded.number_key,
     scope = CASE WHEN held_credentials.number_key = excluded.number_key THEN held_credentials.scope ELSE '' END
 
--- name: confirm_number
-UPDATE held_credentials SET seq = :seq WHERE account_id = :account_id AND credential = :credential AND seq < :seq
-
--- name: later_number
-SELECT number_key FROM held_credentials WHERE account_id = :account_id AND credential = :credential AND seq > :seq
-
 -- name: sanctioned
 -- A row on hold has not ended its sanction yet.
 SELECT held.credential FROM held_credentials AS held

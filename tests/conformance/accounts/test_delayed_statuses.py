@@ -14,6 +14,7 @@ from messages.import_ import ImportLicenses
 from store.messaging import inbox
 from tests.helpers.account_life import causes
 from tests.helpers.contexts import handler_context
+from tests.helpers.databases import rows
 from tests.helpers.license_lists import RENEWED, evening, licenses, open_state, suspended
 from tests.unit.handlers.bench import decision
 
@@ -36,13 +37,12 @@ def license_list(dated, status):
     return ImportLicenses(rows=tuple(licenses(["KIM"], dated, status)))
 
 
-async def overtake(bench, delayed, *later_messages, pause=LATER):
-    """Receive one message, and handle it only after the others. Return its outcome."""
+async def overtake(bench, delayed, later, *, pause=LATER):
+    """Receive one message, and handle it only after a later one. Return its outcome."""
     envelope, received_at = Envelope("delayed", delayed.kind, "portal", b""), bench.now
     (seq,) = (await bench.store.write(lambda tx: inbox.claim_all(tx, [envelope], received_at))).values()
-    for message in later_messages:
-        bench.now += pause
-        assert isinstance(await bench.send(message), Done)
+    bench.now += pause
+    assert isinstance(await bench.send(later), Done)
 
     async def handle(tx):
         context = handler_context(tx, envelope, delayed, bench.programme, seq=seq, now=bench.now + LATER)
@@ -62,11 +62,12 @@ async def overtake(bench, delayed, *later_messages, pause=LATER):
         (csp("lapsed"), RENEWAL, False),
         (RENEWAL, csp("lapsed"), True),
         (RENEWAL, license_list(9, "lapsed"), True),
-        (csp("active", account_id="KIM", number="OLD"), csp("revoked", account_id="KIM"), True),
     ],
 )
 async def test_a_delayed_status_is_superseded(bench, delayed, later, is_suspended):
-    assert (await overtake(bench, delayed, later)).code == "superseded"
+    refusal = await overtake(bench, delayed, later)
+    ((later_seq,),) = await rows(bench.store, "SELECT max(seq) FROM inbox")
+    assert (refusal.code, refusal.superseded_by) == ("superseded", later_seq)
     assert bool(await suspended(bench)) == is_suspended
 
 
@@ -82,7 +83,6 @@ async def test_statuses_that_arrived_together_keep_their_order(bench):
         (csp("revoked"), csp("active", number="OTHER"), True),
         (csp("active"), license_list(-1, "lapsed"), False),
         (RENEWAL, license_list(-1, "lapsed"), False),
-        (csp("revoked", account_id="KIM"), csp("active", account_id="KIM", number="NEW"), False),
         (license_list(None, "active"), license_list(None, "lapsed"), True),
         (license_list(10, "active"), license_list(9, "revoked"), True),
     ],
