@@ -247,6 +247,21 @@ async def test_a_lost_sanction_or_end_of_a_link_takes_effect_unless_it_was_resto
     await assert_intact(standby)
 
 
+async def test_a_lost_sanction_of_a_shared_license_number_suspends_only_its_holder(primary):
+    shared = {"credential": "license", "number": "012345"}
+    for name in ("kim", "sam"):
+        await open_account(primary.store, name)
+        await accept(primary, "credential.changed", name, account_id=name, status="active", **shared)
+    standby = await primary.standby()
+    await accept(primary, "credential.changed", "revoke", account_id="kim", status="revoked", **shared)
+    await accept(standby, "account.profile_changed", "profile", account_id="kim", phone="860-555-0100")
+
+    await recover_in_process(standby)
+
+    assert await list_dead_letters(standby) == ["revoke"]
+    assert await standby.column("SELECT account_id FROM accounts WHERE state = 'suspended'") == ["kim"]
+
+
 async def test_a_lost_list_that_was_on_hold_suspends_nobody(primary):
     names = [f"doctor{number}" for number in range(10)]
     for number, name in enumerate(names):
