@@ -5,11 +5,13 @@ from dataclasses import replace
 import pytest
 
 from handlers.context import Context
+from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done, Refuse
 from handlers.program.roles import load_roles
 from handlers.rights.users import is_barred, resolve_actor
 from messages.account import AccountDeactivated, AccountReinstated
 from messages.credential import CredentialChanged
+from messages.list import ListPage, ListRequested
 from tests.helpers.account_life import LAPSED, ROBIN, account, csp, listed, suspension
 from tests.helpers.license_lists import add_accounts, day, evening, open_state, suspended
 from tests.helpers.vendor import account as imported
@@ -152,6 +154,10 @@ async def test_a_delegate_acts_only_while_the_supervisors_role_may_have_delegate
     set_roles("[profile.prescriber]\ndelegates = false")
     with pytest.raises(Refuse, match="not_linked"):
         await ask(bench, resolve_actor, "DEL", "REG-1", field="requester")
+    key = make_key()
+    reply = await bench.send(ListRequested(list="delegates", reader="DEL", answer_key=public_part(key)))
+    (link,) = ListPage.model_validate_json(open_sealed(reply.result["sealed"], key)).items
+    assert link.supervisor_standing == "suspended"
     assert await bench.sweep(day(200), "delegate_roster") == []
     set_roles("")
     assert (await ask(bench, resolve_actor, "DEL", "REG-1", field="requester")).acts_for == "REG-1"
