@@ -12,7 +12,7 @@ from handlers.outcomes import Refuse
 from handlers.program.roles import History
 from handlers.rights.users import Actor, has_full_access, require_active_account, resolve_actor
 from store.accounts import accounts
-from store.history import approvals, requests
+from store.history import approvals, requests, role_changes
 from store.reviews import reviews
 
 
@@ -102,6 +102,10 @@ async def check_earlier_request(context: AnyContext, account_id: str, request_id
         # A delegate still needs the link to the supervisor. A supervisor who reads a delegate's request acts for nobody.
         supervisor_id = request.on_behalf_of if account_id == request.requester_id else ""
         actor, report_access = await load_report_reader(context, account_id, supervisor_id or None)
+        is_law_enforcement = not {request.audience, report_access}.isdisjoint(("investigator", "examiner"))
+        if is_law_enforcement and await role_changes.has_changed_since(context.tx, account_id, request_id):
+            text = "Your access to this request ended when your role changed. Please submit a new request (rule 97)."
+            raise Refuse("not_approved", text, field="request_id")
         await check_open_case(context, actor, report_access, request.case_number)
         if request.state == "denied" and request.answered_at is not None:
             raise Refuse("not_approved", "The approval of this request was taken back (rule 97).", field="request_id")

@@ -46,6 +46,7 @@ async def _import_batch(context: HandlerContext[ImportLicenses]) -> Done:
     stored_count = sum(report.verdict == "stored" for report in reports)
     older_count = sum(report.verdict == "older" for report in reports)
     tally = Tally(stored=stored_count, repeated=len(rows) - stored_count, older=older_count)
+    tally.superseded = sum(not report.is_accepted for report in reports)
     for position, (row, report) in enumerate(zip(rows, reports, strict=True)):
         for dropped_cell in map(build_dropped_cell_warning, list_dropped_cells(row)):
             tally.warn(position, dropped_cell.field, dropped_cell.text)

@@ -63,6 +63,7 @@ async def test_a_row_that_disagrees_with_its_account_says_so_and_changes_nothing
 async def test_a_repeated_list_undoes_no_sanction_and_repeated_accounts_report_it(clinic):
     await clinic.imports_table("licenses", holder("DOC", "revoked"))
     assert await clinic.imports_table("licenses", holder("DOC")) == (["status"], [])
+    assert clinic.counts == {"repeated": 1, "superseded": 1}
     table = [account("DOC"), *(account(name, DELEGATE) for name in "ABC")]
     assert await clinic.imports_table("accounts", *table) == (["state"], [])
     assert clinic.counts == {"repeated": 4, "superseded": 1}

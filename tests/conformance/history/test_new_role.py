@@ -1,0 +1,139 @@
+"""Rule 97: a new role or agency ends the access of law enforcement to its earlier requests."""
+
+from datetime import date, timedelta
+from itertools import count
+
+import pytest
+
+from handlers.outcomes import DONE
+from messages.account import AccountChangeDecided, AccountRoleRequested
+from messages.history import HistoryReportCollected, HistoryReportReopened, HistoryRequestDecided, HistoryRequestsListed
+from messages.registration import Applicant
+from messages.review import ReviewCaseOpened
+from store.registration import agencies
+from tests.helpers.databases import change
+from tests.helpers.histories import a_key
+from tests.helpers.people import OFFICER, open_account
+from tests.unit.handlers.bench import DOCUMENTS, agency_list, document_judged, document_received
+
+ROBIN = ("Robin", "Example", "1980-01-31")
+EXAMINER = "Medical Examiner"
+BY = {"administrator": "jo@example.org"}
+CHANGE_NUMBERS = count(1)
+
+
+@pytest.fixture
+async def office(office):
+    await open_account(office.store, "JO", "Admin")
+    await office.fills(*ROBIN)
+    return office
+
+
+async def hire(office, role, name="KIM"):
+    await open_account(office.store, name, role)
+    await office.store.write(
+        lambda tx: agencies.record_training(tx, name, trained_on=office.now.date(), by="a@example.org", now=office.now)
+    )
+    await office.send(ReviewCaseOpened(account_id=name, case_number="C-1"))
+
+
+async def change_role(office, role, decision="approve"):
+    """Request a role at another agency, and decide on it. The clock stands still, so that only the order counts."""
+    roster = agency_list("kim@example.org", agency="Other Agency", sent_on=office.now.date())
+    await office.send(roster.model_copy(update=BY))
+    form = Applicant(
+        first_name="Sam", last_name="Sample KIM", date_of_birth=date(1980, 1, 31), phone="860-555-0100", badge_number="1",
+        agency_name="Other Agency", license_number="L.1", employer_name="Clinic", employer_address="1 Main St",
+    )  # fmt: skip
+    ids = {"account_id": "KIM", "change_id": f"R-{next(CHANGE_NUMBERS)}"}
+    assert await office.send(AccountRoleRequested(role=role, applicant=form, **ids)) == DONE
+    for document in DOCUMENTS:
+        await office.send(document_received("KIM", document))
+        await office.send(document_judged("KIM", document, **BY))
+    assert await office.send(AccountChangeDecided(decision=decision, reason="Checked.", **ids, **BY)) == DONE
+    await office.send(ReviewCaseOpened(account_id="KIM", case_number="C-1"))
+
+
+async def get_approval(office, request_id):
+    await office.defer("KIM", *ROBIN, request_id=request_id, case_number="C-1")
+    assert await office.send(HistoryRequestDecided(request_id=request_id, decision="approve", **BY)) == DONE
+
+
+async def get_report(office, role, request_id):
+    if office.programme.roles.named(role).history == "investigator":
+        await get_approval(office, request_id)
+        answer = await office.open(HistoryReportCollected, requester="KIM", request_id=request_id)
+    else:
+        died = {"date_of_death": office.now.date()} if role == EXAMINER else {}
+        answer = await office.ask("KIM", *ROBIN, request_id=request_id, case_number="C-1", **died)
+    assert answer.report.fills
+
+
+async def reopen(office, request_id, requester="KIM"):
+    """Return the code of the refusal, or None."""
+    message = HistoryReportReopened(requester=requester, request_id=request_id, reason="Court.", answer_key=a_key())
+    return (await office.send(message)).code
+
+
+async def describe(office, request_id):
+    (request,) = (await office.open(HistoryRequestsListed, requester="KIM", only=request_id)).requests
+    return request
+
+
+@pytest.mark.parametrize(
+    "roles",
+    [
+        (EXAMINER, OFFICER),
+        (OFFICER, "FBI"),
+        (OFFICER, "Pharmacist"),
+        ("Pharmacist", OFFICER),
+        (EXAMINER, OFFICER, EXAMINER),
+    ],
+    ids=" to ".join,
+)
+async def test_earlier_reports_close_and_later_ones_open(office, roles):
+    await hire(office, roles[0])
+    await get_report(office, roles[0], "EARLIER")
+    assert await reopen(office, "EARLIER") is None
+    for role in roles[1:]:
+        await change_role(office, role)
+    await get_report(office, roles[-1], "LATER")
+    assert (await reopen(office, "EARLIER"), await reopen(office, "LATER")) == ("not_approved", None)
+    assert not (await describe(office, "EARLIER")).report_ids
+    assert await reopen(office, "EARLIER", requester="JO") is None
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "decision"), [("VA Dispenser", "Pharmacist", "approve"), (OFFICER, "FBI", "reject")]
+)
+async def test_a_clinician_s_new_role_and_a_rejected_request_end_nothing(office, old, new, decision):
+    await hire(office, old)
+    await get_report(office, old, "EARLIER")
+    await change_role(office, new, decision)
+    assert await reopen(office, "EARLIER") is None
+
+
+async def test_the_user_s_open_requests_end_and_those_of_colleagues_stay(office):
+    await hire(office, OFFICER)
+    await hire(office, OFFICER, "LEE")
+    await get_approval(office, "APPROVED")
+    await office.defer("KIM", *ROBIN, request_id="PENDING", case_number="C-1")
+    await office.defer("LEE", *ROBIN, request_id="COLLEAGUE", case_number="C-1")
+    await change_role(office, "FBI")
+    for request_id in ("APPROVED", "PENDING"):
+        collection = HistoryReportCollected(requester="KIM", request_id=request_id, answer_key=a_key())
+        assert (await office.send(collection)).code == "not_approved"
+        assert (await describe(office, request_id)).state == "denied"
+    waiting = await office.open(HistoryRequestsListed, requester="JO", is_waiting=True)
+    assert [request.request_id for request in waiting.requests] == ["COLLEAGUE"]
+
+
+async def test_a_role_that_an_earlier_release_approved_counts_by_its_time(office):
+    await hire(office, EXAMINER)
+    await get_report(office, EXAMINER, "EARLIER")
+    office.now += timedelta(minutes=1)
+    await change_role(office, OFFICER)
+    await change(office.store, "UPDATE change_requests SET decided_seq = NULL")
+    office.now += timedelta(minutes=1)
+    await get_report(office, OFFICER, "LATER")
+    assert (await reopen(office, "EARLIER"), await reopen(office, "LATER")) == ("not_approved", None)
