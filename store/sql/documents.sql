@@ -19,13 +19,13 @@ WHERE registration_id = :registration_id AND state = 'accepted' AND document <> 
 UPDATE registration_documents SET added_by = :added_by WHERE registration_id = :registration_id AND document_id = :document_id
 
 -- name: latest
--- Rule 4: Only the last document of each type counts.
+-- Rule 4: Only the last document of each type counts. A replayed one is stored after documents that were received later.
 SELECT document, document_id, state, lacks FROM registration_documents
-WHERE registration_id = :registration_id AND no IN (
-    SELECT max(no) FROM registration_documents WHERE registration_id = :registration_id GROUP BY document
+WHERE registration_id = :registration_id AND (document, seq) IN (
+    SELECT document, max(seq) FROM registration_documents WHERE registration_id = :registration_id GROUP BY document
 )
 
 -- name: listed
 -- All documents of a registration, oldest first.
 SELECT document_id, document, media_type, size_bytes, sha256, location, state, lacks, received_at, added_by
-FROM registration_documents WHERE registration_id = :registration_id ORDER BY no
+FROM registration_documents WHERE registration_id = :registration_id ORDER BY seq, no

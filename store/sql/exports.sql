@@ -22,7 +22,7 @@ SELECT cause, until_on FROM suspensions WHERE account_id = :account_id AND ended
 
 -- name: documents
 SELECT document, location, media_type, size_bytes, sha256 FROM registration_documents
-WHERE registration_id = :account_id AND state = 'accepted' ORDER BY no
+WHERE registration_id = :account_id AND state = 'accepted' ORDER BY seq, no
 
 -- name: delegates
 -- A delegate whose registration is still open has no account yet.

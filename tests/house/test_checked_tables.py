@@ -16,7 +16,7 @@ UNCHECKED = {
     "only a migration adds rows": "attempt_log_start audit_heads earlier_messages journal_comparison journal_coverage "
     "journal_head oldest_release projections",
     "the statement that adds rows computes their values, so the audit trail has no hashes of them": "dispenser_days "
-    "interval_runs invitations submission_pharmacies",
+    "decisions interval_runs invitations submission_pharmacies",
     "a recovery does not restore it": "troubles",
 }
 """The tables that the integrity check does not compare with the audit trail, by reason."""

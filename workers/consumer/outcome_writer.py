@@ -12,9 +12,10 @@ from datetime import datetime
 from itertools import groupby
 from typing import Any, Literal, assert_never
 
-from handlers.context import HandlerContext, Programme
+from handlers.context import AnyContext, HandlerContext, Programme
 from handlers.outcomes import DONE, Defer, Done, Outcome, Refuse
-from handlers.registry import ReplyPolicy, handlers
+from handlers.registry import Handler, ReplyPolicy, handlers
+from handlers.replays.ordering import handle_in_order_of_receipt, needs_ordering
 from handlers.rights import repeats
 from handlers.secrets.stored_bodies import seal_body, shorten_body
 from messages.answer import ANSWER_KIND, Answer
@@ -186,7 +187,7 @@ class OutcomeWriter:
         contexts = [
             self._build_context(seq, item, recorder) for (seq, item), recorder in zip(messages, recorders, strict=True)
         ]
-        outcomes = await handler.handle_all(contexts)
+        outcomes = await self._call_handler(handler, contexts)
         has_shared_entry = handler.is_bulk and len(messages) > 1
         for (seq, item), context, outcome, recorder in zip(messages, contexts, outcomes, recorders, strict=True):
             changes = [] if has_shared_entry else list(recorder.changes)
@@ -198,6 +199,18 @@ class OutcomeWriter:
             self._audit_entries.append(
                 audit.AuditEntry(actor="pmp", act=kind, outcome="done", changes=bulk_recorder.changes)
             )
+
+    async def _call_handler(self, handler: Handler, contexts: Sequence[AnyContext]) -> list[Outcome]:
+        """Return the outcome of each message. One that has waited or failed undoes no later decision."""
+        if not await needs_ordering(self.tx, handler.kind):
+            return await handler.handle_all(contexts)
+        is_late = not self.attempt.source.is_first_outcome
+        outcomes = []
+        for context in contexts:
+            outcome, later_decisions = await handle_in_order_of_receipt(self.tx, handler, context, is_late=is_late)
+            outcomes.append(outcome)
+            self.summary.superseded_by += later_decisions
+        return outcomes
 
     def _build_context(self, seq: int, item: PreparedMessage, tx: Transaction) -> HandlerContext[Any, Any]:
         return HandlerContext(
@@ -311,7 +324,8 @@ class OutcomeWriter:
         handler = handlers().get(envelope.kind)  # The kind of an old message may no longer exist.
         policy = ReplyPolicy.stored() if handler is None else handler.reply
         has_result = outcome.result is not None
-        if has_result and not policy.is_read_only:
+        is_partial = outcome.status == "partly_accepted"
+        if (has_result or is_partial) and not policy.is_read_only:
             reply = answers.accepted(envelope, outcome)
             self._answers[seq] = reply  # The inbox keeps it, so that a duplicate gets the same reply.
             self._stage_reply(seq, envelope, reply)

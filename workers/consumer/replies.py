@@ -19,6 +19,7 @@ from handlers.registry import handlers
 from messages.envelope import Envelope
 from store.contract import Store
 from store.engines.long_reads import long_reads
+from store.messaging.decisions import StoredDecision
 from workers.consumer.answers import accepted
 from workers.infrastructure.logs import list_frames
 
@@ -39,6 +40,8 @@ class Summary:
     """The messages whose replies are never stored, each with its result, or with None if the reply policy builds it later."""
     unrecorded_answers: list[tuple[Envelope, str]] = field(default_factory=list)
     """The messages that skip the inbox, each with its reply as JSON."""
+    superseded_by: list[StoredDecision] = field(default_factory=list)
+    """The later decisions because of which all or part of a message was not applied."""
 
 
 async def send_replies(summary: Summary, store: Store, send: Callable[[Envelope, str], Awaitable[None]]) -> None:

@@ -17,6 +17,7 @@ from typing import Final
 
 from store.contract import Transaction, parse_timestamp
 from store.messaging import dead_letters, deferred
+from store.messaging.decisions import StoredDecision
 from store.messaging.deferred import Deferred, read_envelope
 from store.operations import message_history
 from store.operations.audit import Operator
@@ -39,6 +40,8 @@ class Rehearsal:
     failed: Counter[str] = field(default_factory=Counter)
     mails: int = 0
     """The number of emails that the successful messages would send."""
+    superseded: list[tuple[int, StoredDecision]] = field(default_factory=list)
+    """The number of a dead letter, with a later decision that would stop all or part of it."""
 
     @property
     def has_success(self) -> bool:
@@ -61,11 +64,12 @@ class Rehearsal:
 class _RollBack(Exception):
     """Carries the result out of the transaction, so that the store rolls back."""
 
-    def __init__(self, state: str, code: str, mails: int) -> None:
+    def __init__(self, state: str, code: str, mails: int, superseded_by: Sequence[StoredDecision]) -> None:
         super().__init__(state)
         self.state = state
         self.code = code
         self.mails = mails
+        self.superseded_by = superseded_by
 
 
 async def rehearse(processor: Processor, numbers: Sequence[int]) -> Rehearsal:
@@ -114,6 +118,7 @@ async def _rehearse_dead_letter(processor: Processor, number: int, rehearsal: Re
         await store.write(lambda tx: _replay_and_roll_back(tx, processor, attempt, prepared, number))
     except _RollBack as outcome:
         rehearsal.count(outcome.state, outcome.code, outcome.mails)
+        rehearsal.superseded += [(number, later) for later in outcome.superseded_by]
     except OUTAGE_ERRORS:  # An unavailable service says nothing about the message.
         raise
     except Exception as error:  # noqa: BLE001 - this is what the operator wants to know
@@ -131,11 +136,11 @@ async def _replay_and_roll_back(
     await dead_letters.replay(
         tx, number, operator=operator, reason="", now=now, gives_up_at=deferred_message.gives_up_at
     )
-    await processor.write_outcomes(tx, attempt, prepared, now)
-    raise await _read_outcome(tx, deferred_message.seq)
+    summary = await processor.write_outcomes(tx, attempt, prepared, now)
+    raise await _read_outcome(tx, deferred_message.seq, summary.superseded_by)
 
 
-async def _read_outcome(tx: Transaction, seq: int) -> _RollBack:
+async def _read_outcome(tx: Transaction, seq: int, superseded_by: Sequence[StoredDecision]) -> _RollBack:
     """Return what the transaction would have stored about the message."""
     message = await message_history.get(tx, seq)
     wait_reason = await deferred.get_deferral(tx, seq)
@@ -143,4 +148,4 @@ async def _read_outcome(tx: Transaction, seq: int) -> _RollBack:
     answer = json.loads(message["answer"] or "{}")
     code = wait_reason["code"] if message["state"] == "waiting" and wait_reason is not None else answer.get("code", "")
     mails = sum(row["channel"] == "mail" for row in await tx.rows("outbox.of_message", seq=seq))
-    return _RollBack(message["state"], code, mails)
+    return _RollBack(message["state"], code, mails, superseded_by)

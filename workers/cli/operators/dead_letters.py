@@ -186,7 +186,7 @@ async def rehearse_(
     Specify the dead letter numbers or --cause. The dry run stops after 10 seconds, and requires the same settings as a
     worker.
 
-    Exit code 1: at least one message would not succeed, or a dead letter is not open.
+    Exit code 1: at least one message would not succeed in full, or a dead letter is not open.
     """
     if bool(numbers) == bool(cause):
         raise WrongUse("Specify either dead letter numbers or --cause. Run `pmp dead-letters list` to see both.")
@@ -207,9 +207,12 @@ async def rehearse_(
             outcome = await rehearse(processor, selected[:most])
     if json:
         counts = {"refused": outcome.refused, "waiting": outcome.waiting, "failed": outcome.failed}
-        print_json(
-            {"done": outcome.done, "mails": outcome.mails} | {name: dict(by_code) for name, by_code in counts.items()}
-        )
+        superseded = [
+            {"no": number, "seq": later.seq, "kind": later.kind, "message_id": later.message_id}
+            for number, later in outcome.superseded
+        ]
+        totals = {"done": outcome.done, "mails": outcome.mails, "superseded": superseded}
+        print_json(totals | {name: dict(by_code) for name, by_code in counts.items()})
     else:
         print_line(f"Would succeed: {outcome.done}, with {format_count(outcome.mails, 'email')}. Nothing was changed.")
         for verb, codes in (
@@ -219,7 +222,11 @@ async def rehearse_(
         ):
             for code, count in codes.most_common():
                 print_line(f"Would {verb}: {count} ({code}).")
-    return EXIT_OK if outcome.done and not (outcome.refused or outcome.waiting or outcome.failed) else EXIT_FAILURE
+        for number, later in outcome.superseded:
+            trace_hint = f" See `pmp trace {shlex.quote(later.message_id)}`." if later.message_id else ""
+            print_line(f"Dead letter {number} would give way to the later {later.description}.{trace_hint}")
+    has_problems = outcome.refused or outcome.waiting or outcome.failed or outcome.superseded
+    return EXIT_OK if outcome.done and not has_problems else EXIT_FAILURE
 
 
 async def _require_open(store: Store, numbers: Sequence[int]) -> list[int]:

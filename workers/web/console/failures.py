@@ -7,6 +7,7 @@ rehearse (a dry run that is rolled back), try one message for real, and replay a
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from datetime import timedelta
@@ -228,4 +229,7 @@ def _list_outcomes(rehearsal: Rehearsal) -> Sequence[tuple[bool, int, str]]:
     outcomes += [(False, count, f"would be rejected ({code})") for code, count in rehearsal.refused.most_common()]
     outcomes += [(False, count, f"would be deferred ({code})") for code, count in rehearsal.waiting.most_common()]
     outcomes += [(False, count, f"would fail again ({error})") for error, count in rehearsal.failed.most_common()]
+    counts_by_later = Counter(later for _, later in rehearsal.superseded)
+    for later, count in counts_by_later.most_common(_LISTED_MAX):
+        outcomes.append((False, count, f"would give way to the later {later.description}"))
     return outcomes

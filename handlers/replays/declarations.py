@@ -1,0 +1,81 @@
+"""Let each message type declare which values and links it decides.
+
+The modules beside this one have the declarations. A test fails for a message type that has none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final, TypeVar
+
+from messages.errors import Misconfigured
+from messages.message import Message
+from store.messaging.decisions import Subject
+
+WITHDRAWAL: Final = 1
+"""The severity of a withdrawal of access that has no degrees."""
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """What a message says about one value or link."""
+
+    subject: Subject
+    severity: int = 0
+    """How much access it takes away. A withdrawal gives way only to a more severe one, or to a decision that is none."""
+    leave_out: Callable[[Any], Message] | None = field(default=None, kw_only=True)
+    """Returns the message without this decision. If a superseded decision has no such function, the message is rejected."""
+    row: int | None = field(default=None, kw_only=True)
+    """Its position in a batch of an import. Only that row is rejected."""
+    despite: str = field(default="", kw_only=True)
+    """The code that rejects the message if things are already as it wants them. It then still counts as a decision.
+
+    For example, a supervisor removes a delegate who is missing only because the message that added her has failed.
+    """
+    can_supersede: bool = field(default=True, kw_only=True)
+    """Whether it counts against earlier messages."""
+    can_be_superseded: bool = field(default=True, kw_only=True)
+    """Whether later messages count against it."""
+
+
+ADDITION: Final = Decision(Subject("", ""), can_supersede=False, can_be_superseded=False)
+"""A part of a message that takes effect even if all of its decisions are left out."""
+
+ListDecisions = Callable[[Any], AsyncIterator[Decision]]
+"""Takes a message's context before its handler runs. It only reads, and yields nothing about a record that is missing."""
+_F = TypeVar("_F", bound=ListDecisions)
+
+declared: dict[str, ListDecisions] = {}
+"""The function of each message type that decides something. It is complete once ``handlers()`` was called."""
+
+
+def decides(*models: type[Message]) -> Callable[[_F], _F]:
+    """Register a function that yields the decisions of these message types.
+
+    Raises:
+        Misconfigured: a message type has two such functions.
+    """
+
+    def register(function: _F) -> _F:
+        for model in models:
+            if declared.setdefault(model.kind, function) is not function:
+                raise Misconfigured(f"{model.kind} declares its decisions twice.")
+        return function
+
+    return register
+
+
+def replacing(values: Mapping[str, object]) -> Callable[[Message], Message]:
+    """Return a ``leave_out`` function that gives fields the values with which they change nothing."""
+    return lambda message: message.model_copy(update=values)
+
+
+def without(name: str, item: object) -> Callable[[Message], Message]:
+    """Return a ``leave_out`` function that removes an item from a list field."""
+
+    def remove_item(message: Message) -> Message:
+        remaining = tuple(other for other in getattr(message, name) if other != item)
+        return message.model_copy(update={name: remaining})
+
+    return remove_item

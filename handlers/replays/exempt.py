@@ -1,0 +1,37 @@
+"""List the message types that need no comparison with later decisions, by the reason."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+EXEMPT_KINDS: Final[Mapping[str, tuple[str, ...]]] = {
+    "It only requests data.": (
+        "card.checked", "dispensation.list_requested", "history.activity_requested", "history.copy_requested",
+        "history.patient_audited", "history.person_chosen", "history.report_collected", "history.report_reopened",
+        "history.requested", "history.requests_listed", "history.user_audited", "import.comparison", "list.requested",
+        "patient.proposals_listed", "registration.form_checked", "review.requested", "session.checked",
+    ),
+    "It belongs to one sign-in or one emailed link, and is checked against the account as it is now.": (
+        "account.email_change_confirmed", "account.login_attempted", "account.login_failed", "account.login_succeeded",
+        "account.password_reset_requested", "registration.email_verified", "registration.verification_requested",
+        "session.code_entered", "session.ended", "session.launched", "session.link_opened", "session.link_requested",
+    ),
+    "It only adds something.": (
+        "account.terms_accepted", "account.terms_published", "approval.admin_authorised", "approval.training_completed",
+        "conduct.noted", "conduct.referred", "conduct.reported", "delegate.confirmed", "dispensation.uploads_delayed",
+        "import.accounts", "import.reviews", "import.started", "patient.alert_posted", "patient.mix_reported",
+        "registration.document_received", "registration.submitted", "review.recorded", "ticket.answered", "ticket.opened",
+        "ticket.reply_received",
+    ),
+    "It closes something that nobody can reopen.": (
+        "account.change_decided", "conduct.outcome_recorded", "dispenser.error_dismissed", "dispenser.errors_closed",
+        "patient.alert_withdrawn", "registration.withdrawn",
+    ),
+    "Its rows have a precedence of their own (rules 21, 49, 101 and 130).": (
+        "card.list_loaded", "card.roster_received", "card.unlisted_ended", "credential.roster_received",
+        "dispensation.file_submitted", "dispensation.file_uploaded", "dispensation.record_submitted",
+        "dispensation.records_submitted", "dispensation.zero_reported", "import.fills", "import.licenses",
+        "import.licenses_finished", "import.withdrawal",
+    ),
+}  # fmt: skip

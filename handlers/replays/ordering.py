@@ -1,0 +1,125 @@
+"""Run a handler without those decisions of its message that later ones have superseded, and store the others.
+
+For example, a reinstatement fails and becomes a dead letter. The account is then revoked, which stores a decision on its state.
+When an operator replays the reinstatement, that decision has a higher inbox number, so the reinstatement is rejected.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Final
+
+from handlers.context import AnyContext
+from handlers.outcomes import Done, Outcome, Refuse
+from handlers.registry import Handler
+from handlers.replays.batches import add_superseded_rows, list_rejected_rows, remove_rows
+from handlers.replays.declarations import Decision, declared
+from store.contract import Conflict, Transaction
+from store.messaging import decisions
+from store.messaging.decisions import StoredDecision
+
+_SUPERSEDED: Final = "superseded"
+
+_Superseded = Mapping[Decision, StoredDecision]
+"""Each superseded decision of a message, with the later one."""
+
+
+async def needs_ordering(tx: Transaction, kind: str) -> bool:
+    """Return whether a message of this type can be superseded, or can supersede an earlier one."""
+    return kind in declared and await decisions.has_unfinished_messages(tx)
+
+
+async def handle_in_order_of_receipt(
+    tx: Transaction, handler: Handler, context: AnyContext, *, is_late: bool
+) -> tuple[Outcome, list[StoredDecision]]:
+    """Return the outcome of a message, and the later decisions that have superseded all or part of it.
+
+    ``tx`` is the context's transaction without its recorder, because decisions do not belong in the audit trail.
+
+    Raises:
+        Conflict: another transaction has stored a later decision while the handler ran.
+    """
+    own = [decision async for decision in declared[handler.kind](context)]
+    superseded = await _find_superseded(tx, own, context.seq) if is_late else {}
+    remaining = [decision for decision in own if decision not in superseded]
+    later = list(dict.fromkeys(superseded.values()))
+    if superseded and not _can_apply_rest(superseded, remaining):
+        return Refuse(_SUPERSEDED, f"This was not applied, because {_describe(later[0])}."), later
+
+    outcome = await _handle_rest(handler, context, superseded)
+    # The handler may have waited for the locks of a later message, whose decisions were not visible above.
+    if is_late and await _find_superseded(tx, remaining, context.seq):
+        raise Conflict("A later message has just decided the same matter.")
+    severities = {
+        decision.subject: decision.severity
+        for decision in _select_effective(remaining, outcome)
+        if decision.can_supersede
+    }
+    await decisions.put(tx, severities, seq=context.seq, kind=handler.kind, message_id=context.envelope.message_id)
+    return outcome, later
+
+
+async def _find_superseded(tx: Transaction, own: Sequence[Decision], seq: int) -> _Superseded:
+    superseded = {}
+    for decision in own:
+        if decision.can_be_superseded and (later := await _find_later(tx, decision, seq)):
+            superseded[decision] = later
+    return superseded
+
+
+async def _find_later(tx: Transaction, decision: Decision, seq: int) -> StoredDecision | None:
+    """Return a later decision that this one would undo or weaken."""
+    is_withdrawal = decision.severity > 0
+    subjects = [decision.subject]
+    # A decision that may concern any item is not enough to stop a withdrawal.
+    if decision.subject.item and not is_withdrawal:
+        subjects.append(decision.subject._replace(item=""))
+    for subject in subjects:
+        async for later in decisions.iter_later(tx, subject, seq):
+            is_reversed = later.severity == 0
+            if is_reversed or later.severity > decision.severity:
+                return later
+    return None
+
+
+def _can_apply_rest(superseded: _Superseded, remaining: Sequence[Decision]) -> bool:
+    if all(decision.row is not None for decision in superseded):
+        return True
+    return bool(remaining) and all(decision.leave_out for decision in superseded)
+
+
+async def _handle_rest(handler: Handler, context: AnyContext, superseded: _Superseded) -> Outcome:
+    """Run the handler without the superseded decisions, and say in its outcome that they were left out."""
+    message = context.message
+    reasons_by_row = {}
+    for decision, later in superseded.items():
+        if decision.leave_out is not None:
+            message = decision.leave_out(message)
+        elif decision.row is not None:
+            reasons_by_row[decision.row] = f"This row was not imported, because {_describe(later)}"
+    if reasons_by_row:
+        message = remove_rows(message, reasons_by_row)
+
+    (outcome,) = await handler.handle_all([replace(context, message=message)])
+    if not superseded or not isinstance(outcome, Done):
+        return outcome
+    if reasons_by_row:
+        outcome = add_superseded_rows(outcome, context.message, reasons_by_row)
+    text = f"Part of this was not applied, because {_describe(next(iter(superseded.values())))}."
+    return replace(outcome, status="partly_accepted", code=_SUPERSEDED, text=text)
+
+
+def _select_effective(own: Sequence[Decision], outcome: Outcome) -> list[Decision]:
+    """Return the decisions that hold after this outcome."""
+    if isinstance(outcome, Refuse):
+        return [decision for decision in own if decision.despite == outcome.code]
+    if not isinstance(outcome, Done):
+        return []
+    is_batch = any(decision.row is not None for decision in own)
+    rejected_rows = list_rejected_rows(outcome) if is_batch else set()
+    return [decision for decision in own if decision.row not in rejected_rows]
+
+
+def _describe(later: StoredDecision) -> str:
+    return f"the later {later.description} has decided the same matter"

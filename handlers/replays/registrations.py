@@ -1,0 +1,131 @@
+"""Declare what messages decide about registrations, delegate links, agency rosters and investigations."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+from handlers.accounts.delegates import find_links_for_message
+from handlers.context import AnyContext, HandlerContext
+from handlers.replays.declarations import ADDITION, WITHDRAWAL, Decision, decides, replacing, without
+from messages.approval import (
+    ApprovalAdministratorDecided,
+    ApprovalAgencyListReceived,
+    ApprovalDocumentJudged,
+    ApprovalSupervisorDecided,
+)
+from messages.delegate import DelegateDecided, DelegateLinked, DelegateUnlinked
+from messages.history import HistoryRequestDecided
+from messages.import_ import ImportDelegates
+from messages.registration import RegistrationInformationSupplied
+from messages.review import ReviewCaseClosed, ReviewCaseOpened
+from store.accounts import accounts, applicants
+from store.messaging.decisions import Subject
+from store.registration import agencies
+
+
+@decides(RegistrationInformationSupplied)
+async def _information(context: HandlerContext[RegistrationInformationSupplied]) -> AsyncIterator[Decision]:
+    message = context.message
+    if message.answer is not None:
+        yield ADDITION
+    if message.applicant is not None:
+        yield Decision(Subject("form", message.registration_id), leave_out=replacing({"applicant": None}))
+    for address in message.supervisors:
+        if supervisor_id := await _find_user_id(context, address):
+            link = _name_link(message.registration_id, supervisor_id)
+            yield Decision(link, leave_out=without("supervisors", address))
+
+
+@decides(ApprovalDocumentJudged)
+async def _verdict(context: HandlerContext[ApprovalDocumentJudged]) -> AsyncIterator[Decision]:
+    yield Decision(Subject("verdict", context.message.registration_id, context.message.document_id))
+
+
+@decides(ApprovalAdministratorDecided)
+async def _approval(context: HandlerContext[ApprovalAdministratorDecided]) -> AsyncIterator[Decision]:
+    # A question holds back an earlier approval, as a rejection does.
+    severity = 0 if context.message.decision == "approve" else WITHDRAWAL
+    yield Decision(Subject("approval", context.message.registration_id), severity)
+
+
+@decides(ApprovalAgencyListReceived)
+async def _agency_roster(context: HandlerContext[ApprovalAgencyListReceived]) -> AsyncIterator[Decision]:
+    # The handler orders the rosters of different days.
+    message = context.message
+    yield Decision(Subject("agency roster", agencies.normalise_agency(message.agency), message.sent_on.isoformat()))
+
+
+@decides(ApprovalSupervisorDecided)
+async def _supervisor_decided(context: HandlerContext[ApprovalSupervisorDecided]) -> AsyncIterator[Decision]:
+    message = context.message
+    if supervisor_id := await _find_user_id(context, message.supervisor):
+        link = _name_link(message.registration_id, supervisor_id)
+        yield Decision(link) if message.decision == "approve" else Decision(link, WITHDRAWAL, despite="nothing_asked")
+
+
+@decides(DelegateLinked)
+async def _linked(context: HandlerContext[DelegateLinked]) -> AsyncIterator[Decision]:
+    for link in await _name_link_of_addresses(context):
+        yield Decision(link)
+
+
+@decides(DelegateDecided)
+async def _link_decided(context: HandlerContext[DelegateDecided]) -> AsyncIterator[Decision]:
+    is_approval = context.message.decision == "approve"
+    for link in await _name_affected_links(context):
+        yield Decision(link) if is_approval else Decision(link, WITHDRAWAL, despite="nothing_asked")
+
+
+@decides(DelegateUnlinked)
+async def _unlinked(context: HandlerContext[DelegateUnlinked]) -> AsyncIterator[Decision]:
+    for link in await _name_affected_links(context):
+        yield Decision(link, WITHDRAWAL, despite="not_linked")
+
+
+@decides(ImportDelegates)
+async def _imported_links(context: HandlerContext[ImportDelegates]) -> AsyncIterator[Decision]:
+    # An extract is older than any decision that was made here, so it supersedes none (rule 130).
+    for position, row in enumerate(context.message.rows):
+        yield Decision(_name_link(row.delegate_id, row.supervisor_id), row=position, can_supersede=False)
+
+
+@decides(ReviewCaseOpened, ReviewCaseClosed)
+async def _case(context: HandlerContext[ReviewCaseOpened | ReviewCaseClosed]) -> AsyncIterator[Decision]:
+    message = context.message
+    subject = Subject("case", message.account_id, message.case_number)
+    yield Decision(subject, WITHDRAWAL, despite="case_not_open") if message.is_withdrawal else Decision(subject)
+
+
+@decides(HistoryRequestDecided)
+async def _investigation(context: HandlerContext[HistoryRequestDecided]) -> AsyncIterator[Decision]:
+    subject = Subject("investigation", context.message.request_id)
+    is_approval = context.message.decision == "approve"
+    yield Decision(subject) if is_approval else Decision(subject, WITHDRAWAL, despite="nothing_to_decide")
+
+
+def _name_link(delegate_id: str, supervisor_id: str) -> Subject:
+    return Subject("delegate", delegate_id, supervisor_id)
+
+
+async def _name_affected_links(
+    context: HandlerContext[DelegateDecided] | HandlerContext[DelegateUnlinked],
+) -> list[Subject]:
+    """Return the open links that a message finds, or else the one that its two people would have."""
+    links = await find_links_for_message(context)
+    return [_name_link(link.delegate_id, link.supervisor_id) for link in links] or await _name_link_of_addresses(
+        context
+    )
+
+
+async def _name_link_of_addresses(context: AnyContext) -> list[Subject]:
+    delegate_id = await _find_user_id(context, context.message.delegate)
+    supervisor_id = await _find_user_id(context, context.message.supervisor)
+    return [_name_link(delegate_id, supervisor_id)] if delegate_id and supervisor_id else []
+
+
+async def _find_user_id(context: AnyContext, address: str) -> str | None:
+    """Return the ID of the open account or registration with this address. Unlike the address, it never changes."""
+    if account := await accounts.find_by_address(context.tx, address):
+        return account.account_id
+    applicant = await applicants.find_by_address(context.tx, address)
+    return applicant.registration_id if applicant else None

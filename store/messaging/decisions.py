@@ -1,0 +1,75 @@
+"""Store what messages and commands have decided, so that an earlier message does not undo it later.
+
+Only a deferred message or an open dead letter can run late, so nothing needs to be stored while there is none.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncIterator, Mapping
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from store.contract import Transaction
+from store.fields import build_from_row
+from store.paging import SortColumn, paged
+
+_PAGE: Final = 100
+
+
+class Subject(NamedTuple):
+    """A value or link that can be decided, such as ``("submitter", "AB1234563", "gateway")``."""
+
+    topic: str
+    """The name is stored, so it must not change after a release."""
+    record: str
+    item: str = ""
+    """Which one, if a record has several. A stored decision without an item may concern any of them."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoredDecision:
+    """A message or command that has decided a subject."""
+
+    seq: int
+    """The message's inbox number. A command has that of the last message before it."""
+    severity: int
+    """How much access it took away, or 0 if it was no withdrawal."""
+    kind: str
+    """The message type, or the name of the command."""
+    message_id: str
+    """This is empty for a command."""
+
+    @property
+    def description(self) -> str:
+        """Return its name for senders and operators. The message ID is left out, because a sender can put any text there."""
+        return f"message number {self.seq} ({self.kind})" if self.message_id else f"command `{self.kind}`"
+
+
+async def has_unfinished_messages(tx: Transaction) -> bool:
+    """Return whether there is a deferred message or an open dead letter."""
+    (row,) = await tx.rows("decisions.any_unfinished")
+    return bool(row["is_unfinished"])
+
+
+async def put(tx: Transaction, severities: Mapping[Subject, int], *, seq: int, kind: str, message_id: str) -> None:
+    """Store the subjects that a message has decided, each with its severity."""
+    if severities:
+        decided = json.dumps([[*subject, severity] for subject, severity in severities.items()])
+        await tx.run("decisions.put", decided=decided, seq=seq, kind=kind, message_id=message_id)
+
+
+async def put_command(tx: Transaction, severities: Mapping[Subject, int], command: str) -> None:
+    """Store the subjects that an operator's command has decided. It counts as later than all messages so far."""
+    if await has_unfinished_messages(tx):
+        (last,) = await tx.rows("decisions.last_seq")
+        await put(tx, severities, seq=last["seq"], kind=command, message_id="")
+
+
+async def iter_later(tx: Transaction, subject: Subject, seq: int) -> AsyncIterator[StoredDecision]:
+    """Yield the decisions on a subject that followed the unfinished message with this inbox number, oldest first."""
+    # That message has stored nothing yet, so a row with its own number is that of a command.
+    after = {"after": SortColumn("seq", starts_after=seq - 1)}
+    async for page in paged(tx, "decisions.since", page=_PAGE, after=after, **subject._asdict()):
+        for row in page:
+            yield build_from_row(StoredDecision, row)

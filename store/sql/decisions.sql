@@ -1,0 +1,26 @@
+-- name: any_unfinished
+-- Whether a message may still be retried, woken or replayed.
+SELECT (SELECT min(seq) FROM deferred) IS NOT NULL
+    OR (SELECT min(died_at) FROM dead_letters WHERE state = 'open') IS NOT NULL AS is_unfinished
+
+-- name: put sqlite
+-- The parameter is a JSON list of [topic, record, item, severity]. Commands share the number of the message before them.
+INSERT INTO decisions (topic, record, item, seq, severity, kind, message_id)
+SELECT value ->> 0, value ->> 1, value ->> 2, :seq, value ->> 3, :kind, :message_id FROM json_each(:decided) WHERE true
+ON CONFLICT (topic, record, item, seq) DO UPDATE
+SET severity = excluded.severity, kind = excluded.kind, message_id = excluded.message_id
+
+-- name: put postgres
+INSERT INTO decisions (topic, record, item, seq, severity, kind, message_id)
+SELECT value ->> 0, value ->> 1, value ->> 2, :seq, CAST(value ->> 3 AS bigint), :kind, :message_id
+FROM jsonb_array_elements(CAST(:decided AS jsonb))
+ON CONFLICT (topic, record, item, seq) DO UPDATE
+SET severity = excluded.severity, kind = excluded.kind, message_id = excluded.message_id
+
+-- name: last_seq
+SELECT coalesce(max(seq), 0) AS seq FROM inbox
+
+-- name: since
+-- The decisions on one subject, page by page.
+SELECT seq, severity, kind, message_id FROM decisions
+WHERE topic = :topic AND record = :record AND item = :item AND seq > :after ORDER BY seq LIMIT :most

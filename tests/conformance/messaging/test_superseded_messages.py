@@ -1,0 +1,454 @@
+"""A retried, replayed or woken message undoes no decision that was received later, and loses nothing else (rule 20)."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from datetime import date
+from typing import NamedTuple
+
+import pytest
+
+from handlers import registry
+from handlers.replays.dispensers import record_submitter_command
+from handlers.secrets.links import decrypt_links
+from messages import account, approval, delegate, dispenser, import_, mail, patient, registration, review
+from messages.credential import CredentialChanged
+from messages.message import Message
+from store.contract import format_db_timestamp
+from store.dispensing import publishers
+from store.statements import migrations, split_script
+from tests.helpers import people
+from tests.helpers.databases import change, rows
+from tests.helpers.help_desk import opened, recategorised, ticket_acts
+from tests.helpers.late_messages import ADMINISTRATOR, START, Office
+from tests.unit.handlers.bench import agency_list, document_judged, document_received
+from workers.operator_tools.rehearsal import rehearse
+
+DEA, NPI, OTHER_DEA = "AB1234563", "1234567893", "FE1234563"
+SOON, LATER = date(2026, 6, 20), date(2026, 7, 20)
+ABOUT_DOCTOR = {"account_id": "doctor", "administrator": ADMINISTRATOR}
+
+REINSTATE = account.AccountReinstated(**ABOUT_DOCTOR)
+REVOKE = account.AccountRevoked(**ABOUT_DOCTOR, ground="other")
+DEACTIVATE = account.AccountDeactivated(**ABOUT_DOCTOR, ground="other")
+KEEP = account.AccountEligibilityKept(**ABOUT_DOCTOR)
+QUESTION = approval.ApprovalAdministratorDecided(
+    registration_id="applicant", administrator=ADMINISTRATOR, decision="want_information", question="Who are you?"
+)
+IMPORT_LINK = import_.ImportDelegates(
+    rows=(import_.ImportedLink(delegate_id="nurse", supervisor_id="doctor", linked_on=date(2020, 1, 1)),)
+)
+TICKET = ticket_acts()
+CLOSE_PHARMACY = dispenser.DispenserClosed(dispenser=DEA, closed_on=date(2026, 6, 1))
+EXEMPT = dispenser.DispenserExemptionDeclared(dispenser=DEA, exemption="sample", from_on=date(2026, 6, 1))
+END_EXEMPTION = dispenser.DispenserExemptionEnded(dispenser=DEA, ended_on=date(2026, 6, 10))
+BOUNCE = mail.MailBounced(address="nurse@example.org", permanence="permanent")
+RESTORE = mail.MailAddressRestored(address="nurse@example.org", actor=ADMINISTRATOR, reason="It works again.")
+PATIENTS = {"administrator": ADMINISTRATOR, "reason": "We called.", "patient_id": "a" * 32}
+MERGE = patient.PatientMerged(**PATIENTS, same_as=("b" * 32,))
+SPLIT = patient.PatientSplit(**PATIENTS, split_off="b" * 32)
+
+
+def suspend(until=None):
+    return account.AccountSuspended(**ABOUT_DOCTOR, ground="other", until=until)
+
+
+def profile(**values):
+    return account.AccountProfileChanged(account_id="doctor", **values)
+
+
+def correct(**values):
+    return account.AccountCorrected(**ABOUT_DOCTOR, reason="A typo.", **values)
+
+
+def password(secret):
+    return account.AccountPasswordSet.model_construct(account_id="doctor", password=secret)
+
+
+def new_address(address):
+    return account.AccountEmailChangeRequested(account_id="doctor", new_email=address)
+
+
+def csp(number, status="active"):
+    return CredentialChanged(credential="csp", status=status, account_id="doctor", number=number)
+
+
+def link(supervisor="doctor"):
+    return delegate.DelegateLinked(
+        delegate="nurse@example.org", supervisor=f"{supervisor}@example.org", by="supervisor"
+    )
+
+
+def unlink(supervisor="doctor"):
+    return delegate.DelegateUnlinked(**dict(link(supervisor)))
+
+
+def open_case(number="C-1"):
+    return review.ReviewCaseOpened(account_id="trooper", case_number=number)
+
+
+def close_case(number="C-1"):
+    return review.ReviewCaseClosed(account_id="trooper", case_number=number)
+
+
+ENTRY = {"dea": DEA, "npi": NPI, "name": "Corner", "dispenser_kind": "pharmacy", "contact_email": "old@example.org"}
+
+
+def register(**values):
+    return dispenser.DispenserRegistered(**ENTRY | values)
+
+
+def edit(**values):
+    return dispenser.DispenserChanged(dispenser=DEA, **ENTRY | values)
+
+
+def submitter(sender="gateway", *, is_allowed, number=DEA):
+    return dispenser.DispenserSenderDecided(dispenser=number, sender=sender, is_allowed=is_allowed)
+
+
+def form(last_name, **values):
+    applicant = registration.Applicant(
+        first_name="Robin", last_name=last_name, phone="860-555-0123", employer_name="PMP"
+    )
+    return registration.RegistrationInformationSupplied(registration_id="applicant", applicant=applicant, **values)
+
+
+def extract(**names_by_number):
+    entries = [{"dea": number, "name": name, "dispenser_kind": "pharmacy"} for number, name in names_by_number.items()]
+    return import_.ImportDispensers(rows=tuple(import_.ImportedDispenser(**entry) for entry in entries))
+
+
+STATE = "SELECT state FROM accounts WHERE account_id = 'doctor'"
+UNTIL = "SELECT until_on FROM suspensions WHERE ended_at IS NULL"
+PROFILE = "SELECT last_name, job FROM accounts WHERE account_id = 'doctor'"
+CSP = "SELECT state, reason FROM account_history JOIN accounts USING (account_id) WHERE what = 'number'"
+ANSWERS = "SELECT count(*) FROM ticket_history WHERE act = 'answered'"
+LINKS = "SELECT supervisor_id FROM delegate_links WHERE state = 'approved' ORDER BY 1"
+CASES = "SELECT case_number FROM cases WHERE closed_on IS NULL ORDER BY 1"
+SUBMITTERS = "SELECT sender FROM dispenser_submitters ORDER BY 1"
+CONTACTS = "SELECT contact_email, further_contacts FROM dispensers"
+CLOSING = "SELECT name, closed_on FROM dispensers"
+EXEMPTIONS = "SELECT to_on FROM dispenser_exemptions ORDER BY no"
+TICKETS = "SELECT state, category FROM tickets"
+FORM = "SELECT count(*) FROM registrations WHERE registration_id = 'applicant' AND applicant LIKE '%Birch%'"
+TASKS = "SELECT why FROM eligibility_reports WHERE state = 'open'"
+
+
+class Story(NamedTuple):
+    before: list[Message]
+    failed: Message
+    later: list[Message]
+    query: str
+    expected: list
+
+
+SUPERSEDED = {
+    "reinstatement": Story([suspend()], REINSTATE, [REVOKE], STATE, ["revoked"]),
+    "reinstatement, revoked again in vain": Story([REVOKE], REINSTATE, [REVOKE], STATE, ["revoked"]),
+    "reversed revocation": Story([], REVOKE, [suspend(), REINSTATE], STATE, ["active"]),
+    "shorter suspension": Story([], suspend(SOON), [suspend()], UNTIL, [None]),
+    "delegate": Story([], link(), [link(), unlink()], LINKS, []),
+    "reversed removal of a delegate": Story([link()], unlink(), [unlink(), link()], LINKS, ["doctor"]),
+    "submitter": Story([register()], submitter(is_allowed=True), [submitter(is_allowed=False, number=NPI)], SUBMITTERS, []),
+    "submitter, dropped by a list": Story([register()], submitter(is_allowed=True), [register()], SUBMITTERS, []),
+    "contact": Story([register()], edit(), [edit(contact_email="new@example.org")], CONTACTS, [("new@example.org", "[]")]),
+    "first registration": Story([], register(), [register(name="Main")], CLOSING, [("Main", None)]),
+    "closed pharmacy": Story([register()], register(), [CLOSE_PHARMACY], CLOSING, [("Corner", "2026-06-01")]),
+    "reopened pharmacy": Story([register()], CLOSE_PHARMACY, [CLOSE_PHARMACY, edit(reopens=True)], CLOSING, [("Corner", None)]),
+    "exemption": Story([register()], EXEMPT, [EXEMPT, END_EXEMPTION], EXEMPTIONS, ["2026-06-10"]),
+    "closed case": Story([], open_case(), [open_case(), close_case()], CASES, []),
+    "form": Story([], form("Brich"), [form("Birch")], FORM, [1]),
+    "reopened ticket": Story(
+        [opened()], TICKET["resolved"], [TICKET["resolved"], TICKET["reopened"]], TICKETS, [("open", "high")]
+    ),
+    "name": Story([], profile(last_name="Brich", job="Dentist"), [profile(job="Surgeon"), correct(last_name="Birch")],
+                  PROFILE, [("Birch", "Surgeon")]),
+    "new doubt about eligibility": Story([profile(role="given_up")], KEEP, [KEEP, profile(employment="retired")],
+                                         TASKS, ["employment_retired"]),
+    "address requested with the old password": Story(
+        [], new_address("thief@example.org"), [password("Second-Horse-2")], "SELECT new_email FROM address_changes", []
+    ),
+    "verdict": Story(
+        [document_received("applicant", "photo_id")], document_judged("applicant", "photo_id"),
+        [document_judged("applicant", "photo_id", "expired")], "SELECT state FROM registration_documents", ["deficient"],
+    ),
+}  # fmt: skip
+"""These hold even if an earlier release has processed all messages but the last attempt."""
+
+SUPERSEDED_SINCE_UPGRADE = {
+    "delegate, removed in vain": Story([], link(), [unlink()], LINKS, []),
+    "case, closed in vain": Story([], open_case(), [close_case()], CASES, []),
+    "ticket, reopened in vain": Story([opened()], TICKET["resolved"], [TICKET["reopened"]], TICKETS, [("open", "high")]),
+    "reversed removal of a submitter": Story(
+        [register()], submitter(is_allowed=False), [submitter(is_allowed=True)], SUBMITTERS, ["gateway"]
+    ),
+    "roster of the same day": Story(
+        [], agency_list("left@example.org", sent_on=START.date()), [agency_list("new@example.org", sent_on=START.date())],
+        "SELECT count(*) FROM agency_lists", [1],
+    ),
+    "pending correction": Story(
+        [], correct(npi=NPI), [correct(csp_number="CSP.7")], "SELECT count(*) FROM change_requests", [1]
+    ),
+    "merge": Story([], MERGE, [MERGE, SPLIT], "SELECT count(*) FROM patient_aliases", [0]),
+    "bounce": Story([], BOUNCE, [BOUNCE, RESTORE], "SELECT count(*) FROM bounce_history", [2]),
+}  # fmt: skip
+
+APPLIED = {
+    "only the profile changed": Story([suspend()], REINSTATE, [profile(job="Surgeon")], STATE, ["active"]),
+    "revocation after a suspension": Story([], REVOKE, [suspend()], STATE, ["revoked"]),
+    "revocation after a deactivation": Story([], REVOKE, [DEACTIVATE], STATE, ["revoked"]),
+    "suspension, reinstated in vain": Story([], suspend(), [REINSTATE], STATE, ["suspended"]),
+    "another supervisor": Story([], link(), [link("dentist"), unlink("dentist")], LINKS, ["doctor"]),
+    "removal of a delegate": Story([link()], unlink(), [link("dentist")], LINKS, ["dentist"]),
+    "another case": Story([], open_case(), [open_case("C-2"), close_case("C-2")], CASES, ["C-1"]),
+    "removal of a submitter": Story(
+        [register(submitters=("gateway",))], submitter(is_allowed=False), [submitter("vendor", is_allowed=True)],
+        SUBMITTERS, ["vendor"],
+    ),
+    "answer": Story([opened()], TICKET["answered"], [TICKET["resolved"]], ANSWERS, [1]),
+    "another value of a ticket": Story([opened()], TICKET["resolved"], [recategorised("low")], TICKETS, [("resolved", "low")]),
+}  # fmt: skip
+
+APPLIED_SINCE_UPGRADE = {
+    "longer suspension": Story([], suspend(LATER), [suspend(SOON)], UNTIL, [LATER.isoformat()]),
+    "another field": Story([], profile(last_name="Birch"), [profile(job="Surgeon")], PROFILE, [("Birch", "Surgeon")]),
+    "another submitter": Story(
+        [register()], submitter(is_allowed=True), [submitter("vendor", is_allowed=False)], SUBMITTERS, ["gateway"]
+    ),
+    "closing of an edited pharmacy": Story([register()], CLOSE_PHARMACY, [edit(name="Main")], CLOSING, [("Main", "2026-06-01")]),
+    "second exemption": Story([register()], EXEMPT, [EXEMPT], "SELECT count(*) FROM dispenser_exemptions", [2]),
+    "removal of a link that an extract repeats": Story([link()], unlink(), [IMPORT_LINK], LINKS, []),
+}  # fmt: skip
+
+PARTLY_APPLIED = {
+    "retirement": Story([], profile(job="Dentist", employment="retired"), [profile(job="Surgeon")],
+                        "SELECT job, why FROM accounts JOIN eligibility_reports USING (account_id)",
+                        [("Surgeon", "employment_retired")]),
+    "removal of a contact": Story(
+        [register(further_contacts=("left@example.org",))], edit(further_contacts=()),
+        [edit(contact_email="new@example.org")], CONTACTS, [("new@example.org", "[]")],
+    ),
+    "list of submitters": Story(
+        [register(submitters=("former",))], register(submitters=("gateway",)),
+        [submitter(is_allowed=False), submitter("vendor", is_allowed=True)], SUBMITTERS, ["vendor"],
+    ),
+    "reopening": Story([register()], edit(name="Main", reopens=True), [CLOSE_PHARMACY], CLOSING, [("Main", "2026-06-01")]),
+    "answer with a form": Story([QUESTION], form("Brich", answer="It is me."), [form("Birch"), QUESTION], FORM, [1]),
+    "former number": Story([], csp("CSP.1", "revoked"), [csp("CSP.2")], CSP, [("active", "CSP2")]),
+}  # fmt: skip
+
+
+def cases(*groups):
+    stories = {name: story for group in groups for name, story in group.items()}
+    return pytest.mark.parametrize("story", stories.values(), ids=stories)
+
+
+@pytest.fixture
+async def office(store):
+    with ThreadPoolExecutor(1) as threads:
+        roles = {
+            "doctor": people.PRESCRIBER,
+            "dentist": people.PRESCRIBER,
+            "trooper": people.OFFICER,
+            "nurse": people.DELEGATE,
+        }
+        for name, role in roles.items():
+            await people.open_account(store, name, role)
+        await people.apply(store, "applicant", "Admin")
+        await change(store, f"UPDATE registrations SET verified_at = '{format_db_timestamp(START)}'")
+        await change(store, "UPDATE registrations SET authorised_at = verified_at")
+        yield Office(store, threads)
+
+
+async def read(office, query):
+    return [row[0] if len(row) == 1 else tuple(row) for row in await rows(office.store, query)]
+
+
+async def play(office, story, *, is_retried=False):
+    """Play a story up to the second attempt, and return the ID of the message that failed."""
+    await office.accept(*story.before)
+    message_id = await office.fail(story.failed, is_retried=is_retried)
+    for message in story.later:
+        await office.send(message)
+    return message_id
+
+
+async def upgrade(office):
+    """Replace the stored decisions with those that the migration finds, as if an earlier release had run so far."""
+    await change(office.store, "DELETE FROM decisions")
+    _, backfill = split_script(dict(migrations("sqlite"))["0360_decisions"])
+    await change(office.store, backfill)
+
+
+async def check(office, story, message_id, status, code):
+    reply = await office.run_again(message_id)
+    assert (reply.status, reply.code, await read(office, story.query)) == (status, code, story.expected)
+
+
+@cases(SUPERSEDED, SUPERSEDED_SINCE_UPGRADE)
+async def test_a_replay_undoes_no_later_decision(office, story):
+    await check(office, story, await play(office, story), "refused", "superseded")
+
+
+@cases(APPLIED, APPLIED_SINCE_UPGRADE)
+async def test_a_replay_takes_effect_if_nobody_has_decided_otherwise(office, story):
+    await check(office, story, await play(office, story), "accepted", None)
+
+
+@cases(PARTLY_APPLIED)
+async def test_only_the_superseded_part_is_left_out(office, story):
+    await check(office, story, await play(office, story), "partly_accepted", "superseded")
+
+
+@cases(SUPERSEDED)
+async def test_decisions_from_before_the_upgrade_count(office, story):
+    message_id = await play(office, story)
+    await upgrade(office)
+    await check(office, story, message_id, "refused", "superseded")
+
+
+@cases(APPLIED)
+async def test_the_upgrade_does_not_stop_an_unrelated_replay(office, story):
+    message_id = await play(office, story)
+    await upgrade(office)
+    await check(office, story, message_id, "accepted", None)
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+async def test_a_retry_undoes_no_later_decision(office, is_upgraded):
+    story = SUPERSEDED["reinstatement"]
+    message_id = await play(office, story, is_retried=True)
+    assert (await office.reply(message_id)).status == "waiting"
+    if is_upgraded:
+        await upgrade(office)
+    await check(office, story, message_id, "refused", "superseded")
+
+
+async def test_replays_in_the_wrong_order_end_with_the_last_decision(office):
+    await office.accept(register())
+    first = await office.fail(edit(name="First"))
+    second = await office.fail(edit(name="Second"))
+    assert [(await office.run_again(message_id)).code for message_id in (second, first)] == [None, "superseded"]
+    assert await read(office, CLOSING) == [("Second", None)]
+
+
+async def test_replays_in_their_own_order_all_take_effect(office):
+    message_ids = [await office.fail(message) for message in (suspend(), REINSTATE, REVOKE)]
+    assert [(await office.run_again(message_id)).status for message_id in message_ids] == ["accepted"] * 3
+
+
+async def test_a_message_that_waited_for_a_pharmacy_takes_effect(office):
+    message_id = await office.send(edit(name="Main"))
+    await office.accept(register())
+    assert (await office.run_again(message_id)).status == "accepted"
+    assert await read(office, CLOSING) == [("Main", None)]
+
+
+async def test_a_woken_message_undoes_no_decision_that_has_overtaken_it(office):
+    message_id = await office.send(submitter(is_allowed=True))
+    await office.accept(register(), submitter(is_allowed=False, number=NPI))
+    assert (await office.run_again(message_id)).code == "superseded"
+    assert await read(office, SUBMITTERS) == []
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+@pytest.mark.parametrize("is_reset", [False, True])
+async def test_an_old_password_does_not_return(office, is_reset, is_upgraded):
+    message_id = await office.fail(password("First-Horse-1"))
+    later = await build_reset(office, "Second-Horse-2") if is_reset else password("Second-Horse-2")
+    await office.accept(later)
+    if is_upgraded:
+        await upgrade(office)
+    hashes = await read(office, "SELECT password_hash FROM accounts ORDER BY no")
+    assert (await office.run_again(message_id)).code == "superseded"
+    assert await read(office, "SELECT password_hash FROM accounts ORDER BY no") == hashes
+
+
+async def build_reset(office, secret):
+    await office.accept(account.AccountPasswordResetRequested(address="doctor@example.org"))
+    (facts,) = await read(office, "SELECT facts FROM outbox WHERE name = 'account.password_reset'")
+    path, _, token = decrypt_links(json.loads(facts), office.processor.programme.vault)["link"].partition("#")
+    return account.AccountPasswordReset.model_construct(reset_id=path.rpartition("/")[2], token=token, password=secret)
+
+
+async def test_a_replayed_document_is_kept_but_displaces_no_later_one(office):
+    message_id = await office.fail(document_received("applicant", "photo_id", "first"))
+    await office.accept(document_received("applicant", "photo_id", "second"), document_judged("applicant", "second"))
+    assert (await office.run_again(message_id)).status == "accepted"
+    latest = await office.store.read(lambda tx: tx.rows("documents.latest", registration_id="applicant"))
+    assert [(row["document_id"], row["state"]) for row in latest] == [("second", "accepted")]
+    assert await read(office, "SELECT count(*) FROM registration_documents") == [2]
+
+
+async def test_a_batch_is_judged_row_by_row(office):
+    message_id = await office.fail(extract(**{DEA: "Old", OTHER_DEA: "Other"}))
+    await office.accept(extract(**{DEA: "New"}))
+    reply = await office.run_again(message_id)
+    result = import_.ImportedRows.model_validate_json(json.dumps(reply.result))
+    assert (reply.status, reply.code, result.stored) == ("partly_accepted", "superseded", 1)
+    assert ([entry.row for entry in result.refused], [entry.row for entry in result.warnings]) == ([0], [1])
+    assert await read(office, "SELECT name FROM dispensers ORDER BY dea") == ["New", "Other"]
+
+
+async def test_a_batch_can_lose_all_of_its_rows(office):
+    message_id = await office.fail(IMPORT_LINK)
+    await office.send(unlink())
+    reply = await office.run_again(message_id)
+    assert (reply.code, len(reply.result["refused"]), await read(office, LINKS)) == ("superseded", 1, [])
+
+
+async def test_a_rejected_row_supersedes_nothing(office):
+    await office.accept(register())
+    row = import_.ImportedDispenser(**ENTRY | {"name": "Main"})
+    message_id = await office.fail(import_.ImportDispensers(rows=(row,)))
+    later_id = await office.send(import_.ImportDispensers(rows=(row.model_copy(update={"dea": OTHER_DEA}),)))
+    assert len((await office.reply(later_id)).result["refused"]) == 1
+    assert (await office.run_again(message_id)).status == "accepted"
+
+
+async def test_an_operators_command_supersedes_only_earlier_messages(office):
+    async def remove(tx):
+        await publishers.disallow(tx, "gateway", [DEA])
+        await record_submitter_command(tx, "gateway", [DEA], is_allowed=False)
+
+    await office.accept(register())
+    earlier = await office.fail(submitter(is_allowed=True))
+    await office.store.write(remove)
+    later = await office.fail(submitter(is_allowed=True))
+    assert "pmp publishers remove" in (await office.run_again(earlier)).text
+    assert (await office.run_again(later)).status == "accepted"
+
+
+async def test_the_dry_run_names_the_later_message(office):
+    await play(office, SUPERSEDED["reinstatement"])
+    (number,) = await read(office, "SELECT no FROM dead_letters")
+    rehearsal = await rehearse(office.processor, [number])
+    ((superseded_number, later),) = rehearsal.superseded
+    assert (rehearsal.done, rehearsal.refused, superseded_number) == (0, {"superseded": 1}, number)
+    assert [(later.seq, later.message_id)] == await read(
+        office, "SELECT seq, message_id FROM inbox WHERE kind = 'account.revoked'"
+    )
+
+
+async def test_nothing_is_stored_while_no_message_is_unfinished(office):
+    await office.accept(suspend(), REINSTATE, link(), register(), edit())
+    assert await read(office, "SELECT count(*) FROM decisions") == [0]
+
+
+@pytest.mark.parametrize("store_url", ["postgres"], indirect=True)
+async def test_a_decision_that_commits_during_a_replay_stays(office, monkeypatch):
+    """Only PostgreSQL has two writers."""
+    await office.accept(suspend())
+    message_id = await office.fail(REINSTATE)
+    handler = registry.handlers()[REINSTATE.kind]
+
+    async def revoke_first(contexts):
+        await asyncio.create_task(office.accept(REVOKE))
+        return await handler.handle_all(contexts)
+
+    monkeypatch.setitem(registry.registered, REINSTATE.kind, replace(handler, handle_all=revoke_first))
+    assert (await office.run_again(message_id)).status == "waiting"
+    assert ((await office.run_again(message_id)).code, await read(office, STATE)) == ("superseded", ["revoked"])

@@ -1,0 +1,103 @@
+"""Make messages fail in the real processor, and run them again after later ones."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta
+from itertools import count
+from unittest.mock import patch
+
+from handlers import registry
+from handlers.context import Programme
+from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
+from messages.answer import Answer
+from messages.codec import Limits, encode
+from messages.envelope import Envelope
+from messages.message import GROUPS, Message, sealed_fields
+from store.messaging import dead_letters, inbox
+from store.operations.audit import Operator
+from tests.helpers.contexts import quick_vault
+from tests.helpers.databases import rows
+from workers.consumer.attempt import Attempt
+from workers.consumer.deferred import DeferredProcessor
+from workers.consumer.processor import Processor
+
+ADMINISTRATOR = "a@example.org"
+START = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
+
+
+async def _raise_error(_contexts):
+    raise RuntimeError("a bug")
+
+
+@dataclass
+class Office:
+    """A processor whose clock advances with each message. It seals secrets, so give them in clear text."""
+
+    store: object
+    threads: object
+    now: datetime = START
+    _numbers: count = field(default_factory=lambda: count(1))
+
+    def __post_init__(self):
+        publishers = Publishers(
+            {"portal": ("*", "import.*"), "gateway": ("dispensation.*",), "vendor": ("dispensation.*",)},
+            {"portal": GROUPS},
+        )
+        programme = Programme(Policy(), quick_vault(), (ADMINISTRATOR, "b@example.org"), publishers=publishers)
+        self.processor = Processor(self.store, programme, lambda: self.now, self.threads, Limits())
+
+    async def send(self, message: Message) -> str:
+        """Process a message, and return its ID."""
+        self.now += timedelta(milliseconds=1)
+        message_id = f"m{next(self._numbers)}"
+        key = self.processor.programme.vault.sealing_key
+        secrets = {
+            name: key.seal(secret, sender="portal", kind=message.kind, message_id=message_id, sealed_at=self.now)
+            for name in sealed_fields(type(message))
+            if (secret := getattr(message, name))
+        }
+        body, content_type = encode(message.model_copy(update=secrets))
+        envelope = Envelope(message_id, message.kind, "portal", body, content_type)
+        await self.processor.process(Attempt([envelope], self.now))
+        return message_id
+
+    async def accept(self, *messages: Message) -> None:
+        """Process messages that must be accepted."""
+        for message in messages:
+            reply = await self.reply(await self.send(message))
+            assert reply.status == "accepted", reply
+
+    async def fail(self, message: Message, *, is_retried: bool = False) -> str:
+        """Let a message's handler fail, so that it becomes a dead letter or waits for a retry. Return its ID."""
+        programme = self.processor.programme
+        policy = programme.policy.model_copy(update={"retry_attempts_max": 2 if is_retried else 1})
+        broken = replace(registry.handlers()[message.kind], handle_all=_raise_error)
+        with (
+            patch.dict(registry.registered, {message.kind: broken}),
+            patch.object(self.processor, "programme", replace(programme, policy=policy)),
+        ):
+            return await self.send(message)
+
+    async def run_again(self, message_id: str) -> Answer:
+        """Replay the message if it is a dead letter, run all that are due ten minutes later, and return its reply."""
+        self.now += timedelta(minutes=10)
+        for (number,) in await rows(self.store, f"SELECT no FROM dead_letters WHERE message_id = '{message_id}'"):
+            await self.store.write(lambda tx, number=number: self._replay(tx, number))
+        while await DeferredProcessor(self.processor, 120).run_once():
+            pass
+        return await self.reply(message_id)
+
+    async def _replay(self, tx, number):
+        gives_up_at = self.now + timedelta(days=7)
+        await dead_letters.replay(
+            tx, number, operator=Operator("kim"), reason="", now=self.now, gives_up_at=gives_up_at
+        )
+
+    async def reply(self, message_id: str) -> Answer:
+        """Return the final reply to a message."""
+        entry = await self.store.read(lambda tx: inbox.find_message(tx, "portal", message_id))
+        if entry.answer is None:
+            return Answer(status="accepted" if entry.state == "done" else "waiting", message_id=message_id, kind="")
+        return Answer.model_validate_json(entry.answer)

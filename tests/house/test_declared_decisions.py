@@ -1,0 +1,22 @@
+"""Every message type says what it decides, so that no retry or replay of a new one can undo later work."""
+
+import pytest
+
+from handlers.registry import handlers
+from handlers.replays.declarations import decides, declared
+from handlers.replays.exempt import EXEMPT_KINDS
+from messages.errors import Misconfigured
+from messages.ticket import TicketResolved
+
+
+def test_every_message_type_declares_its_decisions_or_has_one_reason_not_to():
+    kinds = sorted(handlers())
+    exempt = [kind for group in EXEMPT_KINDS.values() for kind in group]
+    advice = "Write a function with @decides in handlers/replays/, or list the type in handlers/replays/exempt.py."
+    assert sorted([*declared, *exempt]) == kinds, advice
+
+
+def test_a_second_declaration_is_rejected():
+    handlers()
+    with pytest.raises(Misconfigured, match=r"ticket\.resolved"):
+        decides(TicketResolved)(lambda _: None)
