@@ -71,18 +71,22 @@ async def _changed(context: HandlerContext[DispenserChanged]) -> AsyncIterator[D
 async def _iter_details(
     tx: Transaction, message: DispenserRegistered | DispenserChanged, existing: Dispenser
 ) -> AsyncIterator[Decision]:
-    """Yield one decision on the values that every such message replaces, and one on each optional list that it has."""
+    """Yield one decision on the values that every such message replaces, and one on each optional one that it has."""
     key = existing.dispenser
-    current_values = {
+    current_values: dict[str, object] = {
         "name": existing.name,
         "dispenser_kind": existing.kind,
-        "facility": existing.facility or None,
         "dea": existing.dea or None,
         "npi": existing.npi or None,
         "ncpdp": existing.ncpdp or None,
         "contact_email": existing.contact_email,
         "contact_phone": (await imports.dispenser_details(tx, key)).contact_phone or None,
     }
+    current_facility = {"facility": existing.facility or None, "keeps_protection": True}
+    if message.facility is None:
+        current_values |= current_facility
+    else:  # It may protect a treatment program's patients, so a later message that omits it is not enough to stop it.
+        yield Decision(Subject("dispenser details", key, "facility"), leave_out=replacing(current_facility))
     yield Decision(Subject("dispenser details", key, "entry"), leave_out=replacing(current_values))
     for name in ("further_contacts", "closed_weekdays"):
         if getattr(message, name) is not None:

@@ -28,10 +28,10 @@ EXEMPT_KINDS: Final[Mapping[str, tuple[str, ...]]] = {
         "account.change_decided", "conduct.outcome_recorded", "dispenser.error_dismissed", "dispenser.errors_closed",
         "patient.alert_withdrawn", "registration.withdrawn",
     ),
-    "Its rows have a precedence of their own (rules 21, 49, 101 and 130).": (
-        "card.list_loaded", "card.roster_received", "card.unlisted_ended", "credential.roster_received",
-        "dispensation.file_submitted", "dispensation.file_uploaded", "dispensation.record_submitted",
-        "dispensation.records_submitted", "dispensation.zero_reported", "import.fills", "import.licenses",
-        "import.licenses_finished", "import.withdrawal",
+    "Its handler has a precedence of its own (rules 21, 49, 101 and 130).": (
+        "account.renewal_recorded", "card.list_loaded", "card.roster_received", "card.unlisted_ended",
+        "credential.changed", "credential.roster_received", "dispensation.file_submitted", "dispensation.file_uploaded",
+        "dispensation.record_submitted", "dispensation.records_submitted", "dispensation.zero_reported", "import.fills",
+        "import.licenses", "import.licenses_finished", "import.withdrawal",
     ),
 }  # fmt: skip

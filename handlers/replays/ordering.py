@@ -19,7 +19,7 @@ from store.contract import Conflict, Transaction
 from store.messaging import decisions
 from store.messaging.decisions import StoredDecision
 
-_SUPERSEDED: Final = "superseded"
+SUPERSEDED: Final = "superseded"
 
 _Superseded = Mapping[Decision, StoredDecision]
 """Each superseded decision of a message, with the later one."""
@@ -45,7 +45,7 @@ async def handle_in_order_of_receipt(
     remaining = [decision for decision in own if decision not in superseded]
     later = list(dict.fromkeys(superseded.values()))
     if superseded and not _can_apply_rest(superseded, remaining):
-        return Refuse(_SUPERSEDED, f"This was not applied, because {_describe(later[0])}."), later
+        return Refuse(SUPERSEDED, f"This was not applied, because {_describe(later[0])}."), later
 
     outcome = await _handle_rest(handler, context, superseded)
     # The handler may have waited for the locks of a later message, whose decisions were not visible above.
@@ -107,7 +107,7 @@ async def _handle_rest(handler: Handler, context: AnyContext, superseded: _Super
     if reasons_by_row:
         outcome = add_superseded_rows(outcome, context.message, reasons_by_row)
     text = f"Part of this was not applied, because {_describe(next(iter(superseded.values())))}."
-    return replace(outcome, status="partly_accepted", code=_SUPERSEDED, text=text)
+    return replace(outcome, status="partly_accepted", code=SUPERSEDED, text=text)
 
 
 def _select_effective(own: Sequence[Decision], outcome: Outcome) -> list[Decision]:

@@ -23,7 +23,6 @@ WITH topics (act, topic, severity) AS (VALUES
     ('account.factor_removed', 'MFA', 0),
     ('account.profile_changed', 'profile', 0),
     ('account.corrected', 'profile', 0),
-    ('account.renewal_recorded', 'renewal', 0),
     ('account.email_change_requested', 'new address', 0),
     ('account.email_change_started', 'new address', 0),
     ('account.role_requested', 'new role', 0),

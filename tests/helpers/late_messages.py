@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from itertools import count
@@ -11,14 +12,16 @@ from handlers import registry
 from handlers.context import Programme
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
+from handlers.secrets import Vault
 from messages.answer import Answer
 from messages.codec import Limits, encode
 from messages.envelope import Envelope
 from messages.message import GROUPS, Message, sealed_fields
 from store.messaging import dead_letters, inbox
 from store.operations.audit import Operator
-from tests.helpers.contexts import quick_vault
+from tests.helpers.contexts import QUICK_HASHER
 from tests.helpers.databases import rows
+from tests.helpers.site import SEALING_KEY
 from workers.consumer.attempt import Attempt
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
@@ -45,7 +48,8 @@ class Office:
             {"portal": ("*", "import.*"), "gateway": ("dispensation.*",), "vendor": ("dispensation.*",)},
             {"portal": GROUPS},
         )
-        programme = Programme(Policy(), quick_vault(), (ADMINISTRATOR, "b@example.org"), publishers=publishers)
+        vault = Vault({"k1": base64.b64decode(SEALING_KEY)}, hasher=QUICK_HASHER)
+        programme = Programme(Policy(), vault, (ADMINISTRATOR, "b@example.org"), publishers=publishers)
         self.processor = Processor(self.store, programme, lambda: self.now, self.threads, Limits())
 
     async def send(self, message: Message) -> str:

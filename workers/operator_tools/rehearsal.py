@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
 
+from handlers.replays.ordering import SUPERSEDED
 from store.contract import Transaction, parse_timestamp
 from store.messaging import dead_letters, deferred
 from store.messaging.decisions import StoredDecision
@@ -29,6 +30,17 @@ _PAUSE_SECONDS: Final = 0.02
 """SQLite has one writer. In the pauses the workers can write."""
 
 
+@dataclass(frozen=True, slots=True)
+class SupersededLetter:
+    """A dead letter of which all or part would give way to later decisions."""
+
+    number: int
+    text: str
+    """The explanation that its sender would get."""
+    later_message_ids: Sequence[str]
+    """This is empty for a command, and if the handler has a precedence of its own."""
+
+
 @dataclass(slots=True)
 class Rehearsal:
     """What would become of the messages. ``refused``, ``waiting`` and ``failed`` count by code or type of error."""
@@ -40,8 +52,7 @@ class Rehearsal:
     failed: Counter[str] = field(default_factory=Counter)
     mails: int = 0
     """The number of emails that the successful messages would send."""
-    superseded: list[tuple[int, StoredDecision]] = field(default_factory=list)
-    """The number of a dead letter, with a later decision that would stop all or part of it."""
+    superseded: list[SupersededLetter] = field(default_factory=list)
 
     @property
     def has_success(self) -> bool:
@@ -64,12 +75,12 @@ class Rehearsal:
 class _RollBack(Exception):
     """Carries the result out of the transaction, so that the store rolls back."""
 
-    def __init__(self, state: str, code: str, mails: int, superseded_by: Sequence[StoredDecision]) -> None:
+    def __init__(self, state: str, code: str, mails: int, superseded: Sequence[SupersededLetter]) -> None:
         super().__init__(state)
         self.state = state
         self.code = code
         self.mails = mails
-        self.superseded_by = superseded_by
+        self.superseded = superseded
 
 
 async def rehearse(processor: Processor, numbers: Sequence[int]) -> Rehearsal:
@@ -118,7 +129,7 @@ async def _rehearse_dead_letter(processor: Processor, number: int, rehearsal: Re
         await store.write(lambda tx: _replay_and_roll_back(tx, processor, attempt, prepared, number))
     except _RollBack as outcome:
         rehearsal.count(outcome.state, outcome.code, outcome.mails)
-        rehearsal.superseded += [(number, later) for later in outcome.superseded_by]
+        rehearsal.superseded += outcome.superseded
     except OUTAGE_ERRORS:  # An unavailable service says nothing about the message.
         raise
     except Exception as error:  # noqa: BLE001 - this is what the operator wants to know
@@ -137,10 +148,10 @@ async def _replay_and_roll_back(
         tx, number, operator=operator, reason="", now=now, gives_up_at=deferred_message.gives_up_at
     )
     summary = await processor.write_outcomes(tx, attempt, prepared, now)
-    raise await _read_outcome(tx, deferred_message.seq, summary.superseded_by)
+    raise await _read_outcome(tx, deferred_message.seq, number, summary.superseded_by)
 
 
-async def _read_outcome(tx: Transaction, seq: int, superseded_by: Sequence[StoredDecision]) -> _RollBack:
+async def _read_outcome(tx: Transaction, seq: int, number: int, superseded_by: Sequence[StoredDecision]) -> _RollBack:
     """Return what the transaction would have stored about the message."""
     message = await message_history.get(tx, seq)
     wait_reason = await deferred.get_deferral(tx, seq)
@@ -148,4 +159,6 @@ async def _read_outcome(tx: Transaction, seq: int, superseded_by: Sequence[Store
     answer = json.loads(message["answer"] or "{}")
     code = wait_reason["code"] if message["state"] == "waiting" and wait_reason is not None else answer.get("code", "")
     mails = sum(row["channel"] == "mail" for row in await tx.rows("outbox.of_message", seq=seq))
-    return _RollBack(message["state"], code, mails, superseded_by)
+    later_ids = [later.message_id for later in superseded_by if later.message_id]
+    superseded = [SupersededLetter(number, answer["text"], later_ids)] if code == SUPERSEDED else []
+    return _RollBack(message["state"], code, mails, superseded)

@@ -208,8 +208,8 @@ async def rehearse_(
     if json:
         counts = {"refused": outcome.refused, "waiting": outcome.waiting, "failed": outcome.failed}
         superseded = [
-            {"no": number, "seq": later.seq, "kind": later.kind, "message_id": later.message_id}
-            for number, later in outcome.superseded
+            {"no": letter.number, "text": letter.text, "later_message_ids": letter.later_message_ids}
+            for letter in outcome.superseded
         ]
         totals = {"done": outcome.done, "mails": outcome.mails, "superseded": superseded}
         print_json(totals | {name: dict(by_code) for name, by_code in counts.items()})
@@ -222,9 +222,10 @@ async def rehearse_(
         ):
             for code, count in codes.most_common():
                 print_line(f"Would {verb}: {count} ({code}).")
-        for number, later in outcome.superseded:
-            trace_hint = f" See `pmp trace {shlex.quote(later.message_id)}`." if later.message_id else ""
-            print_line(f"Dead letter {number} would give way to the later {later.description}.{trace_hint}")
+        for letter in outcome.superseded:
+            print_line(f"Dead letter {letter.number}: {letter.text}")
+            for message_id in letter.later_message_ids:
+                print_line(f"  Run `pmp trace {shlex.quote(message_id)}` to see the later message.")
     has_problems = outcome.refused or outcome.waiting or outcome.failed or outcome.superseded
     return EXIT_OK if outcome.done and not has_problems else EXIT_FAILURE
 

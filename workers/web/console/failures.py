@@ -229,7 +229,7 @@ def _list_outcomes(rehearsal: Rehearsal) -> Sequence[tuple[bool, int, str]]:
     outcomes += [(False, count, f"would be rejected ({code})") for code, count in rehearsal.refused.most_common()]
     outcomes += [(False, count, f"would be deferred ({code})") for code, count in rehearsal.waiting.most_common()]
     outcomes += [(False, count, f"would fail again ({error})") for error, count in rehearsal.failed.most_common()]
-    counts_by_later = Counter(later for _, later in rehearsal.superseded)
-    for later, count in counts_by_later.most_common(_LISTED_MAX):
-        outcomes.append((False, count, f"would give way to the later {later.description}"))
+    counts_by_text = Counter(letter.text for letter in rehearsal.superseded)
+    for text, count in counts_by_text.most_common(_LISTED_MAX):
+        outcomes.append((False, count, f"would get this reply: {text}"))
     return outcomes

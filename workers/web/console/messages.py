@@ -142,9 +142,7 @@ async def _rehearse(context: ConsoleContext, letter_number: int) -> str:
     """Describe the outcome of a dry run of one dead letter. Its transaction is rolled back."""
     rehearsal = await context.site.rehearse([letter_number])
     if rehearsal.superseded:
-        _, later = rehearsal.superseded[0]
-        outcome = "only part of the message would be applied" if rehearsal.done else "the message would be rejected"
-        return f"Dry run result: {outcome} (superseded by the later {later.description}). No changes were made."
+        return f"Dry run result: the sender would get this reply: {rehearsal.superseded[0].text} No changes were made."
     # ``done`` counts the messages that would succeed. The other outcomes are collections of error codes.
     if rehearsal.done:
         mails = f", and {safe_text.pluralize(rehearsal.mails, 'email')} would be sent" if rehearsal.mails else ""

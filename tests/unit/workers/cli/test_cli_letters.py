@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import json
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -14,6 +16,10 @@ from messages.redaction import describe_redacted_body
 from store.contract import Transaction
 from store.messaging import dead_letters, inbox
 from store.messaging.dead_letters import Reason
+from tests.helpers.databases import sqlite_store
+from tests.helpers.help_desk import opened, ticket_acts
+from tests.helpers.late_messages import Office
+from tests.helpers.site import SEALING_KEY
 from tests.unit.workers.cli.filled_store import BODY, NOW, SAMPLES, SECRET, Pmp, in_store, message, rows
 
 
@@ -133,3 +139,23 @@ def test_a_cause_is_rehearsed_and_discarded_up_to_a_number(store: Path, pmp: Pmp
     ]
     assert pmp(*chosen, "--kind", "ticket.opened")[0] == 2
     assert pmp(*chosen)[1] == "Discarded: 1.\n"
+
+
+def test_a_dry_run_names_the_message_that_has_superseded_a_dead_letter(site, pmp, monkeypatch):
+    async def assign_twice():
+        with ThreadPoolExecutor(1) as threads:
+            async with sqlite_store(site) as store:
+                office = Office(store, threads)
+                await office.accept(opened())
+                await office.fail(ticket_acts()["assigned"])
+                return await office.send(ticket_acts()["assigned"])
+
+    later_id = asyncio.run(assign_twice())
+    monkeypatch.setenv("PMP_PUBLISHERS", '{"portal": ["*"]}')
+    monkeypatch.setenv("PMP_SPEAKS_FOR", '{"portal": ["administrators"]}')
+    monkeypatch.setenv("PMP_SEALING_KEYS", json.dumps({"k1": SEALING_KEY}))
+    code, out, _ = pmp("dead-letters", "rehearse", "1")
+    print(out, _)
+    assert (code, f"pmp trace {later_id}" in out) == (1, True)
+    (letter,) = json.loads(pmp("dead-letters", "rehearse", "1", "--json")[1])["superseded"]
+    assert (letter["no"], letter["later_message_ids"]) == (1, [later_id])

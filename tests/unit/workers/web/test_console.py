@@ -24,6 +24,7 @@ from tests.helpers.web import Browser
 from tests.unit.workers.cli.filled_store import SECRET, fill, message
 from tests.unit.workers.processing import Bench, bench, threads, ticket
 from workers.infrastructure.heartbeat import Heartbeat
+from workers.operator_tools.rehearsal import Rehearsal, SupersededLetter
 from workers.settings import load_settings
 from workers.settings.web import Right
 from workers.web.console import safe_text
@@ -239,6 +240,19 @@ async def test_one_message_is_rehearsed(desk: Desk) -> None:
     await desk.sign_in()
     assert "the message would succeed" in await desk.said("/messages/1", {"do": "rehearse", "no": "1"})
     assert await desk.open_failures() == 1
+
+
+async def test_a_dry_run_shows_why_a_message_is_superseded(desk: Desk) -> None:
+    text = "This was not applied, because the later message number 7 (account.revoked) has decided the same matter."
+
+    async def rehearse(numbers):
+        return Rehearsal(datetime.now(UTC), superseded=[SupersededLetter(number, text, ["m7"]) for number in numbers])
+
+    cause = await fail(desk.site.store, 1)
+    await desk.sign_in()
+    desk.site.rehearse = rehearse
+    assert text in await desk.said("/messages/1", {"do": "rehearse", "no": "1"})
+    assert text in await desk.said(f"/failures/{cause}", {"do": "rehearse", "upto": "1"})
 
 
 async def test_a_content_is_revealed_after_it_is_recorded(desk: Desk) -> None:
