@@ -7,7 +7,8 @@ from datetime import date
 from typing import Final
 
 from handlers.context import HandlerContext
-from handlers.registration.amending import IDENTITY_FIELD_LABELS
+from handlers.registration.amending import IDENTITY_FIELD_LABELS, NUMBER_FIELDS
+from handlers.registration.newer_data import is_same_number
 from handlers.replays.declarations import ADDITION, WITHDRAWAL, Decision, decides, replacing, without
 from messages.account import (
     AccountChangeWithdrawn,
@@ -23,12 +24,15 @@ from messages.account import (
     AccountPasswordSet,
     AccountProfileChanged,
     AccountReinstated,
+    AccountRenewalRecorded,
     AccountRevoked,
     AccountRoleRequested,
     AccountSuspended,
 )
-from store.accounts import change_requests, reset_links
+from messages.credential import CredentialChanged
+from store.accounts import change_requests, credentials, reset_links
 from store.messaging.decisions import Subject
+from store.reviews import additional_dea_numbers
 
 _DEACTIVATION: Final = date.max.toordinal() + 1
 """A suspension's severity is the number of the day on which it ends. Closing an account is more severe than any of them."""
@@ -99,6 +103,36 @@ async def _correction(context: HandlerContext[AccountCorrected]) -> AsyncIterato
         requests = await change_requests.list_open(context.tx, account_id)
         would_replace = any(request.what == "numbers" for request in requests)
         yield Decision(Subject("pending correction", account_id), can_be_superseded=would_replace)
+
+
+@decides(CredentialChanged)
+async def _credential_number(context: HandlerContext[CredentialChanged]) -> AsyncIterator[Decision]:
+    # Only the number that the message gives an account is compared. Its status has the precedence of rule 21.
+    message = context.message
+    account_id = message.account_id
+    kind = message.credential
+    if account_id is None:
+        return
+    subject = Subject("profile", account_id, NUMBER_FIELDS[kind])
+    if message.number is None:
+        # An earlier message must not end a suspension by giving the account another number.
+        yield Decision(subject, can_supersede=message.status != "active", can_be_superseded=False)
+        return
+    main_number = await credentials.get_number(context.tx, account_id, kind)
+    would_replace = main_number is not None and not is_same_number(kind, message.number, main_number)
+    if would_replace and kind == "dea":
+        additional_numbers = await additional_dea_numbers.load_account_numbers(context.tx, account_id)
+        if any(is_same_number(kind, message.number, number) for number in additional_numbers):
+            return
+    # Two people can have the same license number, so its status must not be stored without the account.
+    leave_out = None if kind == "license" else replacing({"account_id": None})
+    yield Decision(subject, leave_out=leave_out, can_be_superseded=would_replace)
+    yield ADDITION
+
+
+@decides(AccountRenewalRecorded)
+async def _renewal(context: HandlerContext[AccountRenewalRecorded]) -> AsyncIterator[Decision]:
+    yield Decision(Subject("renewal", context.message.account_id))
 
 
 @decides(AccountEmailChangeRequested)

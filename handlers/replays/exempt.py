@@ -29,8 +29,8 @@ EXEMPT_KINDS: Final[Mapping[str, tuple[str, ...]]] = {
         "patient.alert_withdrawn", "registration.withdrawn",
     ),
     "Its handler has a precedence of its own (rules 21, 49, 101 and 130).": (
-        "account.renewal_recorded", "card.list_loaded", "card.roster_received", "card.unlisted_ended",
-        "credential.changed", "credential.roster_received", "dispensation.file_submitted", "dispensation.file_uploaded",
+        "card.list_loaded", "card.roster_received", "card.unlisted_ended",
+        "credential.roster_received", "dispensation.file_submitted", "dispensation.file_uploaded",
         "dispensation.record_submitted", "dispensation.records_submitted", "dispensation.zero_reported", "import.fills",
         "import.licenses", "import.licenses_finished", "import.withdrawal",
     ),

@@ -18,6 +18,7 @@ from handlers.replays.declarations import Decision, declared
 from store.contract import Conflict, Transaction
 from store.messaging import decisions
 from store.messaging.decisions import StoredDecision
+from store.operations import message_history
 
 SUPERSEDED: Final = "superseded"
 
@@ -51,6 +52,8 @@ async def handle_in_order_of_receipt(
     # The handler may have waited for the locks of a later message, whose decisions were not visible above.
     if is_late and await _find_superseded(tx, remaining, context.seq):
         raise Conflict("A later message has just decided the same matter.")
+    if isinstance(outcome, Refuse) and outcome.superseded_by is not None:
+        outcome, later = await _name_later_message(tx, outcome, outcome.superseded_by)
     severities = {
         decision.subject: decision.severity
         for decision in _select_effective(remaining, outcome)
@@ -58,6 +61,15 @@ async def handle_in_order_of_receipt(
     }
     await decisions.put(tx, severities, seq=context.seq, kind=handler.kind, message_id=context.envelope.message_id)
     return outcome, later
+
+
+async def _name_later_message(tx: Transaction, refusal: Refuse, seq: int) -> tuple[Refuse, list[StoredDecision]]:
+    """Add to a handler's own rejection which message takes precedence, unless the inbox no longer has it."""
+    row = await message_history.get(tx, seq)
+    if row is None:
+        return refusal, []
+    later = StoredDecision(seq, severity=0, kind=row["kind"], message_id=row["message_id"])
+    return replace(refusal, text=f"{refusal.text} It came with {later.description}."), [later]
 
 
 async def _find_superseded(tx: Transaction, own: Sequence[Decision], seq: int) -> _Superseded:

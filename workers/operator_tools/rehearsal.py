@@ -38,7 +38,7 @@ class SupersededLetter:
     text: str
     """The explanation that its sender would get."""
     later_message_ids: Sequence[str]
-    """This is empty for a command, and if the handler has a precedence of its own."""
+    """An operator's command has no ID, so this can be empty."""
 
 
 @dataclass(slots=True)

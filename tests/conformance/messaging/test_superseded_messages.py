@@ -15,6 +15,7 @@ from handlers import registry
 from handlers.replays.dispensers import record_submitter_command
 from handlers.secrets.links import decrypt_links
 from messages import account, approval, delegate, dispenser, import_, mail, patient, registration, review
+from messages.credential import CredentialChanged
 from messages.message import Message
 from store.contract import format_db_timestamp
 from store.dispensing import publishers
@@ -71,6 +72,10 @@ def new_address(address):
     return account.AccountEmailChangeRequested(account_id="doctor", new_email=address)
 
 
+def csp(number, status="active"):
+    return CredentialChanged(credential="csp", status=status, account_id="doctor", number=number)
+
+
 def link(supervisor="doctor"):
     return delegate.DelegateLinked(
         delegate="nurse@example.org", supervisor=f"{supervisor}@example.org", by="supervisor"
@@ -119,6 +124,7 @@ def extract(**names_by_number):
 STATE = "SELECT state FROM accounts WHERE account_id = 'doctor'"
 UNTIL = "SELECT until_on FROM suspensions WHERE ended_at IS NULL"
 PROFILE = "SELECT last_name, job FROM accounts WHERE account_id = 'doctor'"
+CSP = "SELECT state, reason FROM account_history JOIN accounts USING (account_id) WHERE what = 'number'"
 ANSWERS = "SELECT count(*) FROM ticket_history WHERE act = 'answered'"
 LINKS = "SELECT supervisor_id FROM delegate_links WHERE state = 'approved' ORDER BY 1"
 CASES = "SELECT case_number FROM cases WHERE closed_on IS NULL ORDER BY 1"
@@ -231,6 +237,8 @@ PARTLY_APPLIED = {
     ),
     "reopening": Story([register()], edit(name="Main", reopens=True), [CLOSE_PHARMACY], CLOSING, [("Main", "2026-06-01")]),
     "answer with a form": Story([QUESTION], form("Brich", answer="It is me."), [form("Birch"), QUESTION], FORM, [1]),
+    "former number": Story([], csp("CSP.1", "revoked"), [csp("CSP.2")], CSP, [("active", "CSP2")]),
+    "number after a sanction": Story([csp("CSP.1")], csp("CSP.2"), [csp(None, "revoked")], CSP, [("suspended", "CSP1")]),
     "treatment program": Story(
         [register()], edit(facility="treatment_programme"), [edit(name="Main")], "SELECT name, facility FROM dispensers",
         [("Main", "treatment_programme")],
@@ -419,15 +427,18 @@ async def test_an_operators_command_supersedes_only_earlier_messages(office):
     assert (await office.run_again(later)).status == "accepted"
 
 
-async def test_the_dry_run_names_the_later_message(office):
-    await play(office, SUPERSEDED["reinstatement"])
+@pytest.mark.parametrize(("failed", "later"), [(REINSTATE, REVOKE), (csp("CSP.1"), csp("CSP.1", "revoked"))])
+async def test_the_dry_run_names_the_later_message(office, failed, later):
+    await office.accept(suspend())
+    await office.fail(failed)
+    message_id = await office.send(later)
     (number,) = await read(office, "SELECT no FROM dead_letters")
     rehearsal = await rehearse(office.processor, [number])
     (letter,) = rehearsal.superseded
-    ((seq, message_id),) = await read(office, "SELECT seq, message_id FROM inbox WHERE kind = 'account.revoked'")
+    (seq,) = await read(office, "SELECT max(seq) FROM inbox")
     assert (rehearsal.done, rehearsal.refused) == (0, {"superseded": 1})
     assert (letter.number, letter.later_message_ids) == (number, [message_id])
-    assert f"{seq} (account.revoked)" in letter.text
+    assert f"{seq} ({later.kind})" in letter.text
 
 
 async def test_nothing_is_stored_while_no_message_is_unfinished(office):
