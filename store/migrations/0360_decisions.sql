@@ -57,8 +57,9 @@ WITH topics (act, topic, severity) AS (VALUES
             SELECT min(received_at) FROM inbox
             WHERE seq IN (SELECT seq FROM deferred UNION ALL SELECT seq FROM dead_letters WHERE state = 'open'))
         AND (a.act IN (SELECT act FROM topics UNION ALL SELECT act FROM dispenser_topics) OR a.act IN (
-            'account.password_reset', 'approval.supervisor_decided', 'delegate.decided', 'delegate.linked', 'delegate.unlinked',
-            'patient.merge_declined', 'patient.merge_undone', 'patient.split', 'review.case_closed', 'review.case_opened'))
+            'account.password_reset', 'approval.supervisor_decided', 'credential.changed', 'delegate.decided',
+            'delegate.linked', 'delegate.unlinked', 'patient.merge_declined', 'patient.merge_undone', 'patient.split',
+            'review.case_closed', 'review.case_opened'))
         AND (a.outcome = 'done' OR (a.outcome = 'refused not_possible'
             AND a.act IN ('account.deactivated', 'account.revoked', 'account.suspended')))
 ), decided (topic, record, item, seq, severity, kind, message_id) AS (
@@ -71,6 +72,10 @@ WITH topics (act, topic, severity) AS (VALUES
     SELECT 'password', a.account_id, '', l.seq, 0, l.act, l.message_id
     FROM later AS l JOIN outbox AS o ON o.seq = l.seq JOIN accounts AS a ON a.email_key = lower(o.destination)
     WHERE l.act = 'account.password_reset' AND o.name = 'account.password_changed'
+    UNION ALL
+    SELECT 'profile', h.account_id, replace(h.ground, 'credential:', '') || '_number', l.seq, 0, l.act, l.message_id
+    FROM later AS l JOIN account_history AS h ON h.account_id = l.record AND h.changed_at = l.acted_at
+    WHERE l.act = 'credential.changed' AND h.what = 'number'
     UNION ALL
     SELECT 'delegate', k.delegate_id, k.supervisor_id, l.seq, CASE WHEN k.state IN ('refused', 'ended') THEN 1 ELSE 0 END,
         l.act, l.message_id

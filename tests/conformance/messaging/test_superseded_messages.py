@@ -315,6 +315,13 @@ async def test_decisions_from_before_the_upgrade_count(office, story):
     await check(office, story, message_id, "refused", "superseded")
 
 
+async def test_a_number_from_before_the_upgrade_stays(office):
+    story = PARTLY_APPLIED["former number"]
+    message_id = await play(office, story)
+    await upgrade(office)
+    await check(office, story, message_id, "partly_accepted", "superseded")
+
+
 @cases(APPLIED)
 async def test_the_upgrade_does_not_stop_an_unrelated_replay(office, story):
     message_id = await play(office, story)
