@@ -15,8 +15,10 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
 
+from handlers.replays.ordering import SUPERSEDED
 from store.contract import Transaction, parse_timestamp
 from store.messaging import dead_letters, deferred
+from store.messaging.decisions import StoredDecision
 from store.messaging.deferred import Deferred, read_envelope
 from store.operations import message_history
 from store.operations.audit import Operator
@@ -26,6 +28,17 @@ from workers.consumer.processor import Processor
 _SECONDS_MAX: Final = 10.0
 _PAUSE_SECONDS: Final = 0.02
 """SQLite has one writer. In the pauses the workers can write."""
+
+
+@dataclass(frozen=True, slots=True)
+class SupersededLetter:
+    """A dead letter of which all or part would give way to later decisions."""
+
+    number: int
+    text: str
+    """The explanation that its sender would get."""
+    later_message_ids: Sequence[str]
+    """An operator's command has no ID, so this can be empty."""
 
 
 @dataclass(slots=True)
@@ -39,6 +52,7 @@ class Rehearsal:
     failed: Counter[str] = field(default_factory=Counter)
     mails: int = 0
     """The number of emails that the successful messages would send."""
+    superseded: list[SupersededLetter] = field(default_factory=list)
 
     @property
     def has_success(self) -> bool:
@@ -61,11 +75,12 @@ class Rehearsal:
 class _RollBack(Exception):
     """Carries the result out of the transaction, so that the store rolls back."""
 
-    def __init__(self, state: str, code: str, mails: int) -> None:
+    def __init__(self, state: str, code: str, mails: int, superseded: Sequence[SupersededLetter]) -> None:
         super().__init__(state)
         self.state = state
         self.code = code
         self.mails = mails
+        self.superseded = superseded
 
 
 async def rehearse(processor: Processor, numbers: Sequence[int]) -> Rehearsal:
@@ -114,6 +129,7 @@ async def _rehearse_dead_letter(processor: Processor, number: int, rehearsal: Re
         await store.write(lambda tx: _replay_and_roll_back(tx, processor, attempt, prepared, number))
     except _RollBack as outcome:
         rehearsal.count(outcome.state, outcome.code, outcome.mails)
+        rehearsal.superseded += outcome.superseded
     except OUTAGE_ERRORS:  # An unavailable service says nothing about the message.
         raise
     except Exception as error:  # noqa: BLE001 - this is what the operator wants to know
@@ -131,11 +147,11 @@ async def _replay_and_roll_back(
     await dead_letters.replay(
         tx, number, operator=operator, reason="", now=now, gives_up_at=deferred_message.gives_up_at
     )
-    await processor.write_outcomes(tx, attempt, prepared, now)
-    raise await _read_outcome(tx, deferred_message.seq)
+    summary = await processor.write_outcomes(tx, attempt, prepared, now)
+    raise await _read_outcome(tx, deferred_message.seq, number, summary.superseded_by)
 
 
-async def _read_outcome(tx: Transaction, seq: int) -> _RollBack:
+async def _read_outcome(tx: Transaction, seq: int, number: int, superseded_by: Sequence[StoredDecision]) -> _RollBack:
     """Return what the transaction would have stored about the message."""
     message = await message_history.get(tx, seq)
     wait_reason = await deferred.get_deferral(tx, seq)
@@ -143,4 +159,6 @@ async def _read_outcome(tx: Transaction, seq: int) -> _RollBack:
     answer = json.loads(message["answer"] or "{}")
     code = wait_reason["code"] if message["state"] == "waiting" and wait_reason is not None else answer.get("code", "")
     mails = sum(row["channel"] == "mail" for row in await tx.rows("outbox.of_message", seq=seq))
-    return _RollBack(message["state"], code, mails)
+    later_ids = [later.message_id for later in superseded_by if later.message_id]
+    superseded = [SupersededLetter(number, answer["text"], later_ids)] if code == SUPERSEDED else []
+    return _RollBack(message["state"], code, mails, superseded)

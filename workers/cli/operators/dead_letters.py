@@ -186,7 +186,7 @@ async def rehearse_(
     Specify the dead letter numbers or --cause. The dry run stops after 10 seconds, and requires the same settings as a
     worker.
 
-    Exit code 1: at least one message would not succeed, or a dead letter is not open.
+    Exit code 1: at least one message would not succeed in full, or a dead letter is not open.
     """
     if bool(numbers) == bool(cause):
         raise WrongUse("Specify either dead letter numbers or --cause. Run `pmp dead-letters list` to see both.")
@@ -207,9 +207,12 @@ async def rehearse_(
             outcome = await rehearse(processor, selected[:most])
     if json:
         counts = {"refused": outcome.refused, "waiting": outcome.waiting, "failed": outcome.failed}
-        print_json(
-            {"done": outcome.done, "mails": outcome.mails} | {name: dict(by_code) for name, by_code in counts.items()}
-        )
+        superseded = [
+            {"no": letter.number, "text": letter.text, "later_message_ids": letter.later_message_ids}
+            for letter in outcome.superseded
+        ]
+        totals = {"done": outcome.done, "mails": outcome.mails, "superseded": superseded}
+        print_json(totals | {name: dict(by_code) for name, by_code in counts.items()})
     else:
         print_line(f"Would succeed: {outcome.done}, with {format_count(outcome.mails, 'email')}. Nothing was changed.")
         for verb, codes in (
@@ -219,7 +222,12 @@ async def rehearse_(
         ):
             for code, count in codes.most_common():
                 print_line(f"Would {verb}: {count} ({code}).")
-    return EXIT_OK if outcome.done and not (outcome.refused or outcome.waiting or outcome.failed) else EXIT_FAILURE
+        for letter in outcome.superseded:
+            print_line(f"Dead letter {letter.number}: {letter.text}")
+            for message_id in letter.later_message_ids:
+                print_line(f"  Run `pmp trace {shlex.quote(message_id)}` to see the later message.")
+    has_problems = outcome.refused or outcome.waiting or outcome.failed or outcome.superseded
+    return EXIT_OK if outcome.done and not has_problems else EXIT_FAILURE
 
 
 async def _require_open(store: Store, numbers: Sequence[int]) -> list[int]:
