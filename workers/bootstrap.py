@@ -92,7 +92,7 @@ async def run(
         services = web_services(settings, roles, processor, consuming, process.stopping)
         # This starts the consumers. Below, ``start`` runs a task that a shutdown waits for, ``start_until_exit`` runs one that
         # is canceled at the exit, and ``serve`` calls a function in a background loop.
-        await process.begin([*consumers, *bulk.consumers])
+        await process.begin([*consumers, *bulk.consumers], has_low_priority=set(roles) == {"scheduler"})
         if renderer is not None:
             await _start_relay(process, renderer)
         elif url := settings.amqp_url.get_secret_value():

@@ -12,7 +12,7 @@ until they are packed into a change record (a note) and published to the journal
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 from typing import Any, Final, NamedTuple, cast
@@ -121,13 +121,33 @@ async def stop_capturing(tx: Transaction) -> None:
     await discard_captured(tx)
 
 
-async def take(tx: Transaction) -> list[str]:
+async def take(tx: Transaction, *, after: int = 0) -> list[str]:
     """Remove the oldest changes and return them, each as a line that begins with its number.
 
-    After a page that is not full, the changes taken so far are those of whole transactions.
+    After a page that is not full, the changes taken so far are those of whole transactions. ``after`` is the position
+    of a ``ChangeCursor``.
     """
-    rows = sorted(map(tuple, await tx.rows("journal.take_changes", most=PAGE)))
-    return [f"{number} {change}" for number, change in rows]
+    return _format_lines(await tx.rows("journal.take_changes", after=after, most=PAGE))
+
+
+async def take_all(tx: Transaction, *, after: int = 0) -> AsyncIterator[list[str]]:
+    """Remove the changes of all committed transactions and of this one, and yield them in pages, as ``take`` does."""
+    lines = await take(tx, after=after)
+    if lines:
+        yield lines
+    if len(lines) < PAGE:
+        return
+    # Each further ``take`` would pass over the pages before it, or even sort the whole table. One list is read only once.
+    (row,) = await tx.rows("journal.change_numbers", after=after)
+    numbers = sorted(json.loads(row["numbers"]))
+    for start in range(0, len(numbers), PAGE):
+        page = numbers[start : start + PAGE]
+        rows = await tx.rows("journal.take_listed_changes", first=page[0], last=page[-1], numbers=json.dumps(page))
+        yield _format_lines(rows)
+
+
+def _format_lines(rows: Sequence[Row]) -> list[str]:
+    return [f"{number} {change}" for number, change in sorted(map(tuple, rows))]
 
 
 async def discard_captured(tx: Transaction) -> None:

@@ -47,8 +47,14 @@ WHERE queue = :queue AND sender = :sender ORDER BY no LIMIT :most
 UPDATE backlog SET lease = :lease, leased_until = :leased_until, attempts = attempts + 1
 WHERE queue = :queue AND sender = :sender AND no >= :first AND no <= :last
 
--- name: bodies
+-- name: bodies sqlite
 SELECT o.no, o.part, o.body, b.body_bytes FROM backlog b JOIN backlog_bodies o ON o.no = b.no
+WHERE b.no >= :first AND b.no <= :last AND b.lease = :lease
+
+-- name: bodies postgres
+-- With a plain join, PostgreSQL reads all bodies for each message if the statistics say that there are none.
+SELECT o.no, o.part, o.body, b.body_bytes
+FROM backlog b CROSS JOIN LATERAL (SELECT no, part, body FROM backlog_bodies WHERE no = b.no OFFSET 0) o
 WHERE b.no >= :first AND b.no <= :last AND b.lease = :lease
 
 -- name: renew sqlite

@@ -16,10 +16,12 @@ UPDATE deferred SET due_at = :later WHERE seq IN (
         AND EXISTS (SELECT 1 FROM deferred e WHERE e.waits_for = d.waits_for AND e.seq < d.seq AND e.in_line = 1))
 
 -- name: postpone postgres
+-- OFFSET prevents a join, and + 0 leaves only the index of the line. Other plans read the table for each message.
 UPDATE deferred SET due_at = :later WHERE seq = ANY(ARRAY(
-    SELECT d.seq FROM deferred d WHERE d.seq IN (SELECT seq FROM deferred WHERE due_at <= :now ORDER BY due_at, seq LIMIT 1000)
+    SELECT d.seq FROM deferred d
+    WHERE d.seq = ANY(ARRAY(SELECT seq FROM deferred WHERE due_at <= :now ORDER BY due_at, seq LIMIT 1000))
         AND d.in_line = 1 AND d.gives_up_at > :now
-        AND EXISTS (SELECT 1 FROM deferred e WHERE e.waits_for = d.waits_for AND e.seq < d.seq AND e.in_line = 1)
+        AND EXISTS (SELECT 1 FROM deferred e WHERE e.waits_for = d.waits_for AND e.seq + 0 < d.seq AND e.in_line = 1 OFFSET 0)
     FOR UPDATE SKIP LOCKED))
 
 -- name: next_in_line
@@ -101,12 +103,13 @@ ORDER BY d.due_at, d.seq LIMIT 1
 
 -- name: causes
 -- Waiting messages by cause, oldest first, with the newest one of each. :recent is the beginning of "now".
+-- Without + 0, PostgreSQL may search the whole table backward for each cause.
 SELECT g.cause, g.number, g.oldest_at, g.newest_at, g.recent, d.kind, d.code, d.text, d.place FROM (
     SELECT cause, count(*) AS number, min(deferred_at) AS oldest_at, max(deferred_at) AS newest_at,
         count(CASE WHEN deferred_at > :recent THEN 1 END) AS recent
     FROM deferred GROUP BY cause
 ) AS g JOIN deferred d ON d.seq = (
-    SELECT max(n.seq) FROM deferred n WHERE n.cause = g.cause AND n.deferred_at = g.newest_at)
+    SELECT max(n.seq + 0) FROM deferred n WHERE n.cause = g.cause AND n.deferred_at = g.newest_at)
 ORDER BY g.oldest_at, g.cause
 
 -- name: of_message

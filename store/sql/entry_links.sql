@@ -16,6 +16,10 @@ SELECT address_key, secret_hash FROM entry_links WHERE link_id = :link_id AND st
 -- A link works once. Changes 0 rows if it was used or replaced before.
 UPDATE entry_links SET state = 'used' WHERE link_id = :link_id AND state = 'open'
 
--- name: forget_before
+-- name: forget_before sqlite
 DELETE FROM entry_links WHERE link_id IN (
     SELECT link_id FROM entry_links WHERE requested_at < :moment ORDER BY requested_at LIMIT :most)
+
+-- name: forget_before postgres
+DELETE FROM entry_links WHERE link_id = ANY (ARRAY(
+    SELECT link_id FROM entry_links WHERE requested_at < :moment ORDER BY requested_at LIMIT :most))

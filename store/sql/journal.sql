@@ -23,10 +23,51 @@ UPDATE journal_head SET note_no = :note_no, note_id = :note_id, noted_at = :note
 
 -- name: has_work
 -- Returns a row if the journal may lack something.
-SELECT 1 AS found WHERE EXISTS (SELECT 1 FROM journal_changes) OR EXISTS (SELECT 1 FROM journal_notes WHERE no > :confirmed)
+SELECT 1 AS found
+WHERE EXISTS (SELECT 1 FROM journal_changes WHERE no > :after) OR EXISTS (SELECT 1 FROM journal_notes WHERE no > :confirmed)
 
 -- name: take_changes
-DELETE FROM journal_changes WHERE no IN (SELECT no FROM journal_changes ORDER BY no LIMIT :most) RETURNING no, change
+-- With IN, PostgreSQL repeats the subquery for each row if the statistics say that the table is empty.
+DELETE FROM journal_changes WHERE no > :after
+    AND no <= (SELECT max(no) FROM (SELECT no FROM journal_changes WHERE no > :after ORDER BY no LIMIT :most) AS page)
+RETURNING no, change
+
+-- name: change_numbers sqlite
+SELECT json_group_array(no) AS numbers FROM journal_changes WHERE no > :after
+
+-- name: change_numbers postgres
+SELECT CAST(coalesce(json_agg(no), '[]') AS text) AS numbers FROM journal_changes WHERE no > :after
+
+-- name: take_listed_changes sqlite
+-- SQLite has one writer, so the range has no other changes than the listed ones.
+DELETE FROM journal_changes WHERE no >= :first AND no <= :last RETURNING no, change
+
+-- name: take_listed_changes postgres
+-- The range may have changes that were committed after the list was made. It spares a scan of the table most comparisons.
+DELETE FROM journal_changes WHERE no >= :first AND no <= :last
+    AND no = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+RETURNING no, change
+
+-- name: first_change
+SELECT no FROM journal_changes WHERE no > :after ORDER BY no LIMIT 1
+
+-- name: issued_numbers sqlite
+SELECT note_no, 0 AS change_no FROM journal_head
+
+-- name: issued_numbers postgres
+-- A user who may not read the sequence gets 0.
+SELECT note_no, coalesce(CASE WHEN has_sequence_privilege(sequence_name, 'SELECT, USAGE')
+    THEN pg_sequence_last_value(CAST(sequence_name AS regclass)) END, 0) AS change_no
+FROM journal_head, pg_get_serial_sequence('journal_changes', 'no') AS sequence_name
+
+-- name: writers sqlite
+SELECT '' AS writer WHERE false
+
+-- name: writers postgres
+-- A transaction gets this lock before its first change gets a number, and has it until its commit is visible.
+SELECT DISTINCT virtualtransaction AS writer FROM pg_locks
+WHERE locktype = 'relation' AND relation = CAST('journal_changes' AS regclass) AND mode = 'RowExclusiveLock' AND granted
+    AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
 
 -- name: forget_changes
 DELETE FROM journal_changes

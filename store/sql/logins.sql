@@ -25,10 +25,17 @@ UPDATE login_failures SET locked_until = :locked_until, failures = 0, locks = lo
 -- name: forget
 DELETE FROM login_failures WHERE address_key = :address_key
 
--- name: forget_before
+-- name: forget_before sqlite
 -- Deletes failures that no longer count.
 DELETE FROM login_failures WHERE address_key IN (
     SELECT address_key FROM login_failures WHERE locked_until = '' AND failing_since < :moment
     UNION ALL
     SELECT address_key FROM login_failures WHERE locked_until > '' AND locked_until < :locked_before AND failing_since < :moment
     LIMIT :most)
+
+-- name: forget_before postgres
+DELETE FROM login_failures WHERE address_key = ANY (ARRAY(
+    SELECT address_key FROM login_failures WHERE locked_until = '' AND failing_since < :moment
+    UNION ALL
+    SELECT address_key FROM login_failures WHERE locked_until > '' AND locked_until < :locked_before AND failing_since < :moment
+    LIMIT :most))

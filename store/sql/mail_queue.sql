@@ -8,11 +8,10 @@ RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attem
 
 -- name: lease_except postgres
 UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :leased_by
-WHERE no IN (WITH chosen AS MATERIALIZED (
+WHERE no = ANY (ARRAY(
     SELECT no FROM outbox WHERE channel = 'mail' AND state = 'due' AND due_at <= :now
         AND name <> ALL (ARRAY(SELECT jsonb_array_elements_text(CAST(:names AS jsonb))))
-    ORDER BY due_at, destination, no LIMIT :most FOR UPDATE SKIP LOCKED
-) SELECT no FROM chosen)
+    ORDER BY due_at, destination, no LIMIT :most FOR UPDATE SKIP LOCKED))
 RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, due_at, reply, '' AS sender
 
 -- name: lease_numbered sqlite
@@ -23,10 +22,9 @@ RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attem
 
 -- name: lease_numbered postgres
 UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :leased_by
-WHERE no IN (WITH chosen AS MATERIALIZED (
+WHERE no = ANY (ARRAY(
     SELECT no FROM outbox WHERE no = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:numbers AS jsonb))))
-        AND (channel = 'mail' AND state = 'due' AND due_at <= :now) IS TRUE FOR UPDATE SKIP LOCKED
-) SELECT no FROM chosen)
+        AND (channel = 'mail' AND state = 'due' AND due_at <= :now) IS TRUE FOR UPDATE SKIP LOCKED))
 RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, due_at, reply, '' AS sender
 
 -- name: due sqlite
@@ -59,10 +57,10 @@ WHERE channel = 'mail' AND state = 'due' AND due_at <= :now AND name IN (SELECT 
     AND coalesce(reply, '') <> 'delayed: daily quota'
 
 -- name: mark_delayed postgres
-UPDATE outbox SET reply = 'delayed: daily quota' WHERE no IN (
+UPDATE outbox SET reply = 'delayed: daily quota' WHERE no = ANY (ARRAY(
     SELECT no FROM outbox WHERE channel = 'mail' AND state = 'due' AND due_at <= :now
         AND name = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:names AS jsonb))))
-        AND coalesce(reply, '') <> 'delayed: daily quota' FOR UPDATE SKIP LOCKED)
+        AND coalesce(reply, '') <> 'delayed: daily quota' FOR UPDATE SKIP LOCKED))
 
 -- name: delayed
 SELECT name, count(*) AS number, min(due_at) AS oldest_at FROM outbox

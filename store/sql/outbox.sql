@@ -16,13 +16,12 @@ RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attem
     (SELECT sender FROM inbox WHERE inbox.seq = outbox.seq) AS sender
 
 -- name: lease postgres
--- MATERIALIZED chooses the rows once. PostgreSQL may run a subquery again for each row, and then lease more than :most.
+-- The array is made once. With IN, PostgreSQL may run the subquery again for each row, and then lease more than :most.
 UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :leased_by
-WHERE no IN (WITH chosen AS MATERIALIZED (
+WHERE no = ANY (ARRAY(
     SELECT no FROM outbox WHERE channel = :channel AND state = 'due' AND due_at <= :now
         AND destination NOT IN (SELECT jsonb_array_elements_text(CAST(:resting AS jsonb)))
-    ORDER BY due_at, CASE channel WHEN 'mail' THEN destination END, no LIMIT :most FOR UPDATE SKIP LOCKED
-) SELECT no FROM chosen)
+    ORDER BY due_at, CASE channel WHEN 'mail' THEN destination END, no LIMIT :most FOR UPDATE SKIP LOCKED))
 RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, due_at, reply,
     (SELECT sender FROM inbox WHERE inbox.seq = outbox.seq) AS sender
 
@@ -36,11 +35,10 @@ RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attem
 
 -- name: lease_named postgres
 UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :leased_by
-WHERE no IN (WITH chosen AS MATERIALIZED (
+WHERE no = ANY (ARRAY(
     SELECT no FROM outbox WHERE channel = 'mail' AND state = 'due' AND due_at <= :now
         AND name = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:names AS jsonb))))
-    ORDER BY due_at, no LIMIT :most FOR UPDATE SKIP LOCKED
-) SELECT no FROM chosen)
+    ORDER BY due_at, no LIMIT :most FOR UPDATE SKIP LOCKED))
 RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, due_at, reply,
     (SELECT sender FROM inbox WHERE inbox.seq = outbox.seq) AS sender
 
@@ -162,7 +160,7 @@ SELECT no, channel, name, destination, state, attempts, created_at, due_at, sett
 WHERE (:channel = '' OR channel = :channel) AND (:name = '' OR name = :name) AND (:state = '' OR state = :state)
   AND no < :before ORDER BY no DESC LIMIT :most
 
--- name: not_sent
+-- name: not_sent sqlite
 -- Messages that were neither sent nor discarded, newest first. Each part of the query has its own index.
 SELECT no, channel, name, destination, state, attempts, created_at, due_at, settled_at, reply, seq FROM outbox
 WHERE no IN (
@@ -170,6 +168,14 @@ WHERE no IN (
     UNION ALL SELECT no FROM outbox WHERE state IN ('claimed', 'handed_over')
     UNION ALL SELECT no FROM outbox WHERE state IN ('refused', 'unknown', 'held')
 ) AND (:channel = '' OR channel = :channel) AND (:name = '' OR name = :name) ORDER BY no DESC LIMIT :most
+
+-- name: not_sent postgres
+SELECT no, channel, name, destination, state, attempts, created_at, due_at, settled_at, reply, seq FROM outbox
+WHERE no = ANY (ARRAY(
+    SELECT no FROM outbox WHERE state = 'due'
+    UNION ALL SELECT no FROM outbox WHERE state IN ('claimed', 'handed_over')
+    UNION ALL SELECT no FROM outbox WHERE state IN ('refused', 'unknown', 'held')
+)) AND (:channel = '' OR channel = :channel) AND (:name = '' OR name = :name) ORDER BY no DESC LIMIT :most
 
 -- name: undecided
 -- Messages about which an operator must decide, the newest first. An empty parameter selects all.

@@ -29,8 +29,9 @@ SELECT channel, state, count(*) AS number, min(waits_since) AS oldest_at FROM (
 
 -- name: deferred
 -- How many messages wait, and when the next is due. One that is behind another in its line has no time of its own.
+-- Without + 0, PostgreSQL may search another index than that of the line for each message.
 SELECT count(*) AS number, min(deferred_at) AS oldest_at, min(CASE WHEN d.in_line = 0 OR NOT EXISTS (
-    SELECT 1 FROM deferred AS e WHERE e.waits_for = d.waits_for AND e.seq < d.seq AND e.in_line = 1) THEN due_at END) AS next_due_at
+    SELECT 1 FROM deferred AS e WHERE e.waits_for = d.waits_for AND e.seq + 0 < d.seq AND e.in_line = 1) THEN due_at END) AS next_due_at
 FROM deferred AS d
 
 -- name: inbox_counts

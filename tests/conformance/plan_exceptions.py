@@ -1,4 +1,4 @@
-"""What `test_query_plans.py` accepts, and why. An exception that no plan needs fails that test."""
+"""What `test_query_plans.py` and `test_queue_statements.py` accept, and why. An exception that is not needed fails them."""
 
 NARROW = {
     "one patient": "also_key from_patient_id other_id patient_id patient_key clue",
@@ -39,6 +39,15 @@ SMALL_TABLES = {
     "catalogs, which do not grow with use": "covered_drugs drugs other_products publishers unmonitored_products",
     "emptied within seconds or days": "flow journal_changes journal_notes sign_ins sweeps_begun",
 }
+
+NOT_QUEUES = {
+    "the history, of which only old or replaced rows are deleted": "clinical_alerts inbox missed_reviews patient_aliases "
+    "patient_records treatments",
+    "registers, in which single entries are replaced": "dispenser_numbers dispenser_submitters further_contacts "
+    "publishers second_factors",
+    "catalogs": "covered_drugs drugs other_products unmonitored_products",
+}
+"""Tables that do not empty and fill, although a statement deletes from them."""
 
 OPEN_WORK = {
     "rows leave the index when they are sent, decided or closed": "conduct_cases_unclosed dead_letters_causes "

@@ -154,6 +154,11 @@ def _to_its_end(text):
     return text
 
 
+async def drop_constraints(connection):
+    """Let a scratch database on PostgreSQL accept meaningless rows. Its unique indexes stay."""
+    await connection.execute(";".join(sql for (sql,) in await connection.fetch(_POSTGRES_CONSTRAINTS)))
+
+
 class PostgresPlanner:
     """Shows generic plans, which hold for all values. The server may change to one after a statement's fifth run."""
 
@@ -169,7 +174,8 @@ class PostgresPlanner:
     @classmethod
     async def on(cls, connection, narrow, small_tables):
         """Fill a scratch database with meaningless rows. No setting that enables or prices a kind of plan is changed."""
-        script = [sql for (sql,) in await connection.fetch(_POSTGRES_CONSTRAINTS)]
+        await drop_constraints(connection)
+        script = []
         for table, group in groupby(await connection.fetch(_POSTGRES_COLUMNS), itemgetter("table_name")):
             values = {f'"{column["column_name"]}"': _value_of(column, narrow - _FEW_VALUES) for column in group}
             row_count = _SMALL_TABLE_ROWS if table in small_tables else _ROWS

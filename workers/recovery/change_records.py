@@ -32,7 +32,8 @@ from nacl.secret import Aead
 from messages.errors import BrokerAway, StoreAway, StoreUnusable, Transient
 from store.contract import Store, Transaction, format_db_timestamp, parse_timestamp
 from store.engines.server import identify_server
-from store.recovery import changes, comparison, coverage, journal
+from store.recovery import change_cursor, changes, comparison, coverage, journal
+from store.recovery.change_cursor import ChangeCursor
 from store.recovery.journal import JournalHead
 from workers.consumer.journaling import EncryptedChangeRecords, Journal
 from workers.infrastructure.logs import find_code_location
@@ -134,6 +135,9 @@ class ChangeRecordWriter(Journal):
     """Whether the last attempt to publish failed, or none was made yet."""
     _server: str = field(default="", init=False)
     """The database server whose records ``_confirmed`` counts. Both change only while ``_lock`` is held."""
+    _cursor: ChangeCursor = field(default=ChangeCursor(), init=False)
+    _head_with_work: JournalHead | None = field(default=None, init=False)
+    """The head at the previous call of ``run_once_as_fallback``, if the journal lacked something then."""
 
     async def flush(self) -> None:
         """Return when the journal has all that was committed before this call. Callers that wait together share a change record.
@@ -160,12 +164,13 @@ class ChangeRecordWriter(Journal):
             return None
         with self._as_outage():
             # Waiting for this lock while the transaction holds other locks could deadlock.
-            head = await journal.try_lock_head(tx, server=self._server)
+            server = self._server
+            head = await journal.try_lock_head(tx, server=server)
             if head is None or head.format != head.migrations:
                 return (
                     None  # Another transaction is making records, or the server or schema has changed. See ``flush``.
                 )
-            return await self._seal_changes(tx, head)
+            return await self._seal_changes(tx, head, server)
 
     async def publish(self, sealed: EncryptedChangeRecords | None) -> None:
         """Return when the journal has the transaction that called ``seal_within``, and all before it.
@@ -206,12 +211,33 @@ class ChangeRecordWriter(Journal):
 
         Return 0, so that the service loop sleeps.
         """
+        if self.is_on:
+            self._cursor = await change_cursor.advance(self.store, self._cursor)
         if self.is_on is None or (self.is_on and await self.store.read(self._may_have_unpublished_changes)):
             await self.flush()
         return 0
 
+    async def run_once_as_fallback(self) -> int:
+        """Do as ``run_once``, but only if no process has made a record since the previous call found work.
+
+        This is for a process with a low priority. While it holds the head and waits for a CPU, no other process can reply.
+        """
+        if not self.is_on:
+            return await self.run_once()
+        self._cursor = await change_cursor.advance(self.store, self._cursor)
+        if not await self.store.read(self._may_have_unpublished_changes):
+            self._head_with_work = None
+            return 0
+        head = await self.store.read(journal.head)
+        if head == self._head_with_work:
+            await self.flush()
+        self._head_with_work = head
+        return 0
+
     async def _may_have_unpublished_changes(self, tx: Transaction) -> bool:
-        return await identify_server(tx) != self._server or await journal.has_work(tx, self._confirmed)
+        if await identify_server(tx) != self._server:
+            return True
+        return await journal.has_work(tx, self._confirmed, after=self._cursor.taken_to)
 
     async def _find_journal(self) -> None:
         try:
@@ -258,26 +284,25 @@ class ChangeRecordWriter(Journal):
         if head.format != head.migrations:  # Rows of a new schema do not fit an older backup, so a new chain begins.
             await changes.start_capturing(tx)
             head = replace(head, note_id="", format=head.migrations)
-        return await self._seal_changes(tx, head)
+        return await self._seal_changes(tx, head, self._server)
 
-    async def _seal_changes(self, tx: Transaction, head: JournalHead) -> EncryptedChangeRecords:
+    async def _seal_changes(self, tx: Transaction, head: JournalHead, server: str) -> EncryptedChangeRecords:
         """Turn the captured changes into records. Return the number and box of each record that is not confirmed yet."""
         # A failover can lose the newest records. The site continues, and ``lost_commit_check`` raises the alert.
         confirmed = min(self._confirmed, head.note_no)
         self._confirmed = confirmed
         await journal.delete_records(tx, confirmed)
         unconfirmed = [] if head.note_no == confirmed else await journal.list_records(tx)
-        lines = await changes.take(tx)  # This removes and returns one page of captured changes.
-        is_new_chain = not head.note_id  # A chain gets its first record even if nothing has changed.
-        if not lines and not is_new_chain:
-            return unconfirmed
 
         compressor = zlib.compressobj(zlib.Z_BEST_SPEED)
         compressed = bytearray()
-        while lines:
+        has_changes = False
+        async for lines in changes.take_all(tx, after=self._cursor.position_on(server, head.note_no)):
             compressed += compressor.compress("\n".join([*lines, ""]).encode())
-            is_full_page = len(lines) == changes.PAGE
-            lines = await changes.take(tx) if is_full_page else []
+            has_changes = True
+        is_new_chain = not head.note_id  # A chain gets its first record even if nothing has changed.
+        if not has_changes and not is_new_chain:
+            return unconfirmed
         compressed += compressor.flush()
 
         return [*unconfirmed, *await _add_records(tx, head, compressed, self.keys, self.clock())]

@@ -73,7 +73,7 @@ async def _run_bulk_work(
         # The parent sends this Unix signal when it has stored messages in the backlog table for this process.
         asyncio.get_running_loop().add_signal_handler(WAKE_BACKLOG, work.wake_backlog)
         # Start the consumers, and then the scheduler's services.
-        await process.begin(work.consumers)
+        await process.begin(work.consumers, has_low_priority=True)
         work.start()
         startup = process.start_until_exit(_finish_startup(work, report))
 

@@ -94,7 +94,7 @@ class Process:
         )
         self.start(service_loop)
 
-    async def begin(self, consumers: Iterable[Consumer]) -> None:
+    async def begin(self, consumers: Iterable[Consumer], *, has_low_priority: bool = False) -> None:
         """Start the consumers, unless they are paused, and the services of every process."""
         self.consumers = list(consumers)
         self.pauses.consumers = self.consumers
@@ -108,7 +108,7 @@ class Process:
             stalls = StallCheck(self.consumers, self.failures, management=build_management_client(self.settings))
             self.serve("stalls", stalls.run_once, poll_seconds=CHECK_SECONDS)
         if self.notes.is_on is not False:  # None means that it is not known yet whether the broker has a journal.
-            self.serve("journal", self.notes.run_once)
+            self.serve("journal", self.notes.run_once_as_fallback if has_low_priority else self.notes.run_once)
 
     async def until_done(self, drain_seconds: float) -> None:
         """Wait until the process must stop. Then let the tasks finish within the deadline. A task that fails stops all."""
