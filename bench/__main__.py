@@ -24,6 +24,7 @@ from bench.integrity import integrity
 from bench.load import FILE_QUEUE, RECORD_QUEUE
 from bench.measures import measures, study
 from bench.memory import memory
+from bench.night import night, vacuum
 from bench.own import own
 from bench.round_trips import round_trips
 from bench.stage import Stage
@@ -40,6 +41,8 @@ PUBLISHED: Mapping[str, Figure] = {
     "files": files,
     "backlog": backlog,
     "waiting": waiting,
+    "night": night,
+    "vacuum": vacuum,
     "growth": growth,
     "reports": reports_under_load,
     "own": own,
@@ -72,7 +75,7 @@ def main() -> None:
     )
     parser.add_argument("--only", choices=FIGURES, action="append", help="this figure alone; may be repeated")
     parser.add_argument("--rounds", type=int, help="how often each figure is measured; the table shows medians")
-    compared = parser.add_argument_group("backlog, files, integrity, records, versions and waiting")
+    compared = parser.add_argument_group("backlog, files, integrity, night, records, vacuum, versions and waiting")
     compared.add_argument("--other", type=Path, metavar="FOLDER", help="also measure the version in this checkout")
     compared.add_argument("--store", choices=Size().engines, help="this store alone")
     compared.add_argument("--files", type=int, help="the number of files in the backlog")
@@ -80,7 +83,9 @@ def main() -> None:
     compared.add_argument(
         "--drugs", type=Path, metavar="FOLDER", help="versions: the FDA's product.txt and package.txt"
     )
-    compared.add_argument("--journal", action="store_true", help="versions: only single messages, with the journal on")
+    compared.add_argument(
+        "--journal", action="store_true", help="versions: only single messages, as installed, with the journal"
+    )
     asked = parser.parse_args()
     if asked.other and not (asked.other / "bench" / "histories.py").is_file():  # Python would import this version
         parser.error("--other: the folder does not contain a version of this project.")

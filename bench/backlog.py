@@ -22,7 +22,8 @@ _SMALL_FILES = 3
 async def backlog(stage: Stage, size: Size) -> list[Row]:
     """Return the longest wait of a one-record file behind large files, compared with storing one of them."""
     measure = partial(_measure, _files(size.backlog_files + 1, size.big_file_records))
-    return await compare_on_each_store(stage, size, f"{size.backlog_files} files of {size.big_file_records:,}", measure)
+    workload = f"{size.backlog_files} files of {size.big_file_records:,}"
+    return await compare_on_each_store(stage.as_installed(), size, workload, measure)
 
 
 async def _measure(bodies: Sequence[bytes], template: Template, _round: int) -> list[Reading]:

@@ -11,6 +11,7 @@ from bench.installation import Template, templates
 from bench.stage import Stage
 
 _Version = TypeVar("_Version")
+_Case = TypeVar("_Case")
 
 
 class Reading(NamedTuple):
@@ -19,6 +20,11 @@ class Reading(NamedTuple):
     name: str
     value: float
     kind: Literal["ratio", "difference", "total"] = "ratio"
+
+
+def in_turn(cases: Sequence[_Case], round_no: int) -> Sequence[_Case]:
+    """Return the cases in an order that alternates, so that a machine that slows down favors none of them."""
+    return cases[::-1] if round_no % 2 else cases
 
 
 async def compare(

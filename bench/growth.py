@@ -12,8 +12,10 @@ from functools import partial
 from pathlib import Path
 
 from bench import state
+from bench.configuration import read_programme
 from bench.figures import Row, Size
 from bench.histories import DOCTORS, Load, Site, build_criteria, new_site
+from bench.installation import require_journal_used
 from bench.load import FILE_KIND, dea_number
 from bench.stage import Stage
 from handlers.program.policy import Policy
@@ -30,7 +32,7 @@ from workers.infrastructure.process import tune_interpreter
 from workers.settings import load_settings
 from workers.startup.process import build_processor
 
-_FILE_RECORDS, _FILES = 5_000, 10
+_FILE_RECORDS, _FILES = 5_000, 2
 _DAY_FILE_RECORDS, _WARM_UP_FILLS, _REQUESTS_AT_ONCE = 500, 50, 8
 _WITH_ALERTS = Policy(
     alert_prescribers=5, alert_dispensers=5, alert_opioid_with_benzodiazepine=True, alert_daily_mme=90
@@ -190,7 +192,8 @@ async def store_and_project_files(site: Site, fills: int) -> None:
 
 async def _measure_loads(stage: Stage, server: str | None, size: Size) -> list[Row]:
     found = [(f"{'PostgreSQL' if server else 'SQLite'}, {size.growth_rows:,} fills", "", "")]
-    async with temporary_site(stage, server, "reports") as site:
+    policy = Policy.model_validate(read_programme(stage.checkout))
+    async with temporary_site(stage.as_installed(), server, "reports", policy) as site:
         await site.grow(size.growth_rows // state.FILLS_PER_PERSON)
         await _settle_and_count_bytes(site)
         await _store_files(site, await _store_reviews(site))  # These files warm the store up.
@@ -206,6 +209,7 @@ async def _measure_loads(stage: Stage, server: str | None, size: Size) -> list[R
                     (f"{label}, p95 ms", f"{latency.p95_ms:,.1f}", ""),
                     (f"{label}, CPU busy %", f"{latency.cpu_percent:,.1f}", ""),
                 ]
+            await require_journal_used(site.store)
     return found
 
 

@@ -108,7 +108,7 @@ class Site:
     async def running(self, *commands: str) -> AsyncIterator[Publisher]:
         """Run commands, and provide a portal. Its first questions warm up the worker."""
         async with (
-            self.stage.running(self.where, *commands, PMP_REPORT_KEYS=_KEYS),
+            self.stage.running(self.where, *commands, PMP_REPORT_KEYS=_KEYS, PMP_SEALING_KEYS=_KEYS),
             Publisher(self.stage.amqp_url, app_id="bench") as portal,
         ):
             await self.rate(portal, 40)

@@ -9,7 +9,7 @@ import shutil
 import tempfile
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 from uuid import uuid4
@@ -24,6 +24,7 @@ from messages.errors import Misconfigured
 from messages.message import GROUPS
 from store.contract import Store
 from store.engines.postgres import PostgresStore
+from store.recovery import journal
 from tests.helpers.databases import change, rows
 from tests.helpers.postgres import own_database
 from workers.factory import now, open_store
@@ -50,6 +51,7 @@ class Installation:
     """The running commands of one version, with its broker and its store."""
 
     stage: Stage
+    where: str
     store: Store
     processes: Sequence[Process]
 
@@ -80,9 +82,12 @@ class Installation:
 
     async def cpu_seconds(self) -> float:
         """Return the processor time of all processes, and of their sessions in PostgreSQL."""
+        return sum(usage.cpu_seconds(process.pid) for process in self.processes) + await self.session_cpu_seconds()
+
+    async def session_cpu_seconds(self) -> float:
+        """Return the processor time of the processes' sessions in PostgreSQL, or 0 on SQLite."""
         sessions = await rows(self.store, SESSIONS) if isinstance(self.store, PostgresStore) else ()
-        pids = [process.pid for process in self.processes] + [pid for (pid,) in sessions]
-        return sum(map(usage.cpu_seconds, pids))
+        return sum(usage.cpu_seconds(pid) for (pid,) in sessions)
 
     def resident_mb(self) -> float:
         """Return the memory of all processes."""
@@ -112,6 +117,10 @@ class Template:
     server: str | None
     where: str
 
+    def without_journal(self) -> Template:
+        """Return the same template for a site that has no journal."""
+        return replace(self, stage=replace(self.stage, has_journal=False))
+
     @asynccontextmanager
     async def running(self, *commands: str, **settings: str) -> AsyncIterator[Installation]:
         """Run commands on a copy. The default is the layout that the installation guide prescribes."""
@@ -122,7 +131,15 @@ class Template:
             open_store(load_settings(store=where)) as store,
             self.stage.running(where, *commands, **_settings(self.stage) | settings) as processes,
         ):
-            yield Installation(self.stage, store, processes)
+            yield Installation(self.stage, where, store, processes)
+            if self.stage.has_journal:
+                await require_journal_used(store)
+
+
+async def require_journal_used(store: Store) -> None:
+    """Make sure that no figure is published for a journal which the processes have ignored."""
+    if not (await store.read(journal.head)).format:
+        raise Misconfigured("The processes have not written to the journal.")
 
 
 @asynccontextmanager

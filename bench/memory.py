@@ -9,7 +9,6 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
-from urllib.parse import quote
 
 from yarl import URL
 
@@ -23,8 +22,6 @@ from tests.helpers.census import Census
 from tests.helpers.mail_sink import MailSink
 from tests.helpers.tcp_proxy import TcpProxy
 from workers.bootstrap import ROLES
-from workers.broker.management import Management, parse_vhost
-from workers.broker.topology import JOURNAL
 from workers.client import Publisher
 
 _COMMANDS: Final = (*ROLES, "portal", "sftp")
@@ -77,11 +74,8 @@ def _describe(what: str, censuses: list[Census], count: int) -> Row:
 async def _running_site(stage: Stage, engine: str) -> AsyncIterator[tuple[Work, Path]]:
     """Run each role in its own process, with a journal, a mail server, and a line to RabbitMQ that can be cut."""
     broker = URL(stage.amqp_url)
-    management = Management(stage.management_url, parse_vhost(stage.amqp_url))
     async with AsyncExitStack() as stack:
         template, *_ = await stack.enter_async_context(templates(stage, engine, PEOPLE))
-        await stage.complete("no-store", "topology", "declare", "--journal")
-        stack.push_async_callback(management.ask, "DELETE", f"queues/{quote(management.vhost, safe='')}/{JOURNAL}")
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=stage.folder)))
         line = await stack.enter_async_context(TcpProxy(broker.host or "", broker.port or 5672))
         mail_server = await stack.enter_async_context(MailSink())
@@ -93,7 +87,7 @@ async def _running_site(stage: Stage, engine: str) -> AsyncIterator[tuple[Work, 
             "PMP_PORTAL_FORMS_PER_MINUTE": "100000", "PMP_PROGRAMME__SECOND_FACTOR_REQUIRED": "false",
             "PMP_SFTP_SPOOL": str(folder / "spool"), "PMP_SFTP_HOST_KEY": str(folder / "host-key"),
         } | {f"PMP_{server.upper()}_LISTEN": f"127.0.0.1:{port}" for server, port in ports.items()}  # fmt: skip
-        with_census = replace(template, stage=replace(stage, program=("-m", census.__name__)))
+        with_census = replace(template, stage=replace(stage, program=("-m", census.__name__), has_journal=True))
         site = await stack.enter_async_context(with_census.running(*_COMMANDS, **settings))
         publisher = await stack.enter_async_context(Publisher(stage.amqp_url, app_id="bench"))
         try:

@@ -12,10 +12,14 @@ from pathlib import Path
 
 from bench.histories import new_site
 from bench.stage import Stage
+from workers.settings import load_settings
 
 
 async def _populate(where: str, people: int) -> None:
     async with new_site(Stage("", "", Path()), where) as site:
+        if hasattr(site, "policy"):  # The scheduler of an older version recounts all patients when it starts.
+            site.policy = load_settings().programme
+            await site.project()
         if people:
             await site.grow(people)
             await site.project()

@@ -30,12 +30,13 @@ from bench.load import RECORD_KIND, RECORD_QUEUE, fill, record_bodies, reply_que
 from bench.stage import Process, Stage
 from messages.errors import Misconfigured
 
-_BASELINE_COMMIT: Final = "553dcf2f"
-"""Release 0.7.0. Unless ``--other`` names a version, the relay's CPU time is compared with this one."""
+_BASELINE_COMMIT: Final = "a8af9513"
+"""Release 0.8.0. Unless ``--other`` names a version, this version is compared with that one."""
 _DEADLINE_SECONDS: Final = 300  # The slowest program needs about ten seconds on an idle machine.
 _POLL_SECONDS: Final = 0.01  # This is less than 1% of the shortest round.
 _ALL_SENT: Final = "SELECT count(*) = 0 FROM outbox WHERE channel = 'answer' AND state <> 'sent'"
 _THIS_VERSION: Final = "pmp"
+_WITHOUT_JOURNAL: Final = "pmp without the journal"
 
 _Fill = Callable[[str, Sequence[bytes]], Awaitable[None]]
 """Puts messages with these bodies into a program's queue, on the broker with this address."""
@@ -52,9 +53,14 @@ class _Round(NamedTuple):
 async def round_trips(stage: Stage, size: Size) -> list[Row]:
     """Return the round trips per second of each program, and the relay's CPU time for each reply."""
     bodies = record_bodies(size.round_trips)
-    other = stage.other or _unpack_baseline(stage)
-    other_name = "pmp, the other version" if stage.other else "pmp 0.7.0"
-    programs = {_THIS_VERSION: partial(_measure_version, await _prepare_empty_store(stage))}
+    installed = stage.as_installed()
+    other = installed.other or _unpack_baseline(installed)
+    other_name = "pmp, the other version" if stage.other else "pmp 0.8.0"
+    template = await _prepare_empty_store(installed)
+    programs = {
+        _THIS_VERSION: partial(_measure_version, template),
+        _WITHOUT_JOURNAL: partial(_measure_version, template.without_journal()),
+    }
     if other:
         programs[other_name] = partial(_measure_version, await _prepare_empty_store(other))
     programs["bare aio-pika loop"] = partial(_measure_program, stage, "bench.bare", _fill_record_queue)
@@ -69,19 +75,19 @@ async def round_trips(stage: Stage, size: Size) -> list[Row]:
     relay_times = {
         name: [result.relay_microseconds for result in rounds]
         for name, rounds in results.items()
-        if name in {_THIS_VERSION, other_name}
+        if name in {_THIS_VERSION, _WITHOUT_JOURNAL, other_name}
     }
     return [*_build_rows("round trips/s", rates), *_build_rows("relay's CPU time for each reply, µs", relay_times)]
 
 
 def _unpack_baseline(stage: Stage) -> Stage | None:
-    """Return a stage that runs release 0.7.0 on the same broker, or None if Git does not have that release."""
+    """Return a stage that runs release 0.8.0 on the same broker, or None if Git does not have that release."""
     archive, checkout = stage.folder / "baseline.tar", stage.folder / "baseline"
     checkout.mkdir(exist_ok=True)
     try:
         subprocess.run(["git", "archive", f"--output={archive}", _BASELINE_COMMIT], cwd=stage.checkout, check=True)
     except (OSError, subprocess.CalledProcessError):
-        print(f"The comparison with release 0.7.0 is left out, because Git cannot provide commit {_BASELINE_COMMIT}.")
+        print(f"The comparison with release 0.8.0 is left out, because Git cannot provide commit {_BASELINE_COMMIT}.")
         return None
     subprocess.run(["tar", "--extract", f"--file={archive}"], cwd=checkout, check=True)
     return replace(stage, checkout=checkout)

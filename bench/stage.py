@@ -11,17 +11,20 @@ import subprocess
 import sys
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, aclosing, asynccontextmanager, contextmanager
-from dataclasses import dataclass, field
+from contextlib import AbstractContextManager, AsyncExitStack, aclosing, asynccontextmanager, contextmanager
+from dataclasses import dataclass, field, replace
 from pathlib import Path
+from uuid import uuid4
 
 import aio_pika
 
+from bench.configuration import build_installed_variables
 from bench.load import user
 from messages.errors import Misconfigured
 from messages.message import GROUPS
 from store.engines.sqlite import open_sqlite
 from workers.broker.database_marker import DatabaseMarker
+from workers.broker.topology import JOURNAL, JOURNAL_ARGUMENTS, journal_bindings, plan_topology
 
 _DEADLINE_SECONDS = 600.0
 _PMP = ("-c", "import sys; from workers.cli import main; sys.exit(main())")
@@ -36,12 +39,15 @@ class Stage:
     amqp_url: str
     management_url: str
     folder: Path
-    stores: int = 0
     checkout: Path = Path(__file__).resolve().parents[1]
     other: Stage | None = None
     """The version that this one is compared with."""
     program: Sequence[str] = _PMP
     """The arguments with which Python runs the long-running commands."""
+    has_journal: bool = False
+    """Whether the broker has a journal while commands are ``running``."""
+    has_installed_features: bool = False
+    """Whether the commands have the features of ``deploy/pmp.toml``, and its example thresholds for clinical alerts."""
     _logs: dict[Process, Path] = field(default_factory=dict)
 
     @property
@@ -49,10 +55,14 @@ class Stage:
         """The stages of this version and of the other one."""
         return [self, self.other] if self.other else [self]
 
+    def as_installed(self) -> Stage:
+        """Return this stage with the journal and the features that the installation gives a site."""
+        other = self.other and self.other.as_installed()
+        return replace(self, has_journal=True, has_installed_features=True, other=other)
+
     async def fresh_store(self) -> Path:
         """Return an empty store with all tables."""
-        self.stores += 1
-        path = self.folder / f"{self.stores}.db"
+        path = self.folder / f"{uuid4().hex}.db"
         store = await open_sqlite(path)
         await store.migrate()
         await store.close()
@@ -64,9 +74,25 @@ class Stage:
         async with aclosing(DatabaseMarker(self.amqp_url)) as mark:
             await mark.remove()
 
+    @asynccontextmanager
+    async def _new_journal(self) -> AsyncIterator[None]:
+        """Provide an empty journal, because a new store refuses to start beside the journal of another one."""
+        async with await aio_pika.connect(self.amqp_url) as connection:
+            channel = await connection.channel()
+            stream = await channel.declare_queue(JOURNAL, durable=True, arguments=dict(JOURNAL_ARGUMENTS))
+            for binding in journal_bindings(plan_topology()):
+                await stream.bind(binding.exchange, binding.routing_key)
+        try:
+            yield
+        finally:
+            async with await aio_pika.connect(self.amqp_url) as connection:
+                channel = await connection.channel()
+                await channel.queue_delete(JOURNAL)
+
     def environment(self, store: Path | str) -> dict[str, str]:
         """Return the settings of a process."""
-        return os.environ | {
+        features = build_installed_variables(self.checkout) if self.has_installed_features else {}
+        return os.environ | features | {
             "PMP_AMQP_URL": self.amqp_url, "PMP_MANAGEMENT_URL": self.management_url, "PMP_STORE": str(store),
             "PMP_PUBLISHERS": json.dumps({user(self.amqp_url): ["*", "import.*"]}),
             "PMP_SPEAKS_FOR": json.dumps({user(self.amqp_url): GROUPS}),
@@ -86,7 +112,9 @@ class Stage:
     async def running(self, store: Path | str, *commands: str, **extra: str) -> AsyncIterator[list[Process]]:
         """Run commands such as ``worker``, and enter the block when all are ready."""
         await self._free_host()
-        with ExitStack() as stack:
+        async with AsyncExitStack() as stack:
+            if self.has_journal:
+                await stack.enter_async_context(self._new_journal())
             processes = [stack.enter_context(self.pmp(store, command, **extra)) for command in commands]
             for process in processes:
                 while "Ready: " not in self.said(process):

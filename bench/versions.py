@@ -46,8 +46,7 @@ async def versions(stage: Stage, size: Size) -> list[Row]:
     }
     answering: dict[str, _Work] = {}
     if size.journal:
-        for version in stage.versions:
-            await version.complete("no-store", "topology", "declare", "--journal")
+        stage = stage.as_installed()
     else:
         files, patient_files = size.files // 3, size.seconds
         bodies = _split(file_bodies(size.rounds * files, size.file_records), files)

@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import date
-from functools import partial
 from itertools import count
+from typing import Final, NamedTuple
 
 from bench import state
 from bench.comparison import Reading, compare_on_each_store
@@ -27,7 +27,9 @@ from workers.client import Publisher, new_message_id
 from workers.factory import now
 from workers.history_client import HistoryClient
 
-_PEOPLE = 2_000
+PEOPLE: Final = 2_000
+REPORT_P95: Final = "history, p95 during the backlog, ms"
+"""The name of one reading."""
 _HISTORY_PAUSE_SECONDS, _LOGIN_PAUSE_SECONDS = 0.17, 1.5
 """Each takes about a tenth of the time on an idle site. The pace is fixed, so that all versions get the same load."""
 _SEARCHED_RECORDS = 500
@@ -35,29 +37,51 @@ _SEARCHED_RECORDS = 500
 _WARM_UP_SEARCHES = 12
 
 
+class Backlog(NamedTuple):
+    """A small file that warms a site up, and the large files that then arrive at once."""
+
+    first: bytes
+    large_files: Sequence[bytes]
+    file_records: int
+
+    @classmethod
+    def of(cls, size: Size) -> Backlog:
+        """Write the files for a run of this size."""
+        large_files = [state.state_file(file + 1, size.big_file_records, now()) for file in range(size.backlog_files)]
+        return cls(state.state_file(0, _SEARCHED_RECORDS, now()), large_files, size.big_file_records)
+
+    def __str__(self) -> str:
+        return f"{len(self.large_files)} files of {self.file_records:,}"
+
+
 async def waiting(stage: Stage, size: Size) -> list[Row]:
     """Return the waits during a backlog, its duration, and the memory of all processes."""
-    first = state.state_file(0, _SEARCHED_RECORDS, now())
-    backlog = [state.state_file(file + 1, size.big_file_records, now()) for file in range(size.backlog_files)]
-    measure = partial(_during_backlog, first, backlog, size)
-    workload = f"{len(backlog)} files of {size.big_file_records:,}"
-    return await compare_on_each_store(stage, size, workload, measure, _PEOPLE)
+    backlog = Backlog.of(size)
+
+    async def measure(template: Template, _round: int) -> list[Reading]:
+        async with template.running() as site:
+            return await measure_backlog(site, backlog, size)
+
+    return await compare_on_each_store(stage.as_installed(), size, str(backlog), measure, PEOPLE)
 
 
-async def _during_backlog(
-    first: bytes, backlog: Sequence[bytes], size: Size, template: Template, _round: int
+async def measure_backlog(
+    site: Installation, backlog: Backlog, size: Size, after_warm_up: Callable[[], Awaitable[object]] | None = None
 ) -> list[Reading]:
-    async with template.running() as site, _users(site, size) as users:
-        await users.send([first])
+    """Let users work on the idle site, and then until the large files are projected."""
+    async with _users(site, size) as users:
+        await users.send([backlog.first])
         await site.until_projected()
         for _ in range(_WARM_UP_SEARCHES):
             await users.search()
+        if after_warm_up:
+            await after_warm_up()
         async with users.working() as idle:
             await asyncio.sleep(size.seconds / 2)
         idle_mb = site.resident_mb()
         async with site.sampling_memory() as samples_mb, users.working() as busy:
             began = time.monotonic()
-            await users.send(backlog)
+            await users.send(backlog.large_files)
             accepted = time.monotonic() - began
             await site.until_projected()
             projected = time.monotonic() - began
@@ -144,7 +168,7 @@ class _Users:
         number = next(self._searches)
         chance, file = random.Random(number), self._accepted[-1]
         place = chance.randrange(min(self.file_records, _SEARCHED_RECORDS))
-        no = state.patients_of(file, place + 1)[place] if number % 4 < 3 else chance.randrange(0, _PEOPLE, 2)
+        no = state.patients_of(file, place + 1)[place] if number % 4 < 3 else chance.randrange(0, PEOPLE, 2)
         who = state.person(no)
         born_on = date.fromisoformat(who.born_on)
         asked = born_on.replace(year=born_on.year + 4) if number % 4 == 1 else born_on
