@@ -11,6 +11,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import structlog
@@ -65,11 +66,18 @@ QUICK = Size(
     entrance_seconds=5, switching_fills=50_000, switching_accounts=1_000, quarter_fills=100_000, past_searches=5_000,
     memory_units=5, round_trips=1_000, day_fills=200,
 )  # fmt: skip
+SHORT = Size(
+    rounds=2, record_rounds=3, round_trips=2_500, files=64, big_file_records=10_000, backlog_files=2, growth_rows=500_000
+)  # fmt: skip
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
-    parser.add_argument("--quick", action="store_true", help="small numbers, one round: does it work?")
+    parser.set_defaults(size=Size())
+    sizes = parser.add_mutually_exclusive_group()
+    set_size = partial(sizes.add_argument, action="store_const", dest="size")
+    set_size("--quick", const=QUICK, help="small numbers, one round: does it work?")
+    set_size("--short", const=SHORT, help="smaller workloads and fewer rounds, which still give usable figures")
     parser.add_argument(
         "--growth-rows", type=int, help="growth, reports, integrity, study: the fills in the larger store"
     )
@@ -94,7 +102,7 @@ def main() -> None:
     if asked.journal and asked.only != ["versions"]:
         parser.error("--journal needs --only versions.")
     names = asked.only or list(PUBLISHED)
-    size = QUICK if asked.quick else Size()
+    size = asked.size
     size = replace(
         size,
         rounds=asked.rounds or size.rounds,

@@ -39,11 +39,12 @@ SELECT json_group_array(no) AS numbers FROM journal_changes WHERE no > :after
 SELECT CAST(coalesce(json_agg(no), '[]') AS text) AS numbers FROM journal_changes WHERE no > :after
 
 -- name: take_listed_changes sqlite
--- SQLite has one writer, so the range has no other changes than the listed ones.
-DELETE FROM journal_changes WHERE no >= :first AND no <= :last RETURNING no, change
+DELETE FROM journal_changes WHERE no >= :first AND no <= :last AND no IN (SELECT value FROM json_each(:numbers))
+RETURNING no, change
 
 -- name: take_listed_changes postgres
--- The range may have changes that were committed after the list was made. It spares a scan of the table most comparisons.
+-- The list decides, because the range may have changes that were committed since. If PostgreSQL scans the table, the range
+-- saves it from comparing each row with the whole list.
 DELETE FROM journal_changes WHERE no >= :first AND no <= :last
     AND no = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:numbers AS jsonb))))
 RETURNING no, change
