@@ -11,6 +11,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import structlog
@@ -24,6 +25,7 @@ from bench.integrity import integrity
 from bench.load import FILE_QUEUE, RECORD_QUEUE
 from bench.measures import measures, study
 from bench.memory import memory
+from bench.night import night, vacuum
 from bench.own import own
 from bench.round_trips import round_trips
 from bench.stage import Stage
@@ -40,6 +42,8 @@ PUBLISHED: Mapping[str, Figure] = {
     "files": files,
     "backlog": backlog,
     "waiting": waiting,
+    "night": night,
+    "vacuum": vacuum,
     "growth": growth,
     "reports": reports_under_load,
     "own": own,
@@ -62,17 +66,24 @@ QUICK = Size(
     entrance_seconds=5, switching_fills=50_000, switching_accounts=1_000, quarter_fills=100_000, past_searches=5_000,
     memory_units=5, round_trips=1_000, day_fills=200,
 )  # fmt: skip
+SHORT = Size(
+    rounds=2, record_rounds=3, round_trips=2_500, files=64, big_file_records=10_000, backlog_files=2, growth_rows=500_000
+)  # fmt: skip
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
-    parser.add_argument("--quick", action="store_true", help="small numbers, one round: does it work?")
+    parser.set_defaults(size=Size())
+    sizes = parser.add_mutually_exclusive_group()
+    set_size = partial(sizes.add_argument, action="store_const", dest="size")
+    set_size("--quick", const=QUICK, help="small numbers, one round: does it work?")
+    set_size("--short", const=SHORT, help="smaller workloads and fewer rounds, which still give usable figures")
     parser.add_argument(
         "--growth-rows", type=int, help="growth, reports, integrity, study: the fills in the larger store"
     )
     parser.add_argument("--only", choices=FIGURES, action="append", help="this figure alone; may be repeated")
     parser.add_argument("--rounds", type=int, help="how often each figure is measured; the table shows medians")
-    compared = parser.add_argument_group("backlog, files, integrity, records, versions and waiting")
+    compared = parser.add_argument_group("backlog, files, integrity, night, records, vacuum, versions and waiting")
     compared.add_argument("--other", type=Path, metavar="FOLDER", help="also measure the version in this checkout")
     compared.add_argument("--store", choices=Size().engines, help="this store alone")
     compared.add_argument("--files", type=int, help="the number of files in the backlog")
@@ -80,7 +91,9 @@ def main() -> None:
     compared.add_argument(
         "--drugs", type=Path, metavar="FOLDER", help="versions: the FDA's product.txt and package.txt"
     )
-    compared.add_argument("--journal", action="store_true", help="versions: only single messages, with the journal on")
+    compared.add_argument(
+        "--journal", action="store_true", help="versions: only single messages, as installed, with the journal"
+    )
     asked = parser.parse_args()
     if asked.other and not (asked.other / "bench" / "histories.py").is_file():  # Python would import this version
         parser.error("--other: the folder does not contain a version of this project.")
@@ -89,7 +102,7 @@ def main() -> None:
     if asked.journal and asked.only != ["versions"]:
         parser.error("--journal needs --only versions.")
     names = asked.only or list(PUBLISHED)
-    size = QUICK if asked.quick else Size()
+    size = asked.size
     size = replace(
         size,
         rounds=asked.rounds or size.rounds,
