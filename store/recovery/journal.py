@@ -75,9 +75,9 @@ async def move_head(tx: Transaction, to: JournalHead) -> None:
     await tx.run("journal.move_head", note_no=to.note_no, note_id=to.note_id, noted_at=noted_at, format=to.format)
 
 
-async def has_work(tx: Transaction, confirmed: int) -> bool:
-    """Return whether there are captured changes that are in no record yet, or records after the number ``confirmed``."""
-    return await tx.row("journal.has_work", confirmed=confirmed) is not None
+async def has_work(tx: Transaction, confirmed: int, *, after: int = 0) -> bool:
+    """Return whether there are captured changes above the number ``after``, or records above the number ``confirmed``."""
+    return await tx.row("journal.has_work", confirmed=confirmed, after=after) is not None
 
 
 async def add_record(tx: Transaction, number: int, box: bytes) -> None:

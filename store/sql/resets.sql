@@ -21,10 +21,14 @@ UPDATE password_resets SET state = 'used' WHERE reset_id = :reset_id AND state =
 -- The password or address of the account changed, so earlier links no longer work.
 UPDATE password_resets SET state = 'replaced' WHERE account_id = :account_id AND state = 'open'
 
--- name: forget_before
+-- name: forget_before sqlite
 -- Deletes links that no longer matter.
 DELETE FROM password_resets WHERE no IN (SELECT no FROM password_resets
     WHERE requested_at < :moment ORDER BY requested_at LIMIT :most)
+
+-- name: forget_before postgres
+DELETE FROM password_resets WHERE no = ANY (ARRAY(
+    SELECT no FROM password_resets WHERE requested_at < :moment ORDER BY requested_at LIMIT :most))
 
 -- name: replace_address_change
 UPDATE address_changes SET state = 'replaced' WHERE account_id = :account_id AND state = 'open'

@@ -45,12 +45,20 @@ DELETE FROM outbox WHERE no > :after AND no <= :upto AND state = 'sent' AND chan
 -- Deletes the content of emails that were sent. The key stays and prevents a second one.
 UPDATE outbox SET facts = '{}' WHERE no > :after AND no <= :upto AND state = 'sent' AND channel = 'mail'
 
--- name: forget_refused
+-- name: forget_refused sqlite
 -- Deletes messages that were refused. Their answers still have the reason.
 DELETE FROM dead_letters WHERE no IN (
     SELECT no FROM dead_letters WHERE state = 'refused' AND died_at < :before ORDER BY died_at LIMIT :most)
 
--- name: erase_reports
+-- name: forget_refused postgres
+DELETE FROM dead_letters WHERE no = ANY (ARRAY(
+    SELECT no FROM dead_letters WHERE state = 'refused' AND died_at < :before ORDER BY died_at LIMIT :most))
+
+-- name: erase_reports sqlite
 -- Erases the content of old stored reports. The row stays, because the audit trail names it.
 UPDATE history_copies SET key_id = '', content = :nothing WHERE no IN (
     SELECT no FROM history_copies WHERE key_id > '' AND made_at < :before ORDER BY made_at LIMIT :most)
+
+-- name: erase_reports postgres
+UPDATE history_copies SET key_id = '', content = :nothing WHERE no = ANY (ARRAY(
+    SELECT no FROM history_copies WHERE key_id > '' AND made_at < :before ORDER BY made_at LIMIT :most))

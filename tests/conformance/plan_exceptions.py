@@ -35,6 +35,7 @@ SMALL_TABLES = {
     "projection_late sweep_progress troubles",
     "a few rows a day, month or year": "agency_lists inbox_tally record_months recovery_findings sweep_runs terms",
     "one row for each sender or queue": "backlog_turns queue_marks",
+    "one row for each of the few dispensers that were ever taken for a treatment program": "treatment_statuses",
     "at most 50,000 rows a queue, and mostly none": "backlog",
     "catalogs, which do not grow with use": "covered_drugs drugs other_products publishers unmonitored_products",
     "emptied within seconds or days": "flow journal_changes journal_notes sign_ins sweeps_begun",
@@ -139,7 +140,7 @@ BOUNDED = {
     "credentials.unregistered:credentials delegates.rosters_unconfirmed:delegate_links "
     "dispensers.behind:dispensers exports.accounts:accounts factors.with_key:second_factors figures.recipients:accounts "
     "measures.accounts:accounts reviews.prescribers:accounts reviews.prescribers:held_credentials "
-    "agencies.dropped:agency_persons credentials.unregistered:held_credentials delegates.rosters_unconfirmed:accounts",
+    "agencies.unlisted:registrations credentials.unregistered:held_credentials delegates.rosters_unconfirmed:accounts",
     "at most one row for each account": "factors.per_key:second_factors invitations.count_in_line:invitations "
     "invitations.count_on:invitations invitations.forget_waiting:invitations invitations.in_line:invitations "
     "invitations.line_up:accounts invitations.waiting:accounts invitations.waiting:invitations "

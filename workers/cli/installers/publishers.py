@@ -14,6 +14,7 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from handlers.program.publishers import ADDED_NAME, added_kinds
+from handlers.replays.dispensers import record_submitter_command
 from messages.errors import Invalid, Misconfigured, Transient
 from messages.values.typed import normalize_identifier
 from store.contract import Store, Transaction
@@ -82,6 +83,7 @@ async def add(
         async def store_login(tx: Transaction) -> Sequence[str]:
             dispenser_ids = await _resolve_dispenser_numbers(tx, dispenser)
             await publishers.add(tx, name, dispenser_ids)
+            await record_submitter_command(tx, name, dispenser_ids, is_allowed=True)
             if new_hash:
                 await publishers.replace_password(tx, name, new_hash)
             await operator_decision.record(tx, "publisher added", f"{name} for {' '.join(dispenser_ids)}")
@@ -180,6 +182,7 @@ async def _remove_dispensers(
     async def store_change(tx: Transaction) -> Sequence[str]:
         dispenser_ids = await _resolve_dispenser_numbers(tx, numbers)
         await publishers.disallow(tx, name, dispenser_ids)
+        await record_submitter_command(tx, name, dispenser_ids, is_allowed=False)
         await operator_decision.record(tx, "publisher limited", f"{name} not for {' '.join(dispenser_ids)}")
         return await publishers.load_dispensers(tx, name)
 

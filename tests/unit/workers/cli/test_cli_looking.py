@@ -135,10 +135,7 @@ def test_missing_queues_are_told_with_one_cure(store: Path, pmp: Pmp, monkeypatc
     monkeypatch.setenv("PMP_AMQP_URL", "amqp://127.0.0.1:1/")
     monkeypatch.setattr("workers.broker.queue_depths.depths", shown)
     out = pmp("status")[1]
-    assert (
-        "Queues are missing: pmp.ticket, pmp.mail. No worker gets their messages. → `pmp topology declare`"
-        in out
-    )
+    assert "Queues are missing: pmp.ticket, pmp.mail. No worker gets their messages. → `pmp topology declare`" in out
     del queues[:2]
     assert "pmp topology declare" not in pmp("status")[1]
 
