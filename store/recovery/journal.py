@@ -18,7 +18,6 @@ from store.contract import (
     format_optional_timestamp,
     parse_optional_timestamp,
 )
-from store.dispensing import edited_values
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,8 +138,7 @@ async def has_credential_status(tx: Transaction, credential: Mapping[str, Value]
 
 async def replace_first_contact(tx: Transaction, dispenser: str, address_key: str, new_address: str) -> None:
     """Replace the first contact of a dispenser, if it has this address."""
-    async with edited_values.track(tx, dispenser):
-        await tx.run("journal.replace_first_contact", dispenser=dispenser, address_key=address_key, address=new_address)
+    await tx.run("journal.replace_first_contact", dispenser=dispenser, address_key=address_key, address=new_address)
 
 
 async def find_awaited(tx: Transaction, sender: str, message_id: str) -> str | None:

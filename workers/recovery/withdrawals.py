@@ -22,7 +22,7 @@ from messages.message import normalize_address
 from store.accounts import accounts, credentials, delegates, factors, suspensions
 from store.accounts.credentials import CredentialStatus
 from store.contract import parse_timestamp
-from store.dispensing import contact_changes, dispensers, publishers
+from store.dispensing import contact_changes, dispensers, edited_values, publishers
 from store.dispensing.contact_changes import ContactChange
 from store.recovery import journal
 from store.recovery.changes import ChangedRow
@@ -235,7 +235,8 @@ async def _remove_contact(change: _Row, address: str, new_first_contact: str, co
     before = await contact_changes.load_contacts(tx, key)
     if before is None or address not in before.addresses:
         return
-    await journal.replace_first_contact(tx, key, address, new_first_contact)
+    async with edited_values.track(tx, key):
+        await journal.replace_first_contact(tx, key, address, new_first_contact)
     # Its key may be a number that it no longer has.
     registered = await dispensers.load_by_number(tx, await journal.list_other_ids(tx, key)) or {}
     dispenser = next(found for found in registered.values() if found.dispenser == key)
