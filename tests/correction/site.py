@@ -19,6 +19,7 @@ import structlog
 import time_machine
 
 from handlers.history.sealing import make_key, open_sealed, public_part
+from handlers.secrets import Vault
 from handlers.secrets.links import decrypt_links
 from messages.answer import Answer
 from messages.codec import Limits
@@ -30,6 +31,7 @@ from notifier.transport import Accepted, BeforeFinal
 from store.contract import Store, Transaction, is_postgres
 from store.messaging import outbox
 from store.messaging.recipients import RecipientRules
+from tests.helpers.contexts import QUICK_HASHER
 from tests.helpers.databases import change
 from tests.helpers.site import SEALING_KEY
 from tests.simulation.place import POLICY
@@ -47,7 +49,7 @@ from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import Settings, load_settings
 
-PORTAL, GATEWAY = "portal", "gateway"
+PORTAL, GATEWAY, VENDOR = "portal", "gateway", "vendor"
 _MACHINE = "correction"
 _ANSWER_KEY = make_key()
 
@@ -60,7 +62,7 @@ class StepFailed(Exception):
 def _settings() -> Settings:
     return load_settings(
         sealing_keys={"k1": SEALING_KEY},
-        publishers={PORTAL: ("*", "import.*"), GATEWAY: ("dispensation.*",)},
+        publishers={PORTAL: ("*", "import.*"), GATEWAY: ("dispensation.*",), VENDOR: ("dispensation.*",)},
         speaks_for={PORTAL: GROUPS},
         administrators=(CHIEF, DEPUTY),
         programme={**POLICY, "alert_prescribers": 3, "alert_dispensers": 2},
@@ -97,7 +99,8 @@ class Site:
     def __init__(self, store: Store, threads: ThreadPoolExecutor, folder: Path) -> None:
         self.store, self.folder = store, folder
         self.clock = clock = Clock(moment(-1, "00:00"))
-        self.programme = programme = factory.build_programme(_settings())
+        vault = Vault(_settings().private_keys(), hasher=QUICK_HASHER)
+        self.programme = programme = replace(factory.build_programme(_settings()), vault=vault)
         self.emails: list[tuple[datetime, Mail]] = []
         self._replies: list[str] = []
         self._request_numbers = count(1)
@@ -208,7 +211,7 @@ class _Mailbox:
 
 
 @asynccontextmanager
-async def open_site(store_url: str, folder: Path) -> AsyncIterator[Site]:
+async def open_site(store_url: str, folder: Path, kind: type[Site] = Site) -> AsyncIterator[Site]:
     """Provide a site on a database that has all tables and no rows. It logs only errors."""
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger("error"))
     async with factory.open_store(load_settings(store=store_url)) as store:
@@ -216,4 +219,4 @@ async def open_site(store_url: str, folder: Path) -> AsyncIterator[Site]:
             await change(store, "PRAGMA synchronous=OFF")
         await factory.use_patient_secret(store)
         with ThreadPoolExecutor(1) as threads:
-            yield Site(store, threads, folder)
+            yield kind(store, threads, folder)

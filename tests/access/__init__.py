@@ -1,0 +1,6 @@
+"""Play random stories about accounts, and check that nobody gains or loses access without a decision.
+
+A story is a series of *steps* (``steps/``), such as "An administrator suspends Ada". Each step sends real messages, and says
+what they decide. The story keeps its own record of these decisions (``cast.py``), and after each step compares it with what the
+people can really do (``checks.py``). The rules that let the two differ are in ``exceptions.py``.
+"""

@@ -1,0 +1,292 @@
+"""The people of a story, and what has been decided about them. Nothing here reads the site or uses its code."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from datetime import date, datetime
+from typing import Any, Literal, NamedTuple
+
+from tests.access.credentials import Credential
+from tests.access.values import ACTIVE, AccountStanding, Decided, Imported, LatestRoster, Newest
+from tests.correction.site import GATEWAY, VENDOR
+from tests.simulation.story.cast import (
+    DENTIST,
+    EXAMINER,
+    LICENSED,
+    PHARMACIST,
+    PHYSICIAN,
+    POLICE,
+    UNLICENSED,
+    with_check,
+    with_npi,
+)
+
+AGENCY, CASE_NUMBER = "Example State Police", "2025-17"
+PATIENT = {"last_name": "Velmingaard", "first_name": "Ysolde", "date_of_birth": date(1961, 4, 9)}
+WITHOUT_DEA, VA_DISPENSER = "Prescriber without DEA", "VA Dispenser"
+
+
+class Role(NamedTuple):
+    work: Literal["supervisor", "delegate", "dispenser", "officer"]
+    credentials: tuple[str, ...]
+    alternatives: tuple[str, ...]
+    """The roles that its users may request."""
+
+
+ROLES = {
+    PHYSICIAN: Role("supervisor", ("csp", "dea", "license"), (WITHOUT_DEA, PHARMACIST)),
+    DENTIST: Role("supervisor", ("csp", "dea", "license"), (WITHOUT_DEA,)),
+    WITHOUT_DEA: Role("supervisor", ("license",), (PHYSICIAN,)),
+    PHARMACIST: Role("dispenser", ("license",), (VA_DISPENSER,)),
+    VA_DISPENSER: Role("dispenser", (), (PHARMACIST,)),
+    LICENSED: Role("delegate", ("license",), (UNLICENSED,)),
+    UNLICENSED: Role("delegate", (), (LICENSED,)),
+    POLICE: Role("officer", (), (EXAMINER,)),
+    EXAMINER: Role("officer", (), (POLICE,)),
+}
+
+
+class Password(NamedTuple):
+    text: str
+    set_on: date
+
+
+class PhotoId(NamedTuple):
+    document_id: str
+    is_accepted: Decided[bool]
+
+
+class AddressLink(NamedTuple):
+    """An emailed link that moves an account to another address."""
+
+    address: str
+    change_id: str
+    token: str
+    sent_at: datetime
+
+
+class ChangeRequest(NamedTuple):
+    """A change that waits for an administrator, and what its approval decides."""
+
+    change_id: str
+    text: str
+    decisions: Mapping[Any, Any]
+    dea_number: str | None = None
+    """An additional DEA number. It replaces the main one if that is not valid (rule 21)."""
+
+
+@dataclass(eq=False)
+class Report:
+    """A patient report that a user has received."""
+
+    request_id: str
+    is_approved: Decided[bool] = field(default_factory=lambda: Decided(True))
+
+
+def _start_with(value: Any, kind: Callable[[Any], Decided] = Decided) -> Any:
+    return field(default_factory=lambda: kind(value))
+
+
+@dataclass(eq=False, repr=False)
+class Account:
+    """A registration, and the account that it may become. A person who applies again has two."""
+
+    name: str
+    account_id: str
+    role: Decided[str]
+    address: Decided[str]
+    credentials: dict[str, Decided[Credential]]
+    npi: str | None
+    stage: Decided[Literal["unknown", "applicant", "approved", "ended"]] = _start_with("unknown")
+    applied_on: date | None = None
+    photo_id: Newest[PhotoId | None] = _start_with(None, Newest)
+    has_question: Decided[bool] = _start_with(False)
+
+    standing: AccountStanding = _start_with(ACTIVE, AccountStanding)
+    invalid_credentials: set[str] = field(default_factory=set)
+    was_closed_under_ban: bool = False
+    change: Decided[ChangeRequest | None] = _start_with(None)
+    has_reported_leaving: Decided[bool] = _start_with(False)
+    phone: Decided[str | None] = _start_with(None)
+
+    password: Decided[Password | None] = _start_with(None)
+    authenticator: Decided[str | None] = _start_with(None)
+    addresses: list[str] = field(default_factory=list)
+    """The present address and all former ones."""
+    address_link: AddressLink | None = None
+    is_address_link_valid: Decided[bool] = _start_with(False)
+
+    links: dict[Account, Decided[Literal["none", "asked", "approved"]]] = field(default_factory=dict)
+    """A delegate's link to each supervisor."""
+    confirmed_delegates: Decided[tuple[str, ...]] = _start_with(())
+    is_trained: Decided[bool] = _start_with(False)
+    is_kept_without_roster: Decided[bool] = _start_with(False)
+    has_case: Decided[bool] = _start_with(False)
+    report: Report | None = None
+
+    def __repr__(self) -> str:
+        return self.account_id
+
+    @property
+    def work(self) -> str:
+        return ROLES[self.role.value].work
+
+    @property
+    def is_applicant(self) -> bool:
+        return self.stage.value == "applicant"
+
+    @property
+    def exists(self) -> bool:
+        return self.stage.value == "approved"
+
+    @property
+    def is_open(self) -> bool:
+        return self.exists and self.standing.value.state in ("active", "suspended")
+
+    @property
+    def is_active(self) -> bool:
+        return not self.restrictions
+
+    @property
+    def restrictions(self) -> list[str]:
+        """Return the story's reasons why the account is not active."""
+        if not self.exists:
+            return [f"{self} has no account"]
+        reasons = [f"{self}'s {kind} is not valid" for kind in sorted(self.invalid_credentials)]
+        if self.standing.value != ACTIVE:
+            reasons.append(f"an administrator has {self.standing.value.state} {self}")
+        return reasons
+
+    @property
+    def is_barred(self) -> bool:
+        """Return whether the account keeps its addresses from submitting for a pharmacy."""
+        return self.was_closed_under_ban if self.standing.value.state == "deactivated" else not self.is_active
+
+    def list_supervisors(self, *states: str) -> list[Account]:
+        return [supervisor for supervisor, link in self.links.items() if link.value in states]
+
+    def write_form(self, role: str) -> dict[str, Any]:
+        form = {"first_name": self.name, "last_name": "Example", "phone": "860-555-0100"}
+        if ROLES[role].work == "officer":
+            return form | {"agency_name": AGENCY, "badge_number": "4711"}
+        form |= {f"{kind}_number": self.credentials[kind].value.number for kind in ROLES[role].credentials}
+        employer = {"employer_name": "Example Clinic", "employer_address": "1 Example Street, Hartford, CT"}
+        return form | employer | {"date_of_birth": date(1985, 5, 17), "npi": self.npi, "license_type": role}
+
+    def update(self, today: date) -> None:
+        """Apply what follows from the decisions so far, and from today's date."""
+        if self.address.value not in self.addresses:
+            self.addresses.append(self.address.value)
+        if self.standing.value.until <= today:
+            self.standing.value = ACTIVE
+        if not self.is_open:
+            return
+        validities = {kind: self.credentials[kind].value.assess(today) for kind in ROLES[self.role.value].credentials}
+        self.invalid_credentials = {
+            kind
+            for kind, validity in validities.items()
+            if validity != "valid" and (validity != "unconfirmed" or kind in self.invalid_credentials)
+        }
+        self.was_closed_under_ban = self.standing.value != ACTIVE or "sanctioned" in validities.values()
+
+
+@dataclass(eq=False, repr=False)
+class Pharmacy:
+    name: str
+    dea: str
+    contact: Imported[str]
+    submitters: dict[str, Imported[bool]]
+    mailboxes: list[str]
+    """The addresses that are or ever were its contact."""
+
+    def __repr__(self) -> str:
+        return self.name
+
+
+class Cast:
+    """Ten people, an agency and two pharmacies. Ada and Fay can apply a second time."""
+
+    def __init__(self) -> None:
+        self.accounts: list[Account] = []
+        self.ada = self._add("Ada", PHYSICIAN)
+        self.ben = self._add("Ben", DENTIST)
+        self.cleo = self._add("Cleo", PHYSICIAN)
+        self.dana = self._add("Dana", LICENSED)
+        self.eli = self._add("Eli", LICENSED)
+        self.fay = self._add("Fay", PHARMACIST)
+        self.gus = self._add("Gus", PHARMACIST)
+        self.hana = self._add("Hana", POLICE)
+        self.ivan = self._add("Ivan", POLICE)
+        self.jo = self._add("Jo", EXAMINER)
+        self._add("Ada", PHYSICIAN, account_id="Ada-2")
+        self._add("Fay", PHARMACIST, account_id="Fay-2")
+        # Two licensing boards have given out the same number.
+        self.gus.credentials["license"].value.number = self.ben.credentials["license"].value.number
+        for delegate in (self.dana, self.eli):
+            delegate.links = {supervisor: Decided("none") for supervisor in (self.ada, self.ben)}
+        self.imported = [self.ada, self.ben, self.dana, self.fay, self.gus, self.ivan, self.jo]
+        self.roster = LatestRoster(None)
+        self.pharmacies = {"Fay": _make_pharmacy("Elm", 1, self.fay), "Gus": _make_pharmacy("Oak", 2, self.gus)}
+        """The pharmacy at which each pharmacist works."""
+
+    def _add(self, name: str, role: str, account_id: str = "") -> Account:
+        no = len(self.accounts) + 1
+        numbers = {"csp": f"CSP.{7000 + no}", "dea": with_check("AE", 1000 + no), "license": f"0123{no:02}"}
+        credentials = {kind: Decided(Credential(numbers[kind])) for kind in ROLES[role].credentials}
+        npi = with_npi(2000 + no) if "dea" in credentials else None
+        address = Decided(f"{name.lower()}@example.org")
+        self.accounts.append(Account(name, account_id or name, Decided(role), address, credentials, npi))
+        return self.accounts[-1]
+
+    def list_namesakes(self, account: Account) -> list[Account]:
+        """Return the same person's other registrations."""
+        return [other for other in self.accounts if other.name == account.name and other is not account]
+
+    def is_on_roster(self, *addresses: str) -> bool:
+        return self.roster.value is not None and not self.roster.value.addresses.isdisjoint(addresses)
+
+    def has_left_roster(self, account: Account) -> bool:
+        """Return whether an administrator must decide about an officer whom the agency does not list."""
+        is_missing = self.roster.value is not None and not self.is_on_roster(*account.addresses)
+        return account.work == "officer" and account.is_open and is_missing and not account.is_kept_without_roster.value
+
+    def list_missing_approvals(self, account: Account) -> list[str]:
+        """Return what a registration or a new role lacks from a supervisor or an agency."""
+        supervisors = account.list_supervisors("approved")
+        if account.work == "delegate" and not any(supervisor.is_active for supervisor in supervisors):
+            return [f"no active supervisor has approved {account}"]
+        if account.work == "officer" and not self.is_on_roster(account.address.value):
+            return [f"{account}'s address is not on the roster"]
+        return []
+
+    def list_obstacles(self, applicant: Account) -> list[str]:
+        """Return why a registration cannot be approved."""
+        obstacles = self.list_missing_approvals(applicant)
+        if applicant.photo_id.value is not None and not applicant.photo_id.value.is_accepted.value:
+            obstacles.append(f"{applicant}'s newest photo ID is not accepted")
+        if applicant.has_question.value:
+            obstacles.append(f"{applicant} has not answered a question")
+        return obstacles
+
+    def update(self, today: date) -> None:
+        """Apply what follows from the decisions so far, and from today's date."""
+        for account in self.accounts:
+            account.update(today)
+            if self.is_on_roster(*account.addresses):
+                account.is_kept_without_roster.value = False
+            if not account.is_open:
+                account.change.value = None
+            if not account.has_case.value and account.work == "officer" and account.report:
+                account.report.is_approved.value = False
+            for supervisor, link in account.links.items():
+                if supervisor.work != "supervisor" or account.stage.value == "ended":
+                    link.value = "none"
+        for pharmacy in self.pharmacies.values():
+            if pharmacy.contact.value not in pharmacy.mailboxes:
+                pharmacy.mailboxes.append(pharmacy.contact.value)
+
+
+def _make_pharmacy(name: str, no: int, pharmacist: Account) -> Pharmacy:
+    submitters = {GATEWAY: Imported(False), VENDOR: Imported(False)}
+    return Pharmacy(f"{name} Pharmacy", with_check("FE", no), Imported(pharmacist.address.value), submitters, [])

@@ -1,0 +1,141 @@
+"""The correction test's site, with handlers that can fail, an operator who replays, and requests that are rolled back."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field, fields
+from datetime import date, timedelta
+from email import message_from_bytes, policy
+from functools import partial
+from itertools import count
+from typing import Any
+
+from structlog.testing import capture_logs
+
+from handlers.history.sealing import make_key, public_part
+from messages.answer import Answer
+from messages.envelope import Envelope
+from messages.message import Message, sealed_fields
+from store.contract import Transaction
+from store.messaging import dead_letters, inbox
+from store.operations.audit import Operator
+from tests.correction.site import PORTAL, Site, StepFailed
+from workers.consumer.attempt import Attempt, PreparedMessage
+from workers.consumer.deferred import DeferredProcessor
+from workers.consumer.processor import Processor
+
+_ANSWER_KEY = public_part(make_key())
+_LONGEST_RETRY_DELAY = timedelta(seconds=320)
+_LINK = re.compile(r"/([\w-]+)#([\w-]{40,})")
+
+
+class _RolledBack(Exception):
+    """Carries a request's error code out of its transaction."""
+
+
+@dataclass(slots=True)
+class _FaultyProcessor(Processor):
+    planned_failures: Counter[str] = field(default_factory=Counter)
+    """How many more attempts fail, by message ID."""
+
+    async def prepare(self, attempt: Attempt) -> list[PreparedMessage]:
+        message_id = attempt.envelopes[0].message_id
+        if self.planned_failures[message_id]:
+            self.planned_failures[message_id] -= 1
+            raise StepFailed("The story makes this attempt fail.")
+        return await Processor.prepare(self, attempt)
+
+
+class AccessSite(Site):
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._processor = _FaultyProcessor(*(getattr(self._processor, one.name) for one in fields(Processor)))
+        self._message_numbers = count(1)
+
+    @property
+    def today(self) -> date:
+        return self.programme.policy.local_date(self.clock.now)
+
+    def write(self, kind: type[Message], /, *, broker_user: str = PORTAL, **values: Any) -> Envelope:
+        """Return a message that is ready to be sent. Its secrets are sealed, and a value of None is omitted."""
+        message_id, now = f"M{next(self._message_numbers)}", self.clock.now
+        values = {name: value for name, value in values.items() if value is not None}
+        seal = partial(self.programme.vault.sealing_key.seal, sender=broker_user, kind=kind.kind, sealed_at=now)
+        for name in sealed_fields(kind) & values.keys():
+            values[name] = seal(values[name], message_id=message_id)
+        if "answer_key" in kind.model_fields:
+            values["answer_key"] = _ANSWER_KEY
+        body = kind.model_validate(values).model_dump_json(exclude_unset=True).encode()
+        return Envelope(message_id, kind.kind, broker_user, body, sent_at=now, reply_to="replies")
+
+    async def fail_once(self, envelope: Envelope) -> None:
+        """Let a message's first attempt fail. Its retry is due in a few seconds."""
+        self._processor.planned_failures[envelope.message_id] = 1
+        with capture_logs():
+            await self._processor.process(Attempt([envelope], self.clock.now))
+
+    async def fail_always(self, envelope: Envelope) -> None:
+        """Let all attempts of a message fail, so that it becomes a dead letter."""
+        await self.fail_once(envelope)
+        retries = self.programme.policy.retry_attempts_max - 1
+        self._processor.planned_failures[envelope.message_id] = retries
+        with capture_logs():
+            for _ in range(retries):
+                self.clock.now += _LONGEST_RETRY_DELAY
+                await DeferredProcessor(self._processor, 120).run_once()
+
+    async def replay(self, envelope: Envelope) -> None:
+        """Make a dead letter due again, as `pmp dead-letters replay` does."""
+        now = self.clock.now
+        gives_up_at = now + timedelta(days=self.programme.policy.defer_days)
+
+        async def replay(tx: Transaction) -> bool:
+            entry = await inbox.find_message(tx, *envelope.key)
+            row = await dead_letters.newest_of_message(tx, entry.seq)
+            operator = Operator("robin", self.programme.audit_keys)
+            return await dead_letters.replay(
+                tx, row["no"], operator=operator, reason="Repaired", now=now, gives_up_at=gives_up_at
+            )
+
+        if not await self.store.write(replay):
+            raise StepFailed(f"{envelope.kind} is not an open dead letter.")
+
+    async def process_deferred(self) -> list[Answer]:
+        """Process the deferred messages that are due, and return the replies that nobody has read yet."""
+        await DeferredProcessor(self._processor, 120).run_once()
+        replies = await self.store.write(partial(self._publish, channel="answer"))
+        return [Answer.model_validate_json(reply) for reply in replies]
+
+    async def send_emails(self) -> None:
+        while await self._mail.run_once():
+            pass
+
+    async def find_link(self, address: str) -> tuple[str, str]:
+        """Return the ID and the token of the newest link in a mailbox."""
+        await self.send_emails()
+        for _, mail in reversed(self.emails):
+            if mail.recipient == address:
+                text = message_from_bytes(mail.content, policy=policy.default).get_body("plain").get_content()
+                if link := _LINK.search(text):
+                    return link[1], link[2]
+        raise StepFailed(f"No link was emailed to {address}.")
+
+    async def try_out(self, write: Callable[[], Envelope]) -> str | None:
+        """Process a request and roll it back. Return None if it is accepted, and otherwise its error code."""
+        envelope = write()
+        attempt = Attempt([envelope], self.clock.now)
+        prepared = await self._processor.prepare(attempt)
+
+        async def process(tx: Transaction) -> None:
+            await self._processor.write_outcomes(tx, attempt, prepared, self.clock.now)
+            entry = await inbox.find_message(tx, *envelope.key)
+            if entry.state == "done":
+                raise _RolledBack(None)
+            raise _RolledBack(Answer.model_validate_json(entry.answer).code if entry.answer else entry.state)
+
+        try:
+            await self.store.write(process)
+        except _RolledBack as outcome:
+            return outcome.args[0]

@@ -1,0 +1,48 @@
+"""Time passes, and delayed messages arrive."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from messages.registration import RegistrationWithdrawn
+from tests.access import exceptions
+from tests.access.cast import Account
+from tests.access.steps.step import always, step
+from tests.access.story import Letter, Story
+from tests.simulation.story.script import FIRST_DAY, moment
+
+
+@step(when=always, weight=3)
+async def pass_days(story: Story, account: Account) -> None:
+    """Move on to a later morning. The jobs run once, and catch up as they do after a downtime."""
+    site = story.site
+    days = story.choose(1, 1, 2, 4, 8, 8, 31)
+    story.tell(f"{days} days pass." if days > 1 else "A day passes.")
+    site.clock.now += timedelta(minutes=1)
+    await story.read_replies()
+    morning = moment((site.today - FIRST_DAY).days + days, "09:00")
+    for applicant in story.cast.accounts:
+        if applicant.is_applicant and exceptions.may_registration_have_expired(applicant.applied_on, morning.date()):
+            message = site.write(RegistrationWithdrawn, registration_id=applicant.account_id)
+            await story.send("", message, {applicant.stage: "ended"}, is_prompt=True)
+    site.clock.now = morning
+    await site.run_jobs()
+    story.cast.update(site.today)
+    story.touched |= story.leads
+
+
+@step(when=lambda story, _: story.list_letters("held up", "dead"), weight=4)
+async def catch_up(story: Story, account: Account) -> None:
+    await finish_delivery(story, story.choose(*story.list_letters("held up", "dead")))
+
+
+async def finish_delivery(story: Story, letter: Letter) -> None:
+    """Let a message that was held up arrive, or replay a dead letter."""
+    if letter.state == "held up":
+        story.tell(f"{letter.envelope.message_id} arrives.")
+        await story.deliver(letter)
+    else:
+        story.tell(f"An operator replays {letter.envelope.message_id}.")
+        await story.site.replay(letter.envelope)
+        letter.state = "underway"
+    await story.read_replies()

@@ -1,0 +1,111 @@
+"""The licensing office reports on credentials, by message and by list (rule 21)."""
+
+from __future__ import annotations
+
+from datetime import date, timedelta
+
+from messages.account import AccountRenewalRecorded
+from messages.credential import CredentialChanged, CredentialRosterReceived
+from messages.import_ import ImportLicenses, ImportLicensesFinished
+from tests.access.cast import Account
+from tests.access.credentials import Credential, Statement
+from tests.access.steps.step import step
+from tests.access.story import Story
+from tests.simulation.story.script import CHIEF
+
+_DAY = timedelta(days=1)
+
+
+def _has_credentials(story: Story, account: Account) -> bool:
+    return bool(account.credentials) and (account.exists or account.is_applicant)
+
+
+def _has_csp(story: Story, account: Account) -> bool:
+    return _has_credentials(story, account) and "csp" in account.credentials
+
+
+def _list_same_numbers(story: Story, kind: str, number: str) -> list[Credential]:
+    holders = [one for one in story.cast.accounts if kind in one.credentials]
+    story.subjects |= {one for one in holders if one.credentials[kind].value.number == number}
+    return [one.credentials[kind].value for one in holders if one.credentials[kind].value.number == number]
+
+
+@step(CredentialChanged, when=_has_credentials, weight=6)
+async def report_credential(story: Story, account: Account) -> None:
+    site = story.site
+    kind = story.choose(*account.credentials)
+    credential = account.credentials[kind].value
+    status = story.choose("active", "active", "revoked", "suspended", "lapsed")
+    valid_days = story.choose(None, 3, 400) if status == "active" else None
+    expires_on = site.today + valid_days * _DAY if valid_days else None
+    account_id, number = story.choose(
+        (None, credential.number), (account.account_id, credential.number), (account.account_id, None)
+    )
+    fields = {
+        "account_id": account_id,
+        "number": number,
+        "expires_on": expires_on,
+        "as_of": story.maybe(site.clock.now),
+    }
+    statement = Statement("message", status, expires_on and expires_on - _DAY, fields["as_of"])
+    credentials = [credential] if account_id else _list_same_numbers(story, kind, number)
+    named = ", ".join(name for name, value in fields.items() if value)
+    duration = f" for {valid_days} days" if valid_days else ""
+    await story.send(
+        f"The licensing system says that {account}'s {kind} is {status}{duration} (with {named}).",
+        site.write(CredentialChanged, credential=kind, status=status, **fields),
+        dict.fromkeys(credentials, statement),
+    )
+
+
+def _choose_row(story: Story, *statuses: str | None) -> tuple[str | None, date | None, str]:
+    status = story.choose("active", "active", "active", "revoked", "lapsed", "active_in_renewal", *statuses)
+    days = story.choose(400, 3, -3, None, None)
+    expires_on = story.site.today + days * _DAY if days else None
+    expiration = f"expires {expires_on:%b %d, %Y}" if expires_on else "no expiration date"
+    return status, expires_on, f"{status or 'no status'}, {expiration}"
+
+
+def _write_row(account: Account, status: str | None, expires_on: date | None) -> dict[str, object]:
+    row = {"csp_number": account.credentials["csp"].value.number, "name": f"{account.name} Example"}
+    return row | {name: value for name, value in {"status": status, "expires_on": expires_on}.items() if value}
+
+
+@step(CredentialRosterReceived, when=_has_csp, weight=2)
+async def send_license_list(story: Story, account: Account) -> None:
+    status, expires_on, text = _choose_row(story, None)
+    now = story.site.clock.now
+    message = story.site.write(CredentialRosterReceived, as_of=now, holders=(_write_row(account, status, expires_on),))
+    decisions = {account.credentials["csp"].value: Statement("list", status, expires_on, now)}
+    await story.send(f"The licensing system's list has {account}: {text}.", message, decisions)
+
+
+@step(ImportLicenses, ImportLicensesFinished, when=_has_csp, weight=2)
+async def import_license_list(story: Story, account: Account) -> None:
+    await load_license_list(story, account, *_choose_row(story))
+
+
+async def load_license_list(story: Story, account: Account, status: str, expires_on: date | None, text: str) -> None:
+    now = story.site.clock.now
+    source, as_of = story.choose(("list", now), ("list", now), ("undated list", None))
+    message = story.site.write(ImportLicenses, rows=(_write_row(account, status, expires_on) | {"as_of": as_of},))
+    decisions = {account.credentials["csp"].value: Statement(source, status, expires_on, as_of)}
+    await story.send(f"An imported {source} has {account}: {text}.", message, decisions)
+    await story.send("", story.site.write(ImportLicensesFinished), is_prompt=True)
+
+
+def _can_renew(story: Story, account: Account) -> bool:
+    if not (account.is_open and _has_csp(story, account)):
+        return False
+    return account.credentials["csp"].value.assess(story.site.today) != "sanctioned"
+
+
+@step(AccountRenewalRecorded, when=_can_renew)
+async def record_renewal(story: Story, account: Account) -> None:
+    expires_on = story.site.today + story.choose(400, 3) * _DAY
+    fields = {"account_id": account.account_id, "administrator": CHIEF, "reason": "We saw the certificate."}
+    await story.send(
+        f"An administrator records that {account}'s csp is renewed until {expires_on:%b %d, %Y}.",
+        story.site.write(AccountRenewalRecorded, expires_on=expires_on, **fields),
+        {account.credentials["csp"].value: Statement("administrator", "active", expires_on)},
+    )

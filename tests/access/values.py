@@ -1,0 +1,115 @@
+"""Values that people decide, such as an account's password. The decision that the site received last counts.
+
+The order of receipt is not the order of processing, because a message can wait, be retried or be replayed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import date, datetime
+from typing import Any, Generic, Literal, NamedTuple, TypeVar
+
+T = TypeVar("T")
+
+
+class Receipt(NamedTuple):
+    """The position of a message in the order of receipt, and its time."""
+
+    no: int
+    at: datetime
+
+
+@dataclass(eq=False)
+class Decided(Generic[T]):
+    """A value, and the position of the message that decided it."""
+
+    value: T
+    no: int = 0
+
+    counts_on_receipt = False
+    """Whether a decision counts even while its message waits for something."""
+
+    def is_superseded(self, value: Any, receipt: Receipt) -> bool:
+        """Return whether a decision comes too late, so that the site may reject it."""
+        return receipt.no < self.no
+
+    def decide(self, value: Any, receipt: Receipt) -> None:
+        if receipt.no >= self.no:
+            self.value, self.no = value, receipt.no
+
+
+class Newest(Decided[T]):
+    """The newest of several additions, such as documents. An older one is still accepted."""
+
+    def is_superseded(self, value: Any, receipt: Receipt) -> bool:
+        return False
+
+
+@dataclass(eq=False)
+class Imported(Decided[T]):
+    """A value that extracts keep up to date until somebody changes it here (rule 130)."""
+
+    is_changed_here: bool = False
+
+    def decide(self, value: Any, receipt: Receipt) -> None:
+        if isinstance(value, FromExtract):
+            if not self.is_changed_here:
+                super().decide(value.value, receipt)
+        elif receipt.no >= self.no:
+            self.is_changed_here |= value != self.value
+            super().decide(value, receipt)
+
+
+class FromExtract(NamedTuple):
+    value: Any
+
+
+class Roster(NamedTuple):
+    sent_on: date
+    addresses: frozenset[str]
+
+
+class LatestRoster(Decided[Roster | None]):
+    """An agency's roster. Its own date counts before the order of receipt (rule 8)."""
+
+    def is_superseded(self, value: Roster, receipt: Receipt) -> bool:
+        return self.value is not None and (value.sent_on, receipt.no) < (self.value.sent_on, self.no)
+
+    def decide(self, value: Roster, receipt: Receipt) -> None:
+        if not self.is_superseded(value, receipt):
+            self.value, self.no = value, receipt.no
+
+
+_STATES = ("active", "suspended", "deactivated", "revoked")
+
+
+class Standing(NamedTuple):
+    """An administrator's decision about an account. A suspension ends at the start of the day ``until``."""
+
+    state: Literal["active", "suspended", "deactivated", "revoked"]
+    until: date = date.max
+
+    @property
+    def severity(self) -> tuple[int, date]:
+        return _STATES.index(self.state), self.until
+
+
+ACTIVE = Standing("active")
+
+
+@dataclass(eq=False)
+class AccountStanding(Decided[Standing]):
+    """An older withdrawal of access still counts, unless it was reversed or would weaken a later one (rule 20)."""
+
+    reinstatement_no: int = 0
+
+    def is_superseded(self, value: Standing, receipt: Receipt) -> bool:
+        is_weaker = value.severity <= self.value.severity
+        return receipt.no < self.reinstatement_no or (receipt.no < self.no and is_weaker)
+
+    def decide(self, value: Standing, receipt: Receipt) -> None:
+        if self.is_superseded(value, receipt):
+            return
+        self.value, self.no = value, max(self.no, receipt.no)
+        if value == ACTIVE:
+            self.reinstatement_no = receipt.no
