@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Any, Literal, NamedTuple
 
@@ -81,49 +81,48 @@ class Report:
     """A patient report that a user has received."""
 
     request_id: str
-    is_approved: Decided[bool] = field(default_factory=lambda: Decided(True))
+    has_ended: bool = False
+    """Whether its case was closed, its approval taken back, or its investigator's role changed (rule 97)."""
 
 
-def _start_with(value: Any, kind: Callable[[Any], Decided] = Decided) -> Any:
-    return field(default_factory=lambda: kind(value))
-
-
-@dataclass(eq=False, repr=False)
 class Account:
     """A registration, and the account that it may become. A person who applies again has two."""
 
-    name: str
-    account_id: str
-    role: Decided[str]
-    address: Decided[str]
-    credentials: dict[str, Decided[Credential]]
-    npi: str | None
-    stage: Decided[Literal["unknown", "applicant", "approved", "ended"]] = _start_with("unknown")
-    applied_on: date | None = None
-    photo_id: Newest[PhotoId | None] = _start_with(None, Newest)
-    has_question: Decided[bool] = _start_with(False)
+    def __init__(self, name: str, account_id: str, role: str, no: int) -> None:
+        self.name, self.account_id = name, account_id
+        self.role = Decided(role)
+        numbers = {"csp": f"CSP.{7000 + no}", "dea": with_check("AE", 1000 + no), "license": f"0123{no:02}"}
+        self.credentials = {kind: Decided(Credential(numbers[kind])) for kind in ROLES[role].credentials}
+        self.npi = with_npi(2000 + no) if "dea" in self.credentials else None
+        self.phone = Decided[str | None](None)
 
-    standing: AccountStanding = _start_with(ACTIVE, AccountStanding)
-    invalid_credentials: set[str] = field(default_factory=set)
-    was_closed_under_ban: bool = False
-    change: Decided[ChangeRequest | None] = _start_with(None)
-    has_reported_leaving: Decided[bool] = _start_with(False)
-    phone: Decided[str | None] = _start_with(None)
+        self.stage = Decided[Literal["unknown", "applicant", "approved", "ended"]]("unknown")
+        self.applied_on: date | None = None
+        self.photo_id = Newest[PhotoId | None](None)
+        self.has_question = Decided(False)
 
-    password: Decided[Password | None] = _start_with(None)
-    authenticator: Decided[str | None] = _start_with(None)
-    addresses: list[str] = field(default_factory=list)
-    """The present address and all former ones."""
-    address_link: AddressLink | None = None
-    is_address_link_valid: Decided[bool] = _start_with(False)
+        self.standing = AccountStanding(ACTIVE)
+        self.invalid_credentials: set[str] = set()
+        self.was_closed_under_ban = False
+        self.change = Decided[ChangeRequest | None](None)
+        self.has_reported_leaving = Decided(False)
 
-    links: dict[Account, Decided[Literal["none", "asked", "approved"]]] = field(default_factory=dict)
-    """A delegate's link to each supervisor."""
-    confirmed_delegates: Decided[tuple[str, ...]] = _start_with(())
-    is_trained: Decided[bool] = _start_with(False)
-    is_kept_without_roster: Decided[bool] = _start_with(False)
-    has_case: Decided[bool] = _start_with(False)
-    report: Report | None = None
+        self.password = Decided[Password | None](None)
+        self.authenticator = Decided[str | None](None)
+        self.address = Decided(f"{name.lower()}@example.org")
+        self.addresses: list[str] = []
+        """The first address and all later ones."""
+        self.address_link: AddressLink | None = None
+        self.is_address_link_valid = Decided(False)
+
+        self.links: dict[Account, Decided[Literal["none", "asked", "approved"]]] = {}
+        """A delegate's link to each supervisor."""
+        self.confirmed_delegates = Decided[tuple[str, ...]](())
+
+        self.is_trained = Decided(False)
+        self.is_kept_without_roster = Decided(False)
+        self.has_case = Decided(False)
+        self.report: Report | None = None
 
     def __repr__(self) -> str:
         return self.account_id
@@ -231,12 +230,7 @@ class Cast:
         """The pharmacy at which each pharmacist works."""
 
     def _add(self, name: str, role: str, account_id: str = "") -> Account:
-        no = len(self.accounts) + 1
-        numbers = {"csp": f"CSP.{7000 + no}", "dea": with_check("AE", 1000 + no), "license": f"0123{no:02}"}
-        credentials = {kind: Decided(Credential(numbers[kind])) for kind in ROLES[role].credentials}
-        npi = with_npi(2000 + no) if "dea" in credentials else None
-        address = Decided(f"{name.lower()}@example.org")
-        self.accounts.append(Account(name, account_id or name, Decided(role), address, credentials, npi))
+        self.accounts.append(Account(name, account_id or name, role, no=len(self.accounts) + 1))
         return self.accounts[-1]
 
     def list_namesakes(self, account: Account) -> list[Account]:
@@ -278,7 +272,7 @@ class Cast:
             if not account.is_open:
                 account.change.value = None
             if not account.has_case.value and account.work == "officer" and account.report:
-                account.report.is_approved.value = False
+                account.report.has_ended = True
             for supervisor, link in account.links.items():
                 if supervisor.work != "supervisor" or account.stage.value == "ended":
                     link.value = "none"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
-from functools import partial
 from typing import Any, NamedTuple
 
 from handlers.secrets.one_time_codes import generate_code
@@ -40,7 +39,7 @@ async def check_access(story: Story, subjects: Subjects) -> list[str]:
     """Try each probe, and roll it back. It would otherwise count toward a lockout or a complaint."""
     problems = []
     for probe in _list_probes(story, subjects):
-        code = await story.site.try_out(partial(story.site.write, probe.kind, **probe.fields))
+        code = await story.site.try_out(story.site.write(probe.kind, **probe.fields))
         if code is None and probe.reasons_against:
             problems.append(f"{probe.who} can {probe.action}, although {' and '.join(probe.reasons_against)}.")
         if code is not None and not probe.reasons_against:
@@ -71,8 +70,7 @@ async def _compare_tasks(
 ) -> list[str]:
     if not accounts:
         return []
-    found = await story.site.read_list("today", administrator=CHIEF, only=section)
-    listed_ids = {row["reference"] for one in found for row in one["rows"]}
+    listed_ids = await story.site.list_tasks(section)
     return [
         f"{account} is {'missing from' if needs_task(account) else 'wrongly in'} the tasks '{section}'."
         for account in accounts
@@ -147,7 +145,7 @@ def _probe_patients(story: Story, account: Account) -> Iterator[Probe]:
             reasons.append("no case is open")
         yield Probe(account, "search", reasons, HistoryRequested, write_search(account, "probe", _NEW_PATIENT))
     if report := account.report:
-        reasons = account.restrictions + ([] if report.is_approved.value else ["the access to it has ended"])
+        reasons = account.restrictions + (["the access to it has ended"] if report.has_ended else [])
         fields = {"request_id": report.request_id, "requester": account.account_id, "reason": "A second look"}
         yield Probe(account, f"open the report {report.request_id}", reasons, HistoryReportReopened, fields)
 

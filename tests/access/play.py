@@ -19,7 +19,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_sta
 from tests.access.cast import Account, Cast
 from tests.access.checks import CHECKS, Subjects
 from tests.access.opening import OPENING, open_story
-from tests.access.site import AccessSite
+from tests.access.site import AccessSite, run_sqlite_inline
 from tests.access.steps import STEPS
 from tests.access.steps.delays import finish_delivery
 from tests.access.steps.step import Step
@@ -42,6 +42,7 @@ class _Stories(RuleBasedStateMachine):
         super().__init__()
         self._played, self._has_failed = played, False
         self._stack = stack = ExitStack()
+        stack.enter_context(run_sqlite_inline())
         folder = Path(stack.enter_context(TemporaryDirectory()))
         url = stack.enter_context(fresh_database(postgres)) if postgres else str(create_tables(folder / "pmp.db"))
         self._runner, site_stack = stack.enter_context(asyncio.Runner()), AsyncExitStack()

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field, fields
 from datetime import date, timedelta
 from email import message_from_bytes, policy
 from functools import partial
 from itertools import count
 from typing import Any
+from unittest.mock import patch
 
+import aiosqlite
 from structlog.testing import capture_logs
 
+from handlers.digest import DigestContext, sections
 from handlers.history.sealing import make_key, public_part
 from messages.answer import Answer
 from messages.envelope import Envelope
@@ -22,6 +26,7 @@ from store.contract import Transaction
 from store.messaging import dead_letters, inbox
 from store.operations.audit import Operator
 from tests.correction.site import PORTAL, Site, StepFailed
+from tests.simulation.story.script import CHIEF
 from workers.consumer.attempt import Attempt, PreparedMessage
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
@@ -122,9 +127,15 @@ class AccessSite(Site):
                     return link[1], link[2]
         raise StepFailed(f"No link was emailed to {address}.")
 
-    async def try_out(self, write: Callable[[], Envelope]) -> str | None:
+    async def list_tasks(self, key: str) -> set[str]:
+        """Return the IDs in one section of the administrators' Dashboard and daily email."""
+        (section,) = (section for section in sections() if section.key == key)
+        context = partial(DigestContext, programme=self.programme, now=self.clock.now, reader=CHIEF)
+        rows = await self.store.read(lambda tx: section.find(context(tx=tx)))
+        return {entry.reference for entry in rows.entries}
+
+    async def try_out(self, envelope: Envelope) -> str | None:
         """Process a request and roll it back. Return None if it is accepted, and otherwise its error code."""
-        envelope = write()
         attempt = Attempt([envelope], self.clock.now)
         prepared = await self._processor.prepare(attempt)
 
@@ -139,3 +150,15 @@ class AccessSite(Site):
             await self.store.write(process)
         except _RolledBack as outcome:
             return outcome.args[0]
+
+
+@contextmanager
+def run_sqlite_inline() -> Iterator[None]:
+    """Run SQLite's statements in the caller's thread. A story would spend a third of its time on changing threads."""
+
+    async def execute(_: aiosqlite.Connection, function: Callable[..., Any], *arguments: Any, **keywords: Any) -> Any:
+        return function(*arguments, **keywords)
+
+    connect = partial(aiosqlite.connect, check_same_thread=False, cached_statements=1000)
+    with patch.object(aiosqlite, "connect", connect), patch.object(aiosqlite.Connection, "_execute", execute):
+        yield

@@ -126,8 +126,9 @@ class Story:
     def _record(self, answers: Sequence[Answer], prompt: Letter | None = None) -> None:
         for answer in answers:
             letter = self.letters[answer.message_id]
-            if letter is not prompt or answer.status != "accepted":
-                self.tell(f"  {letter}: {answer.status} {answer.code or ''}")
+            is_told = (letter is prompt and answer.status == "accepted") or answer.code == "handler_failed"
+            if not is_told:
+                self.tell(f"  {letter}: {answer.status} {answer.code or ''}".rstrip())
             if answer.status == "refused":
                 _check_rejection(letter, answer, is_prompt=letter is prompt)
             _apply(letter, answer)

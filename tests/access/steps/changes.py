@@ -84,7 +84,7 @@ async def approve_change(story: Story, account: Account) -> None:
 
     def follow_up() -> None:
         if account.role in request.decisions and account.work == "officer" and account.report:
-            account.report.is_approved.value = False
+            account.report.has_ended = True
         if request.dea_number and account.credentials["dea"].value.assess(story.site.today) != "valid":
             account.credentials["dea"].value = Credential(request.dea_number)
 

@@ -59,7 +59,7 @@ async def close_case(story: Story, account: Account) -> None:
 
 
 def _needs_report(story: Story, account: Account) -> bool:
-    if account.report and account.report.is_approved.value:
+    if account.report and not account.report.has_ended:
         return False
     if account.work == "officer":
         return account.is_active and account.has_case.value and account.is_trained.value
@@ -83,7 +83,7 @@ async def get_report(story: Story, account: Account) -> None:
 
 
 def _has_approval(story: Story, account: Account) -> bool:
-    return account.role.value == POLICE and account.report is not None and account.report.is_approved.value
+    return account.role.value == POLICE and account.report is not None and not account.report.has_ended
 
 
 @step(HistoryRequestDecided, when=_has_approval)
@@ -91,4 +91,4 @@ async def take_back_approval(story: Story, account: Account) -> None:
     fields = {"request_id": account.report.request_id, "administrator": CHIEF, "decision": "deny", "takes_back": True}
     text = f"An administrator takes back the approval of {account.report.request_id}."
     await story.send(text, story.site.write(HistoryRequestDecided, **fields), is_prompt=True)
-    account.report.is_approved.value = False
+    account.report.has_ended = True
