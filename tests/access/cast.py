@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Any, Literal, NamedTuple
 
-from tests.access.credentials import Credential
+from tests.access.credentials import Credential, Validity
 from tests.access.values import ACTIVE, AccountStanding, Decided, Imported, LatestRoster, Newest
 from tests.correction.site import GATEWAY, VENDOR
 from tests.simulation.story.cast import (
@@ -103,7 +103,8 @@ class Account:
 
         self.standing = AccountStanding(ACTIVE)
         self.invalid_credentials: set[str] = set()
-        self.was_closed_under_ban = False
+        self.suspended_until: date | None = None
+        """The end of an administrator's suspension, which closing the account does not end."""
         self.change = Decided[ChangeRequest | None](None)
         self.has_reported_leaving = Decided(False)
 
@@ -157,10 +158,14 @@ class Account:
             reasons.append(f"an administrator has {self.standing.value.state} {self}")
         return reasons
 
-    @property
-    def is_barred(self) -> bool:
+    def is_barred(self, today: date) -> bool:
         """Return whether the account keeps its addresses from submitting for a pharmacy."""
-        return self.was_closed_under_ban if self.standing.value.state == "deactivated" else not self.is_active
+        if self.standing.value.state != "deactivated":
+            return not self.is_active
+        return today < (self.suspended_until or today) or "sanctioned" in self._assess_credentials(today).values()
+
+    def _assess_credentials(self, today: date) -> dict[str, Validity]:
+        return {kind: self.credentials[kind].value.assess(today) for kind in ROLES[self.role.value].credentials}
 
     def list_supervisors(self, *states: str) -> list[Account]:
         return [supervisor for supervisor, link in self.links.items() if link.value in states]
@@ -181,13 +186,12 @@ class Account:
             self.standing.value = ACTIVE
         if not self.is_open:
             return
-        validities = {kind: self.credentials[kind].value.assess(today) for kind in ROLES[self.role.value].credentials}
         self.invalid_credentials = {
             kind
-            for kind, validity in validities.items()
+            for kind, validity in self._assess_credentials(today).items()
             if validity != "valid" and (validity != "unconfirmed" or kind in self.invalid_credentials)
         }
-        self.was_closed_under_ban = self.standing.value != ACTIVE or "sanctioned" in validities.values()
+        self.suspended_until = None if self.standing.value == ACTIVE else self.standing.value.until
 
 
 @dataclass(eq=False, repr=False)
@@ -196,6 +200,7 @@ class Pharmacy:
     dea: str
     contact: Imported[str]
     submitters: dict[str, Imported[bool]]
+    """The portal is always a submitter too, because the contacts use it."""
     mailboxes: list[str]
     """The addresses that are or ever were its contact."""
 

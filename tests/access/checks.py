@@ -173,4 +173,4 @@ def _list_bans(story: Story, address: str) -> list[str]:
     """Return why a mailbox is barred. If an open account has it now, its former holders do not count (rule 20)."""
     holders = [account for account in story.cast.accounts if account.exists and address in account.addresses]
     present_holders = [account for account in holders if account.is_open and account.address.value == address]
-    return [f"{account} is barred" for account in present_holders or holders if account.is_barred]
+    return [f"{account} is barred" for account in present_holders or holders if account.is_barred(story.site.today)]

@@ -8,7 +8,7 @@ from functools import reduce
 from typing import Literal
 
 from tests.access import exceptions
-from tests.access.values import Receipt
+from tests.access.values import Decided, Receipt
 from tests.simulation.story.script import ZONE
 
 Validity = Literal["valid", "expired", "sanctioned", "unconfirmed"]
@@ -22,6 +22,17 @@ class Statement:
     status: str | None
     last_valid_on: date | None = None
     as_of: datetime | None = None
+    names_account: bool = False
+    is_ambiguous: bool = False
+    """Whether it names only a number that two people have."""
+
+    @property
+    def day(self) -> date:
+        return self.as_of.astimezone(ZONE).date()
+
+    @property
+    def is_active(self) -> bool:
+        return self.status in ("active", None)
 
     @property
     def is_sanction(self) -> bool:
@@ -30,8 +41,8 @@ class Statement:
     @property
     def is_lapse(self) -> bool:
         """Return whether it says that the credential had already ended, without a sanction."""
-        is_past = self.last_valid_on is not None and self.last_valid_on < self.as_of.astimezone(ZONE).date()
-        return self.status == "lapsed" or (self.status in ("active", None) and is_past and self.source == "list")
+        is_past = self.last_valid_on is not None and self.last_valid_on < self.day
+        return self.status == "lapsed" or (self.is_active and is_past and self.source == "list")
 
 
 @dataclass(eq=False)
@@ -39,10 +50,11 @@ class Credential:
     """A number with its statements. Steps decide it like the values of ``values.py``."""
 
     number: str
+    unreported: Validity = "valid"
+    """Its validity until the first statement."""
     _statements: dict[int, Statement] = field(default_factory=dict)
 
-    counts_on_receipt = True
-    """The licensing office's decision is a fact, whether or not its holder has an account yet."""
+    counts_while_waiting = False
 
     def is_superseded(self, statement: Statement, receipt: Receipt) -> bool:
         as_of = statement.as_of or receipt.at
@@ -53,7 +65,7 @@ class Credential:
 
     def assess(self, today: date) -> Validity:
         if not self._statements:
-            return "valid"
+            return self.unreported
         in_order = sorted(self._statements, key=lambda no: (self._statements[no].as_of, no))
         last = reduce(_choose, (self._statements[no] for no in in_order))
         if last.is_sanction:
@@ -65,13 +77,32 @@ class Credential:
         return "unconfirmed" if exceptions.does_expiration_await_a_list(last) else "expired"
 
 
+@dataclass(eq=False)
+class AccountsCredential:
+    """The subject of a message with an account ID: the number that it gives the account, or else the account's own."""
+
+    current: Decided[Credential]
+    named: Credential | None
+    counts_while_waiting: bool
+
+    def is_superseded(self, statement: Statement, receipt: Receipt) -> bool:
+        is_replaced = self.named not in (None, self.current.value) and self.current.is_superseded(self.named, receipt)
+        return is_replaced or (self.named or self.current.value).is_superseded(statement, receipt)
+
+    def decide(self, statement: Statement, receipt: Receipt) -> None:
+        (self.named or self.current.value).decide(statement, receipt)
+        if self.named not in (None, self.current.value):
+            self.current.decide(self.named, receipt)
+
+
 def _choose(earlier: Statement, later: Statement) -> Statement:
     """Return what is known after two statements. A missing value grants nothing."""
-    if exceptions.is_too_weak(later, earlier):
+    later = replace(later, names_account=later.names_account or earlier.names_account)
+    if exceptions.is_too_weak(later, earlier) or (earlier.is_sanction and later.status is None):
         return earlier
-    is_dateless_row = later.source == "list" and later.status in ("active", None) and later.last_valid_on is None
-    if earlier.is_sanction and later.status is None:
-        return earlier
-    if is_dateless_row and earlier.status in ("active", None):
-        return earlier
-    return later
+    if earlier.is_sanction and later.is_lapse:
+        later = replace(later, status=earlier.status)
+    if later.last_valid_on or not earlier.last_valid_on or (later.source == "message" and later.is_active):
+        return later
+    later = replace(later, last_valid_on=earlier.last_valid_on)
+    return earlier if later.is_active and (earlier.is_active or later.is_lapse) else later

@@ -5,8 +5,6 @@ from __future__ import annotations
 from datetime import date, datetime, timedelta
 from typing import TYPE_CHECKING
 
-from tests.simulation.story.script import ZONE
-
 if TYPE_CHECKING:
     from tests.access.credentials import Statement
 
@@ -15,12 +13,13 @@ def is_too_weak(later: Statement, earlier: Statement) -> bool:
     """Rule 21: Some statements about a credential do not replace an earlier one."""
     if later.source == "undated list":
         return True
-    if earlier.source == "administrator" and later.source == "list" and not later.is_sanction:
-        return later.as_of.astimezone(ZONE).date() <= earlier.as_of.astimezone(ZONE).date()
+    if earlier.source == "administrator":
+        return later.source == "list" and later.day <= earlier.day and not later.is_sanction
     if not earlier.is_sanction:
         return False
-    is_list_behind = later.source == "list" and later.as_of < earlier.as_of + timedelta(days=7)
-    return later.is_lapse or later.source == "administrator" or (is_list_behind and earlier.source == "message")
+    if later.source == "list":
+        return earlier.source == "message" and later.as_of < earlier.as_of + timedelta(days=7)
+    return later.source == "administrator" or (later.is_active and later.is_ambiguous and earlier.names_account)
 
 
 def does_expiration_await_a_list(statement: Statement) -> bool:
@@ -41,3 +40,9 @@ def has_link_expired(sent_at: datetime, now: datetime) -> bool:
 def may_registration_have_expired(applied_on: date, today: date) -> bool:
     """Rule 12: An incomplete registration expires after 30 days."""
     return today >= applied_on + timedelta(days=30)
+
+
+def counts_although_rejected(kind: str, code: str) -> bool:
+    """Rule 20: A withdrawal that finds nothing to withdraw still supersedes an earlier message that would grant access."""
+    codes = ("not_possible", "not_linked", "nothing_asked", "case_not_open", "no_factor")
+    return code in codes and kind not in ("account.reinstated", "account.renewal_recorded")

@@ -112,7 +112,7 @@ async def _check(story: Story, subjects: Subjects) -> None:
 
 
 def play_stories(
-    count: int, *, first_seed: int, steps: int = 40, postgres: Database | None = None, shrinks: bool = True
+    count: int, *, random_seed: int, steps: int = 40, postgres: Database | None = None, shrinks: bool = True
 ) -> Counter[str]:
     """Play stories until one fails, and return how many stories and steps were played.
 
@@ -130,5 +130,5 @@ def play_stories(
         report_multiple_bugs=False,
         suppress_health_check=list(HealthCheck),
     )
-    run_state_machine_as_test(seed(first_seed)(lambda: _Stories(postgres, played)), settings=options)
+    run_state_machine_as_test(seed(random_seed)(lambda: _Stories(postgres, played)), settings=options)
     return played

@@ -11,6 +11,7 @@ from typing import Any, Literal, TypeVar
 
 from messages.answer import Answer
 from messages.envelope import Envelope
+from tests.access import exceptions
 from tests.access.cast import Account, Cast, Pharmacy
 from tests.access.site import AccessSite
 from tests.access.values import Receipt
@@ -151,7 +152,9 @@ def _apply(letter: Letter, answer: Answer) -> None:
     letter.result = answer.result or {}
     is_accepted = answer.status in ("accepted", "partly_accepted")
     for decided, value in letter.decisions.items():
-        if is_accepted or (decided.counts_on_receipt and answer.status == "waiting"):
+        if is_accepted or (decided.counts_while_waiting and answer.status == "waiting"):
             decided.decide(value, letter.receipt)
+        elif exceptions.counts_although_rejected(answer.kind, answer.code):
+            decided.reaffirm(letter.receipt)
     if is_accepted and letter.then:
         letter.then()

@@ -26,7 +26,7 @@ class Decided(Generic[T]):
     value: T
     no: int = 0
 
-    counts_on_receipt = False
+    counts_while_waiting = False
     """Whether a decision counts even while its message waits for something."""
 
     def is_superseded(self, value: Any, receipt: Receipt) -> bool:
@@ -36,6 +36,9 @@ class Decided(Generic[T]):
     def decide(self, value: Any, receipt: Receipt) -> None:
         if receipt.no >= self.no:
             self.value, self.no = value, receipt.no
+
+    def reaffirm(self, receipt: Receipt) -> None:
+        self.no = max(self.no, receipt.no)
 
 
 class Newest(Decided[T]):

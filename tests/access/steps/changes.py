@@ -21,8 +21,8 @@ from tests.simulation.story.script import CHIEF, DEPUTY
 
 
 def _can_request_role(story: Story, account: Account) -> bool:
-    has_supervisor = account.work != "delegate" or account.list_supervisors("asked", "approved")
-    return account.is_active and bool(has_supervisor)
+    has_supervisor = any(supervisor.is_active for supervisor in account.list_supervisors("asked", "approved"))
+    return account.is_active and (has_supervisor or account.work != "delegate")
 
 
 @step(AccountRoleRequested, when=_can_request_role, weight=2)
@@ -85,8 +85,11 @@ async def approve_change(story: Story, account: Account) -> None:
     def follow_up() -> None:
         if account.role in request.decisions and account.work == "officer" and account.report:
             account.report.has_ended = True
-        if request.dea_number and account.credentials["dea"].value.assess(story.site.today) != "valid":
-            account.credentials["dea"].value = Credential(request.dea_number)
+        if request.dea_number and account.credentials["dea"].value.assess(story.site.today) in (
+            "expired",
+            "sanctioned",
+        ):
+            account.credentials["dea"].value = Credential(request.dea_number, unreported="unconfirmed")
 
     fields = {"account_id": account.account_id, "administrator": DEPUTY, "change_id": request.change_id}
     await story.send(

@@ -8,6 +8,7 @@ from tests.access.steps.pharmacies import choose_contact, find_pharmacy, works_a
 from tests.access.steps.step import step
 from tests.access.story import Story
 from tests.access.values import FromExtract
+from tests.correction.site import PORTAL
 from tests.simulation.story.script import on
 
 
@@ -43,6 +44,8 @@ async def import_pharmacy(story: Story, account: Account) -> None:
     decisions = {pharmacy.submitters[submitter]: FromExtract(True) for submitter in submitters}
     if contact:
         decisions[pharmacy.contact] = FromExtract(contact)
-    message = story.site.write(ImportDispensers, rows=(write_entry(pharmacy, contact) | {"submitters": submitters},))
+    message = story.site.write(
+        ImportDispensers, rows=(write_entry(pharmacy, contact) | {"submitters": (PORTAL, *submitters)},)
+    )
     text = f"An extract has {pharmacy} with {contact or 'no contact'} and the submitters {list(submitters)}."
     await story.send(text, message, decisions)

@@ -8,7 +8,7 @@ from messages.account import AccountRenewalRecorded
 from messages.credential import CredentialChanged, CredentialRosterReceived
 from messages.import_ import ImportLicenses, ImportLicensesFinished
 from tests.access.cast import Account
-from tests.access.credentials import Credential, Statement
+from tests.access.credentials import AccountsCredential, Credential, Statement
 from tests.access.steps.step import step
 from tests.access.story import Story
 from tests.simulation.story.script import CHIEF
@@ -24,10 +24,11 @@ def _has_csp(story: Story, account: Account) -> bool:
     return _has_credentials(story, account) and "csp" in account.credentials
 
 
-def _list_same_numbers(story: Story, kind: str, number: str) -> list[Credential]:
-    holders = [one for one in story.cast.accounts if kind in one.credentials]
-    story.subjects |= {one for one in holders if one.credentials[kind].value.number == number}
-    return [one.credentials[kind].value for one in holders if one.credentials[kind].value.number == number]
+def _find_same_numbers(story: Story, kind: str, number: str) -> set[Credential]:
+    licensees = (one for one in story.cast.accounts if kind in one.credentials)
+    holders = {one for one in licensees if one.credentials[kind].value.number == number}
+    story.subjects |= holders
+    return {holder.credentials[kind].value for holder in holders}
 
 
 @step(CredentialChanged, when=_has_credentials, weight=6)
@@ -47,14 +48,21 @@ async def report_credential(story: Story, account: Account) -> None:
         "expires_on": expires_on,
         "as_of": story.maybe(site.clock.now),
     }
-    statement = Statement("message", status, expires_on and expires_on - _DAY, fields["as_of"])
-    credentials = [credential] if account_id else _list_same_numbers(story, kind, number)
+    if account_id:
+        # A sanction counts even if its holder is still an applicant.
+        subjects = {AccountsCredential(account.credentials[kind], credential if number else None, status != "active")}
+    else:
+        subjects = _find_same_numbers(story, kind, number)
+    statement = Statement(
+        "message", status, expires_on and expires_on - _DAY, fields["as_of"],
+        names_account=account_id is not None, is_ambiguous=len(subjects) > 1,
+    )  # fmt: skip
     named = ", ".join(name for name, value in fields.items() if value)
     duration = f" for {valid_days} days" if valid_days else ""
     await story.send(
         f"The licensing system says that {account}'s {kind} is {status}{duration} (with {named}).",
         site.write(CredentialChanged, credential=kind, status=status, **fields),
-        dict.fromkeys(credentials, statement),
+        dict.fromkeys(subjects, statement),
     )
 
 

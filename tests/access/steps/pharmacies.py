@@ -8,6 +8,7 @@ from messages.dispenser import DispenserChanged, DispenserRegistered, DispenserS
 from tests.access.cast import Account, Pharmacy
 from tests.access.steps.step import step
 from tests.access.story import Story
+from tests.correction.site import PORTAL
 from tests.simulation.story.script import CHIEF
 
 
@@ -56,6 +57,6 @@ async def replace_entry(story: Story, account: Account) -> None:
     decisions = {is_allowed: submitter in submitters for submitter, is_allowed in pharmacy.submitters.items()}
     await story.send(
         f"{pharmacy} is registered again, with {contact} and the submitters {list(submitters)}.",
-        story.site.write(DispenserRegistered, **write_entry(pharmacy, contact), submitters=submitters or None),
+        story.site.write(DispenserRegistered, **write_entry(pharmacy, contact), submitters=(PORTAL, *submitters)),
         decisions | {pharmacy.contact: contact},
     )
