@@ -21,7 +21,7 @@ from tests.access.checks import CHECKS, Subjects
 from tests.access.opening import OPENING, open_story
 from tests.access.site import AccessSite, run_sqlite_inline
 from tests.access.steps import STEPS
-from tests.access.steps.delays import finish_delivery
+from tests.access.steps.delays import finish_delivery, pause
 from tests.access.steps.step import Step
 from tests.access.story import Story
 from tests.correction.site import StepFailed, open_site
@@ -66,13 +66,13 @@ class _Stories(RuleBasedStateMachine):
     def take_step(self, move: tuple[Step, Account], chance: Random) -> None:
         self.story.chance = chance
         self._run(_take_step(self.story, *move))
-        self._played["steps"] += 1
+        self._played["steps"] += move[0] is not pause
 
     def teardown(self) -> None:
         with self._stack:
             if self.story.leads and not self._has_failed:
                 self._run(_end(self.story))
-                self._played["stories"] += 1
+                self._played["stories"] += bool(self.story.lines)
 
     def _run(self, part: Coroutine[Any, Any, None]) -> None:
         self._has_failed = True
@@ -122,7 +122,7 @@ def play_stories(
     played = Counter[str]()
     options = settings(
         max_examples=count,
-        stateful_step_count=steps,
+        stateful_step_count=steps + 1,  # The opening counts too.
         phases=(Phase.generate, Phase.shrink) if shrinks else (Phase.generate,),
         database=None,
         derandomize=False,

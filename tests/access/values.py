@@ -53,14 +53,14 @@ class Imported(Decided[T]):
     """A value that extracts keep up to date until somebody changes it here (rule 130)."""
 
     is_changed_here: bool = False
+    extract_no: int = 0
 
-    def decide(self, value: Any, receipt: Receipt) -> None:
-        if isinstance(value, FromExtract):
-            if not self.is_changed_here:
-                super().decide(value.value, receipt)
-        elif receipt.no >= self.no:
-            self.is_changed_here |= value != self.value
+    def decide(self, value: T | FromExtract, receipt: Receipt) -> None:
+        if not isinstance(value, FromExtract):
+            self.is_changed_here |= value != self.value and receipt.no >= self.no
             super().decide(value, receipt)
+        elif not self.is_changed_here and receipt.no >= self.extract_no:
+            self.value, self.extract_no = value.value, receipt.no
 
 
 class FromExtract(NamedTuple):

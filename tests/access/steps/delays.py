@@ -12,6 +12,11 @@ from tests.access.story import Letter, Story
 from tests.simulation.story.script import FIRST_DAY, moment
 
 
+@step(when=always)
+async def pause(story: Story, account: Account) -> None:
+    """Let only the retries happen. This comes first, because Hypothesis often falls back on the first step."""
+
+
 @step(when=always, weight=3)
 async def pass_days(story: Story, account: Account) -> None:
     """Move on to a later morning. The jobs run once, and catch up as they do after a downtime."""
