@@ -47,6 +47,14 @@ ROLES = {
 }
 
 
+@dataclass
+class RolesFile:
+    """What the state's own file says about prescribers."""
+
+    requires_csp: bool = True
+    allows_delegates: bool = True
+
+
 class Password(NamedTuple):
     text: str
     set_on: date
@@ -61,8 +69,6 @@ class AddressLink(NamedTuple):
     """An emailed link that moves an account to another address."""
 
     address: str
-    change_id: str
-    token: str
     sent_at: datetime
 
 
@@ -82,14 +88,14 @@ class Report:
 
     request_id: str
     has_ended: bool = False
-    """Whether its case was closed, its approval taken back, or its investigator's role changed (rule 97)."""
+    """Whether its approval has ended with its case or was taken back, or an officer's role has changed (rule 97)."""
 
 
 class Account:
     """A registration, and the account that it may become. A person who applies again has two."""
 
-    def __init__(self, name: str, account_id: str, role: str, no: int) -> None:
-        self.name, self.account_id = name, account_id
+    def __init__(self, name: str, account_id: str, role: str, no: int, roles_file: RolesFile) -> None:
+        self.name, self.account_id, self.roles_file = name, account_id, roles_file
         self.role = Decided(role)
         numbers = {"csp": f"CSP.{7000 + no}", "dea": with_check("AE", 1000 + no), "license": f"0123{no:02}"}
         self.credentials = {kind: Decided(Credential(numbers[kind])) for kind in ROLES[role].credentials}
@@ -114,7 +120,7 @@ class Account:
         self.addresses: list[str] = []
         """The first address and all later ones."""
         self.address_link: AddressLink | None = None
-        self.is_address_link_valid = Decided(False)
+        self.requested_address = Decided[str | None](None)
 
         self.links: dict[Account, Decided[Literal["none", "asked", "approved"]]] = {}
         """A delegate's link to each supervisor."""
@@ -149,6 +155,10 @@ class Account:
         return not self.restrictions
 
     @property
+    def can_supervise(self) -> bool:
+        return self.is_active and self.work == "supervisor" and self.roles_file.allows_delegates
+
+    @property
     def restrictions(self) -> list[str]:
         """Return the story's reasons why the account is not active."""
         if not self.exists:
@@ -165,7 +175,10 @@ class Account:
         return today < (self.suspended_until or today) or "sanctioned" in self._assess_credentials(today).values()
 
     def _assess_credentials(self, today: date) -> dict[str, Validity]:
-        return {kind: self.credentials[kind].value.assess(today) for kind in ROLES[self.role.value].credentials}
+        required = [
+            kind for kind in ROLES[self.role.value].credentials if kind != "csp" or self.roles_file.requires_csp
+        ]
+        return {kind: self.credentials[kind].value.assess(today) for kind in required}
 
     def list_supervisors(self, *states: str) -> list[Account]:
         return [supervisor for supervisor, link in self.links.items() if link.value in states]
@@ -212,6 +225,7 @@ class Cast:
     """Ten people, an agency and two pharmacies. Ada and Fay can apply a second time."""
 
     def __init__(self) -> None:
+        self.roles_file = RolesFile()
         self.accounts: list[Account] = []
         self.ada = self._add("Ada", PHYSICIAN)
         self.ben = self._add("Ben", DENTIST)
@@ -235,7 +249,7 @@ class Cast:
         """The pharmacy at which each pharmacist works."""
 
     def _add(self, name: str, role: str, account_id: str = "") -> Account:
-        self.accounts.append(Account(name, account_id or name, role, no=len(self.accounts) + 1))
+        self.accounts.append(Account(name, account_id or name, role, len(self.accounts) + 1, self.roles_file))
         return self.accounts[-1]
 
     def list_namesakes(self, account: Account) -> list[Account]:
@@ -276,10 +290,10 @@ class Cast:
                 account.is_kept_without_roster.value = False
             if not account.is_open:
                 account.change.value = None
-            if not account.has_case.value and account.work == "officer" and account.report:
+            if account.report and not account.has_case.value and account.role.value == POLICE:
                 account.report.has_ended = True
-            for supervisor, link in account.links.items():
-                if supervisor.work != "supervisor" or account.stage.value == "ended":
+            if account.stage.value == "ended":
+                for link in account.links.values():
                     link.value = "none"
         for pharmacy in self.pharmacies.values():
             if pharmacy.contact.value not in pharmacy.mailboxes:

@@ -114,9 +114,10 @@ def _probe_address_link(story: Story, account: Account) -> Iterator[Probe]:
     if link is None or exceptions.has_link_expired(link.sent_at, story.site.clock.now):
         return
     reasons = [] if account.is_open else ["the account is closed"]
-    if not account.is_address_link_valid.value:
+    if account.requested_address.value != link.address:
         reasons.append("the link was used, or a later change has ended it")
-    fields = {"change_id": link.change_id, "token": link.token}
+    change_id, token = story.site.find_link(link.address, "confirm-address")
+    fields = {"change_id": change_id, "token": token}
     yield Probe(account, f"move to {link.address}", reasons, AccountEmailChangeConfirmed, fields)
 
 
@@ -137,15 +138,15 @@ def write_search(account: Account, request_id: str, patient: dict[str, Any]) -> 
 
 
 def _probe_patients(story: Story, account: Account) -> Iterator[Probe]:
+    reasons = account.restrictions
+    if account.work == "officer" and not account.is_trained.value:
+        reasons.append("the training is missing")
+    if account.work == "officer" and not account.has_case.value:
+        reasons.append("no case is open")
     if account.work != "delegate":
-        reasons = account.restrictions
-        if account.work == "officer" and not account.is_trained.value:
-            reasons.append("the training is missing")
-        if account.work == "officer" and not account.has_case.value:
-            reasons.append("no case is open")
         yield Probe(account, "search", reasons, HistoryRequested, write_search(account, "probe", _NEW_PATIENT))
     if report := account.report:
-        reasons = account.restrictions + (["the access to it has ended"] if report.has_ended else [])
+        reasons = [*reasons, "the access to it has ended"] if report.has_ended else reasons
         fields = {"request_id": report.request_id, "requester": account.account_id, "reason": "A second look"}
         yield Probe(account, f"open the report {report.request_id}", reasons, HistoryReportReopened, fields)
 
@@ -154,6 +155,8 @@ def _probe_delegate(delegate: Account, supervisor: Account) -> Probe:
     reasons = delegate.restrictions + supervisor.restrictions
     if delegate.links[supervisor].value != "approved":
         reasons.append("they have no approved link")
+    if not supervisor.roles_file.allows_delegates:
+        reasons.append("the roles file allows no delegates")
     fields = write_search(delegate, "probe", _NEW_PATIENT) | {"on_behalf_of": supervisor.account_id}
     return Probe(delegate, f"search for {supervisor}", reasons, HistoryRequested, fields)
 

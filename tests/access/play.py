@@ -6,7 +6,6 @@ import asyncio
 from collections import Counter
 from collections.abc import Coroutine
 from contextlib import AsyncExitStack, ExitStack
-from datetime import timedelta
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
@@ -97,8 +96,6 @@ async def _end(story: Story) -> None:
     for letter in story.list_letters("held up", "dead"):
         await finish_delivery(story, letter)
         await _check(story, story.touched)
-    story.site.clock.now += timedelta(minutes=1)
-    await story.read_replies()
     await _check(story, {*story.cast.accounts, *story.cast.pharmacies.values()})
 
 

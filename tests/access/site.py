@@ -6,7 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from datetime import date, timedelta
 from email import message_from_bytes, policy
 from functools import partial
@@ -19,6 +19,7 @@ from structlog.testing import capture_logs
 
 from handlers.digest import DigestContext, sections
 from handlers.history.sealing import make_key, public_part
+from handlers.program.roles import load_roles
 from messages.answer import Answer
 from messages.envelope import Envelope
 from messages.message import Message, sealed_fields
@@ -33,7 +34,6 @@ from workers.consumer.processor import Processor
 
 _ANSWER_KEY = public_part(make_key())
 _LONGEST_RETRY_DELAY = timedelta(seconds=320)
-_LINK = re.compile(r"/([\w-]+)#([\w-]{40,})")
 
 
 class _RolledBack(Exception):
@@ -117,15 +117,25 @@ class AccessSite(Site):
         while await self._mail.run_once():
             pass
 
-    async def find_link(self, address: str) -> tuple[str, str]:
-        """Return the ID and the token of the newest link in a mailbox."""
-        await self.send_emails()
+    def find_link(self, address: str, page: str) -> tuple[str, str]:
+        """Return the ID and the token of a mailbox's newest link to a page."""
         for _, mail in reversed(self.emails):
             if mail.recipient == address:
                 text = message_from_bytes(mail.content, policy=policy.default).get_body("plain").get_content()
-                if link := _LINK.search(text):
+                if link := re.search(rf"/{page}/([\w-]+)#([\w-]+)", text):
                     return link[1], link[2]
-        raise StepFailed(f"No link was emailed to {address}.")
+        raise StepFailed(f"No link to /{page} was emailed to {address}.")
+
+    async def wait_for_link(self, address: str, page: str) -> tuple[str, str]:
+        await self.send_emails()
+        return self.find_link(address, page)
+
+    def use_roles_file(self, text: str) -> None:
+        """Continue as the workers do after a restart with this roles file."""
+        file = self.folder / "roles.toml"
+        file.write_text(text)
+        self.programme = replace(self.programme, roles=load_roles(file))
+        self._processor.programme = self._scheduler.programme = self.programme
 
     async def list_tasks(self, key: str) -> set[str]:
         """Return the IDs in one section of the administrators' Dashboard and daily email."""

@@ -50,13 +50,14 @@ async def request_dea_number(story: Story, account: Account) -> None:
 @step(AccountEmailChangeStarted, AccountEmailChangeConfirmed, when=lambda _, account: account.is_open)
 async def start_address_change(story: Story, account: Account) -> None:
     site, address = story.site, make_address(story, account)
-    decisions = {account.address: address, account.is_address_link_valid: False}
+    decisions = {account.address: address, account.requested_address: None}
     request = ChangeRequest(f"C{story.new_number()}", f"address {address}", decisions)
     fields = {"account_id": account.account_id, "administrator": CHIEF, "reason": "We called back."}
     message = site.write(AccountEmailChangeStarted, **fields, change_id=request.change_id, new_email=address)
     text = f"An administrator starts to move {account} to {address}, and its link is opened."
-    await story.send(text, message, {account.change: request}, is_prompt=True)
-    change_id, token = await site.find_link(address)
+    letter = await story.send(text, message, {account.change: request}, is_prompt=True)
+    account.requested_address.reaffirm(letter.receipt)
+    change_id, token = await site.wait_for_link(address, "confirm-address")
     await story.send("", site.write(AccountEmailChangeConfirmed, change_id=change_id, token=token), is_prompt=True)
 
 
@@ -82,22 +83,26 @@ def _can_be_approved(story: Story, account: Account) -> bool:
 async def approve_change(story: Story, account: Account) -> None:
     request = account.change.value
 
-    def follow_up() -> None:
-        if account.role in request.decisions and account.work == "officer" and account.report:
-            account.report.has_ended = True
-        if request.dea_number and account.credentials["dea"].value.assess(story.site.today) in (
-            "expired",
-            "sanctioned",
-        ):
-            account.credentials["dea"].value = Credential(request.dea_number, unreported="unconfirmed")
-
     fields = {"account_id": account.account_id, "administrator": DEPUTY, "change_id": request.change_id}
     await story.send(
         f"An administrator approves {account}'s {request.text}.",
         story.site.write(AccountChangeDecided, **fields, decision="approve"),
         {**request.decisions, account.change: None},
-        then=follow_up,
+        then=lambda: _apply_consequences(story, account, request),
     )
+
+
+def _apply_consequences(story: Story, account: Account, request: ChangeRequest) -> None:
+    if request.dea_number and account.credentials["dea"].value.assess(story.site.today) in ("expired", "sanctioned"):
+        account.credentials["dea"].value = Credential(request.dea_number, unreported="unconfirmed")
+    if account.role not in request.decisions:
+        return
+    if account.work == "officer" and account.report:
+        account.report.has_ended = True
+    if account.work != "supervisor" or not account.roles_file.allows_delegates:
+        for delegate in story.cast.accounts:
+            if account in delegate.links:
+                delegate.links[account].value = "none"
 
 
 def _can_be_withdrawn(story: Story, account: Account) -> bool:

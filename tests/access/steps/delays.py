@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from collections.abc import Callable
 
 from messages.registration import RegistrationWithdrawn
 from tests.access import exceptions
@@ -19,18 +19,41 @@ async def pause(story: Story, account: Account) -> None:
 
 @step(when=always, weight=3)
 async def pass_days(story: Story, account: Account) -> None:
+    await _begin_later_day(story, story.choose(1, 1, 2, 4, 8, 8, 31))
+
+
+@step(when=lambda _, account: account.work == "supervisor")
+async def change_roles_file(story: Story, account: Account) -> None:
+    """The workers restart at night with another file, and access follows it from that morning's jobs on."""
+    await _begin_later_day(story, 1, restart=lambda: _switch_roles_file(story))
+
+
+def _switch_roles_file(story: Story) -> None:
+    file = story.cast.roles_file
+    if story.choose(True, False):
+        file.requires_csp = not file.requires_csp
+    else:
+        file.allows_delegates = not file.allows_delegates
+    credentials = ["csp", "dea", "license"] if file.requires_csp else ["dea", "license"]
+    delegates = f"delegates = {str(file.allows_delegates).lower()}"
+    story.tell(f"The roles file now says of prescribers: credentials = {credentials}, {delegates}.")
+    story.site.use_roles_file(
+        f"[profile.prescriber]\ncredentials = {credentials}\n{delegates}\n[profile.prescriber_without_dea]\n{delegates}\n"
+    )
+
+
+async def _begin_later_day(story: Story, days: int, restart: Callable[[], None] = lambda: None) -> None:
     """Move on to a later morning. The jobs run once, and catch up as they do after a downtime."""
     site = story.site
-    days = story.choose(1, 1, 2, 4, 8, 8, 31)
-    story.tell(f"{days} days pass." if days > 1 else "A day passes.")
-    site.clock.now += timedelta(minutes=1)
     await story.read_replies()
+    story.tell(f"{days} days pass." if days > 1 else "A day passes.")
     morning = moment((site.today - FIRST_DAY).days + days, "09:00")
     for applicant in story.cast.accounts:
         if applicant.is_applicant and exceptions.may_registration_have_expired(applicant.applied_on, morning.date()):
             message = site.write(RegistrationWithdrawn, registration_id=applicant.account_id)
             await story.send("", message, {applicant.stage: "ended"}, is_prompt=True)
     site.clock.now = morning
+    restart()
     await site.run_jobs()
     story.cast.update(site.today)
     story.touched |= story.leads

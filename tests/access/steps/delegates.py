@@ -21,7 +21,7 @@ def _find_pairs(is_wanted: Callable[[Account, str], bool]) -> Callable[[Story, A
             (delegate, supervisor)
             for delegate in story.cast.accounts
             for supervisor, link in delegate.links.items()
-            if account in (delegate, supervisor) and supervisor.is_active and supervisor.work == "supervisor"
+            if account in (delegate, supervisor) and supervisor.can_supervise
             if is_wanted(delegate, link.value)
         ]
 
@@ -81,7 +81,7 @@ async def unlink(story: Story, account: Account) -> None:
     await story.send(text, message, {delegate.links[supervisor]: "none"})
 
 
-@step(DelegateConfirmed, when=lambda _, account: account.is_active and account.work == "supervisor")
+@step(DelegateConfirmed, when=lambda _, account: account.can_supervise)
 async def confirm_delegates(story: Story, account: Account) -> None:
     delegates = [one for one in story.cast.accounts if account in one.list_supervisors("approved")]
     addresses = tuple(delegate.address.value for delegate in delegates)

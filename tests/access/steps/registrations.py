@@ -59,7 +59,7 @@ async def apply(story: Story, account: Account, *, loses_first_link: bool = Fals
         site.clock.now += timedelta(minutes=site.programme.policy.verification_pause_minutes)
         await story.read_replies()
         await story.send("", site.write(RegistrationVerificationRequested, **registration), is_prompt=True)
-    _, token = await site.find_link(account.address.value)
+    _, token = await site.wait_for_link(account.address.value, "verify")
     await story.send("", site.write(RegistrationEmailVerified, **registration, token=token), is_prompt=True)
     if account.work != "officer":
         for document in ("identity_form", "photo_id"):

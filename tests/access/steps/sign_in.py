@@ -28,12 +28,13 @@ _RESETS_PER_HOUR = 3
 
 async def _replace_password(story: Story, account: Account, verb: str, kind: type[Message], **fields: Any) -> None:
     def end_address_changes() -> None:
-        account.is_address_link_valid.value = False
+        account.requested_address.value = None
         _forget_started_change(account)
 
     password = Password(f"Made-up{story.new_number()}!", story.site.today)
     message = story.site.write(kind, password=password.text, **fields)
-    await story.send(f"{account} {verb} the password.", message, {account.password: password}, then=end_address_changes)
+    decisions = {account.password: password, account.requested_address: None}
+    await story.send(f"{account} {verb} the password.", message, decisions, then=end_address_changes)
 
 
 def _forget_started_change(account: Account) -> None:
@@ -63,7 +64,7 @@ def _can_reset(story: Story, account: Account) -> bool:
 @step(AccountPasswordResetRequested, AccountPasswordReset, when=_can_reset)
 async def reset_password(story: Story, account: Account) -> None:
     await story.send("", story.site.write(AccountPasswordResetRequested, address=account.address.value), is_prompt=True)
-    reset_id, token = await story.site.find_link(account.address.value)
+    reset_id, token = await story.site.wait_for_link(account.address.value, "reset")
     await _replace_password(story, account, "resets", AccountPasswordReset, reset_id=reset_id, token=token)
 
 
@@ -91,23 +92,29 @@ def make_address(story: Story, account: Account) -> str:
 async def request_address(story: Story, account: Account) -> None:
     site, address = story.site, make_address(story, account)
     message = site.write(AccountEmailChangeRequested, account_id=account.account_id, new_email=address)
-    decisions = {account.is_address_link_valid: True}
-    await story.send(f"{account} asks to move to {address}.", message, decisions, is_prompt=True)
-    account.address_link = AddressLink(address, *await site.find_link(address), site.clock.now)
+
+    def note_link() -> None:
+        account.address_link = AddressLink(address, site.clock.now)
+
+    await story.send(
+        f"{account} asks to move to {address}.", message, {account.requested_address: address}, then=note_link
+    )
 
 
 def _has_address_link(story: Story, account: Account) -> bool:
-    if not (account.is_open and account.is_address_link_valid.value):
+    if not (account.is_open and account.requested_address.value):
         return False
     return not exceptions.has_link_expired(account.address_link.sent_at, story.site.clock.now)
 
 
 @step(AccountEmailChangeConfirmed, when=_has_address_link, weight=8)
 async def confirm_address(story: Story, account: Account) -> None:
-    link = account.address_link
-    await story.send(
-        f"{account} confirms the address {link.address}.",
-        story.site.write(AccountEmailChangeConfirmed, change_id=link.change_id, token=link.token),
-        {account.address: link.address, account.is_address_link_valid: False},
-        then=lambda: _forget_started_change(account),
-    )
+    address = account.requested_address.value
+    change_id, token = story.site.find_link(address, "confirm-address")
+
+    def use_link() -> None:
+        account.requested_address.value = None
+        _forget_started_change(account)
+
+    message = story.site.write(AccountEmailChangeConfirmed, change_id=change_id, token=token)
+    await story.send(f"{account} confirms the address {address}.", message, {account.address: address}, then=use_link)
