@@ -16,8 +16,8 @@ from handlers.dispensing.gaps import (
     restore_gaps_of_wrong_entry,
     update_gaps,
 )
-from handlers.dispensing.revealed_fills import describe_revealed_fills
-from handlers.dispensing.treatment_programs import apply_facility, is_protected, is_undecided, protect_exempt_dispenser
+from handlers.dispensing.revealed_fills import describe_revealed_fills, find_hidden_numbers
+from handlers.dispensing.treatment_programs import apply_decision, is_protected, is_undecided, protect_exempt_dispenser
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.program.dates import format_long_date
 from handlers.registry import handles
@@ -127,17 +127,17 @@ async def _refuse_second_site(context: HandlerContext[DispenserRegistered], hold
 
 async def _find_hidden_numbers(context: AnyContext, existing: Dispenser | None) -> set[str]:
     """Return the protected ones among the numbers that the dispenser has before or after the message."""
-    numbers = set(_list_numbers(context.message).values())
-    if existing is not None:
-        numbers.update(existing.numbers, existing.shared_numbers)
-    return await number_holders.find_treatment_numbers(context.tx, numbers)
+    in_entry = await find_hidden_numbers(context.tx, [existing] if existing else [])
+    in_message = await number_holders.find_treatment_numbers(context.tx, _list_numbers(context.message).values())
+    return in_message.union(*in_entry.values())
 
 
 async def _update_protection(
     context: AnyContext, before: Dispenser | None, after: Dispenser, hidden_before: Collection[str]
 ) -> str:
     """Apply what the message says about being a treatment program, and return a warning or an empty text (rule 98)."""
-    await apply_facility(context.tx, context.message.facility, before, after, hidden_before)
+    decision = None if context.message.keeps_protection else context.message.facility
+    await apply_decision(context.tx, decision, before, after, hidden_before)
     if await is_undecided(context.tx, after):
         return _UNDECIDED_WARNING
     return await describe_revealed_fills(context.tx, after.dispenser, hidden_before)

@@ -5,10 +5,14 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from store.contract import Transaction, format_db_timestamp
 from store.history.fills import Position
+from store.history.requests import Request, request_from_row
+
+_PRESCRIBER_KEYS: Final = ("entered", "names")
+"""These keys of a subject have their own column, so that release 0.8.0 can still read the approval after a rollback."""
 
 
 class CollectedPage(NamedTuple):
@@ -32,7 +36,8 @@ class Approval(NamedTuple):
 async def load(tx: Transaction, request_id: str) -> Approval:
     """Return the approval of a stored request."""
     (row,) = await tx.rows("approvals.one", request_id=request_id)
-    return Approval(json.loads(row["approved_subject"] or "{}"), parse_pages(row["collected_pages"]))
+    subject = json.loads(row["approved_subject"] or "{}") | json.loads(row["approved_prescriber"] or "{}")
+    return Approval(subject, parse_pages(row["collected_pages"]))
 
 
 def parse_pages(text: str) -> list[CollectedPage]:
@@ -45,6 +50,28 @@ async def set_decision(tx: Transaction, request_id: str, *, reason: str, seq: in
     await tx.run("approvals.set_decision", request_id=request_id, reason=reason, seq=seq)
 
 
+async def load_decided(
+    tx: Transaction, *, case_number: str, account_id: str, before_at: datetime, before_no: int | None, limit: int
+) -> list[Request]:
+    """Return a page of the decided requests of one case, of one investigator or of all, the latest decision first.
+
+    The page begins after the request with the number ``before_no``, or else with the last decision before ``before_at``.
+    """
+    position: dict[str, str | int] = {"decided_at": format_db_timestamp(before_at), "no": 0}
+    if before_no is not None:
+        last_listed = await tx.row("approvals.decided_at", no=before_no)
+        if last_listed is None:
+            return []
+        position = {"decided_at": last_listed["decided_at"], "no": before_no}
+    if case_number:
+        rows = await tx.rows("approvals.decided_of_case", case_number=case_number, **position, most=limit)
+    elif account_id:
+        rows = await tx.rows("approvals.decided_of_investigator", account_id=account_id, **position, most=limit)
+    else:
+        rows = await tx.rows("approvals.decided", **position, most=limit)
+    return [request_from_row(row) for row in rows]
+
+
 async def is_case_reopened(tx: Transaction, request_id: str) -> bool:
     """Return whether the case of an approved request has been closed and opened again since the approval."""
     return await tx.row("approvals.reopened_case", request_id=request_id) is not None
@@ -52,7 +79,10 @@ async def is_case_reopened(tx: Transaction, request_id: str) -> bool:
 
 async def set_subject(tx: Transaction, request_id: str, subject: Mapping[str, Any]) -> None:
     """Store the subject that was approved."""
-    await tx.run("approvals.set_subject", request_id=request_id, approved_subject=json.dumps(subject))
+    common = {key: value for key, value in subject.items() if key not in _PRESCRIBER_KEYS}
+    prescriber = {key: value for key, value in subject.items() if key in _PRESCRIBER_KEYS}
+    await tx.run("approvals.set_subject", request_id=request_id, approved_subject=json.dumps(common))
+    await tx.run("approvals.set_prescriber", request_id=request_id, approved_prescriber=json.dumps(prescriber))
 
 
 async def set_pages(tx: Transaction, request_id: str, pages: Sequence[CollectedPage]) -> None:
