@@ -1,4 +1,4 @@
-"""The people of a story, and what has been decided about them. Nothing here reads the site or uses its code."""
+"""The people of a story, and what has been decided about them. Nothing here asks the site."""
 
 from __future__ import annotations
 

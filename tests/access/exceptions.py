@@ -1,4 +1,8 @@
-"""The rules by which access may differ from the story's last decision. Any other difference fails the test."""
+"""The rules by which access may differ from the story's last decision. Any other difference fails the test.
+
+A rejected message decides nothing. If it was delayed, it may be rejected because things have changed since it was written, for
+example because its sender's account is closed by now. Only ``superseded`` needs a later decision on the same value.
+"""
 
 from __future__ import annotations
 

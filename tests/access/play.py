@@ -37,6 +37,8 @@ class StoryFailed(AssertionError):
 
 
 class _Stories(RuleBasedStateMachine):
+    """An instance plays one story on a new site."""
+
     def __init__(self, postgres: Database | None, played: Counter[str]) -> None:
         super().__init__()
         self._played, self._has_failed = played, False
@@ -74,6 +76,7 @@ class _Stories(RuleBasedStateMachine):
                 self._played["stories"] += bool(self.story.lines)
 
     def _run(self, part: Coroutine[Any, Any, None]) -> None:
+        """Run a part of the story. After any error, the story is not played to its end."""
         self._has_failed = True
         try:
             self._runner.run(part)
@@ -92,6 +95,7 @@ async def _take_step(story: Story, step: Step, account: Account) -> None:
 
 
 async def _end(story: Story) -> None:
+    """Deliver and replay what is left, and check everyone."""
     story.chance = None
     for letter in story.list_letters("held up", "dead"):
         await finish_delivery(story, letter)

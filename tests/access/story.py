@@ -138,7 +138,7 @@ class Story:
 
 
 def _check_rejection(letter: Letter, answer: Answer, *, is_prompt: bool) -> None:
-    """Steps do only what the story allows. But a message that took longer may have been overtaken by another one."""
+    """Fail unless the story explains a rejection. Steps do only what it allows, so a prompt message must be accepted."""
     if answer.code == "superseded":
         if not any(decided.is_superseded(value, letter.receipt) for decided, value in letter.decisions.items()):
             raise StepFailed(f"{letter} was rejected, although no later decision contradicts it: {answer.text}")

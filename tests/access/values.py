@@ -105,14 +105,17 @@ class AccountStanding(Decided[Standing]):
     """An older withdrawal of access still counts, unless it was reversed or would weaken a later one (rule 20)."""
 
     reinstatement_no: int = 0
+    last_decision: Standing = ACTIVE
+    """This stays when a suspension ends by itself."""
 
     def is_superseded(self, value: Standing, receipt: Receipt) -> bool:
-        is_weaker = value.severity <= self.value.severity
+        is_weaker = value.severity <= self.last_decision.severity
         return receipt.no < self.reinstatement_no or (receipt.no < self.no and is_weaker)
 
     def decide(self, value: Standing, receipt: Receipt) -> None:
         if self.is_superseded(value, receipt):
             return
-        self.value, self.no = value, max(self.no, receipt.no)
+        self.value = self.last_decision = value
+        self.reaffirm(receipt)
         if value == ACTIVE:
             self.reinstatement_no = receipt.no
