@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
 from collections.abc import Coroutine
 from contextlib import AsyncExitStack, ExitStack
+from itertools import combinations_with_replacement
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 from typing import Any
+from unittest.mock import patch
 
-from hypothesis import HealthCheck, Phase, seed, settings
+from hypothesis import HealthCheck, Phase, assume, seed, settings
 from hypothesis import strategies as st
+from hypothesis.internal.conjecture import providers
+from hypothesis.internal.constants_ast import Constants
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
 from tests.access.cast import Account, Cast
@@ -20,7 +23,7 @@ from tests.access.checks import CHECKS, Subjects
 from tests.access.opening import OPENING, open_story
 from tests.access.site import AccessSite, run_sqlite_inline
 from tests.access.steps import STEPS
-from tests.access.steps.delays import finish_delivery, pause
+from tests.access.steps.delays import finish_delivery
 from tests.access.steps.step import Step
 from tests.access.story import Story
 from tests.correction.site import StepFailed, open_site
@@ -39,21 +42,25 @@ class StoryFailed(AssertionError):
 class _Stories(RuleBasedStateMachine):
     """An instance plays one story on a new site."""
 
-    def __init__(self, postgres: Database | None, played: Counter[str]) -> None:
+    def __init__(self, postgres: Database | None) -> None:
         super().__init__()
-        self._played, self._has_failed = played, False
-        self._stack = stack = ExitStack()
-        stack.enter_context(run_sqlite_inline())
-        folder = Path(stack.enter_context(TemporaryDirectory()))
-        url = stack.enter_context(fresh_database(postgres)) if postgres else str(create_tables(folder / "pmp.db"))
-        self._runner, site_stack = stack.enter_context(asyncio.Runner()), AsyncExitStack()
-        stack.callback(lambda: self._runner.run(site_stack.aclose()))
-        self.story = Story(self._runner.run(site_stack.enter_async_context(open_site(url, folder, AccessSite))))
+        self._postgres, self._stack, self._can_continue = postgres, ExitStack(), False
 
-    @initialize(names=st.lists(st.sampled_from(_NAMES), min_size=2, max_size=2))
-    def begin(self, names: list[str]) -> None:
+    @initialize(names=st.sampled_from([(), *combinations_with_replacement(_NAMES, 2)]))
+    def begin(self, names: tuple[str, ...]) -> None:
+        assume(names)  # Hypothesis always begins with its simplest example, which must not count as a story.
+        self.story = Story(self._open_site())
         self.story.leads = {account for account in self.story.cast.accounts if account.name in names}
         self._run(open_story(self.story))
+
+    def _open_site(self) -> AccessSite:
+        enter = self._stack.enter_context
+        enter(run_sqlite_inline())
+        folder = Path(enter(TemporaryDirectory()))
+        url = enter(fresh_database(self._postgres)) if self._postgres else str(create_tables(folder / "pmp.db"))
+        self._runner, site_stack = enter(asyncio.Runner()), AsyncExitStack()
+        self._stack.callback(lambda: self._runner.run(site_stack.aclose()))
+        return self._runner.run(site_stack.enter_async_context(open_site(url, folder, AccessSite)))
 
     def _draw_move(self) -> st.SearchStrategy[tuple[Step, Account]]:
         story = self.story
@@ -67,22 +74,20 @@ class _Stories(RuleBasedStateMachine):
     def take_step(self, move: tuple[Step, Account], chance: Random) -> None:
         self.story.chance = chance
         self._run(_take_step(self.story, *move))
-        self._played["steps"] += move[0] is not pause
 
     def teardown(self) -> None:
         with self._stack:
-            if self.story.leads and not self._has_failed:
+            if self._can_continue:
                 self._run(_end(self.story))
-                self._played["stories"] += bool(self.story.lines)
 
     def _run(self, part: Coroutine[Any, Any, None]) -> None:
         """Run a part of the story. After any error, the story is not played to its end."""
-        self._has_failed = True
+        self._can_continue = False
         try:
             self._runner.run(part)
         except StepFailed as problem:
             raise StoryFailed("\n".join((OPENING, *self.story.lines, f"But: {problem}"))) from None
-        self._has_failed = False
+        self._can_continue = True
 
 
 async def _take_step(story: Story, step: Step, account: Account) -> None:
@@ -112,17 +117,16 @@ async def _check(story: Story, subjects: Subjects) -> None:
     story.touched.clear()
 
 
-def play_stories(
-    count: int, *, random_seed: int, steps: int = 40, postgres: Database | None = None, shrinks: bool = True
-) -> Counter[str]:
-    """Play stories until one fails, and return how many stories and steps were played.
+def play_story(number: int, *, steps: int = 40, postgres: Database | None = None, shrinks: bool = True) -> None:
+    """Play the story that has this seed.
+
+    Each story is a Hypothesis run of its own. In one long run, half of the examples would be nearly empty or variations.
 
     Raises:
-        StoryFailed: the site and a story disagree.
+        StoryFailed: the site and the story disagree.
     """
-    played = Counter[str]()
     options = settings(
-        max_examples=count,
+        max_examples=1,
         stateful_step_count=steps + 1,  # The opening counts too.
         phases=(Phase.generate, Phase.shrink) if shrinks else (Phase.generate,),
         database=None,
@@ -131,5 +135,6 @@ def play_stories(
         report_multiple_bugs=False,
         suppress_health_check=list(HealthCheck),
     )
-    run_state_machine_as_test(seed(random_seed)(lambda: _Stories(postgres, played)), settings=options)
-    return played
+    # Hypothesis would draw the literals of our own modules too, so that any edit would change a seed's story.
+    with patch.object(providers, "_get_local_constants", Constants):
+        run_state_machine_as_test(seed(number)(lambda: _Stories(postgres)), settings=options)

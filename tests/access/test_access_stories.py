@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from messages.message import kinds
-from tests.access.play import play_stories
+from tests.access.play import play_story
 from tests.access.steps import FAMILIES, REASONS, STEPS
 
 
@@ -15,15 +15,12 @@ def test_each_message_type_has_either_a_step_or_a_reason():
     assert played.isdisjoint(REASONS)
 
 
-def test_a_few_stories():
-    assert play_stories(10, random_seed=1)["steps"] > 200
+@pytest.mark.parametrize("seed", [*range(1, 9), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(9, 41))])
+def test_a_story_on_sqlite(seed):
+    play_story(seed)
 
 
 @pytest.mark.long
-def test_more_stories():
-    assert play_stories(40, random_seed=2)["steps"] > 1000
-
-
-@pytest.mark.long
-def test_stories_on_postgres(postgres):
-    assert play_stories(8, random_seed=3, postgres=postgres)["steps"] > 150
+@pytest.mark.parametrize("seed", range(41, 45))
+def test_a_story_on_postgres(seed, postgres):
+    play_story(seed, postgres=postgres)

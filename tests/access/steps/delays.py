@@ -14,7 +14,7 @@ from tests.simulation.story.script import FIRST_DAY, moment
 
 @step(when=always)
 async def pause(story: Story, account: Account) -> None:
-    """Let only the retries happen. This comes first, because Hypothesis often falls back on the first step."""
+    """Let only the retries happen. This comes first, because a failed story shrinks toward the first step."""
 
 
 @step(when=always, weight=3)
