@@ -1,0 +1,52 @@
+"""The rules by which access may differ from the story's last decision. Any other difference fails the test.
+
+A rejected message decides nothing. If it was delayed, it may be rejected because things have changed since it was written, for
+example because its sender's account is closed by now. Only ``superseded`` needs a later decision on the same value.
+"""
+
+from __future__ import annotations
+
+from datetime import date, datetime, timedelta
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from tests.access.credentials import Statement
+
+
+def is_too_weak(later: Statement, earlier: Statement) -> bool:
+    """Rule 21: Some statements about a credential do not replace an earlier one."""
+    if later.source == "undated list":
+        return True
+    if earlier.source == "administrator":
+        return later.source == "list" and later.day <= earlier.day and not later.is_sanction
+    if not earlier.is_sanction:
+        return False
+    if later.source == "list":
+        return earlier.source == "message" and later.as_of < earlier.as_of + timedelta(days=7)
+    return later.source == "administrator" or (later.is_active and later.is_ambiguous and earlier.names_account)
+
+
+def does_expiration_await_a_list(statement: Statement) -> bool:
+    """Rule 21: An expiration date from a list neither suspends nor reinstates until a later list confirms it."""
+    return statement.source != "message"
+
+
+def has_password_expired(set_on: date, today: date) -> bool:
+    """Rules 32 and 35: A password expires after 90 days. That prevents signing in, and nothing else."""
+    return today >= set_on + timedelta(days=90)
+
+
+def has_link_expired(sent_at: datetime, now: datetime) -> bool:
+    """Rule 22: The link that confirms a new email address works for a day."""
+    return now >= sent_at + timedelta(hours=24)
+
+
+def may_registration_have_expired(applied_on: date, today: date) -> bool:
+    """Rule 12: An incomplete registration expires after 30 days."""
+    return today >= applied_on + timedelta(days=30)
+
+
+def counts_although_rejected(kind: str, code: str) -> bool:
+    """Rule 20: A withdrawal that finds nothing to withdraw still supersedes an earlier message that would grant access."""
+    codes = ("not_possible", "not_linked", "nothing_asked", "case_not_open", "no_factor")
+    return code in codes and kind not in ("account.reinstated", "account.renewal_recorded")
