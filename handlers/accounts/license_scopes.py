@@ -76,8 +76,8 @@ async def _is_same_licensee(context: Context, registration_id: str, other_id: st
     other = await registrations.get(context.tx, other_id)
     if one is None or other is None:
         return False
-    license_types = {form.license_type.casefold() for form in (one.applicant, other.applicant) if form.license_type}
-    return len(license_types) < 2 and _describe_person(one).is_same(_describe_person(other))
+    # The license type does not count, because an applicant could escape a sanction by typing another one.
+    return _describe_person(one).is_same(_describe_person(other))
 
 
 def _describe_person(registration: Registration) -> PersonDetails:

@@ -30,8 +30,9 @@ from messages.account import (
     AccountSuspended,
 )
 from messages.credential import CredentialChanged
-from store.accounts import change_requests, credentials, reset_links
+from store.accounts import accounts, change_requests, credentials, reset_links
 from store.messaging.decisions import Subject
+from store.registration import agencies
 from store.reviews import additional_dea_numbers
 
 _DEACTIVATION: Final = date.max.toordinal() + 1
@@ -81,9 +82,15 @@ async def _profile(context: HandlerContext[AccountProfileChanged]) -> AsyncItera
 
 @decides(AccountEligibilityKept)
 async def _eligibility(context: HandlerContext[AccountEligibilityKept]) -> AsyncIterator[Decision]:
-    # The administrator has not seen what the user reported afterward.
+    # The administrator has not seen what the user reported afterward, or a later roster that lacks the user.
     for name in ("employment", "role"):
         yield Decision(Subject("profile", context.message.account_id, name), can_supersede=False)
+    account = await accounts.get(context.tx, context.message.account_id)
+    listed_roles = context.programme.roles.needing_agency_list()
+    if account and (
+        agency := await agencies.find_dropping_agency(context.tx, account.email, listed_roles=listed_roles)
+    ):
+        yield Decision(Subject("any agency roster", agencies.normalise_agency(agency)), can_supersede=False)
 
 
 @decides(AccountCorrected)

@@ -52,7 +52,9 @@ async def _approval(context: HandlerContext[ApprovalAdministratorDecided]) -> As
 async def _agency_roster(context: HandlerContext[ApprovalAgencyListReceived]) -> AsyncIterator[Decision]:
     # The handler orders the rosters of different days.
     message = context.message
-    yield Decision(Subject("agency roster", agencies.normalise_agency(message.agency), message.sent_on.isoformat()))
+    agency_key = agencies.normalise_agency(message.agency)
+    yield Decision(Subject("agency roster", agency_key, message.sent_on.isoformat()))
+    yield Decision(Subject("any agency roster", agency_key), can_be_superseded=False)
 
 
 @decides(ApprovalSupervisorDecided)

@@ -288,6 +288,8 @@ class Cast:
             account.update(today)
             if self.is_on_roster(*account.addresses):
                 account.is_kept_without_roster.value = False
+            elif self.has_left_roster(account):  # A confirmation from before this roster is no answer to it.
+                account.is_kept_without_roster.no = max(account.is_kept_without_roster.no, self.roster.no)
             if not account.is_open:
                 account.change.value = None
             if account.report and not account.has_case.value and account.role.value == POLICE:

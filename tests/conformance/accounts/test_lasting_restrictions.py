@@ -35,7 +35,8 @@ def license_status(status, account_id=None, **fields):
 
 
 async def add_pharmacist(bench):
-    await bench.open_account("SAM", email="sam@example.org", license_number=NUMBER, license_type="Pharmacist")
+    form = {"first_name": "Sam", "license_number": NUMBER, "license_type": "Pharmacist"}
+    await bench.open_account("SAM", email="sam@example.org", **form)
 
 
 async def ask(bench, function, *arguments, **keywords):
@@ -117,7 +118,7 @@ async def test_a_sanction_follows_its_holder_to_a_new_account(bench):
     await bench.send(license_status("revoked", "REG-1"))
     await bench.send(DEACTIVATE)
     await add_pharmacist(bench)
-    await bench.open_account("AGAIN", license_number=NUMBER)
+    await bench.open_account("AGAIN", license_number=NUMBER, license_type="DDS")
     assert await suspended(bench) == {"AGAIN"}
     await bench.send(license_status("active", "AGAIN"))
     assert await suspended(bench) == set()

@@ -339,6 +339,21 @@ async def test_a_retry_undoes_no_later_decision(office, is_upgraded):
     await check(office, story, message_id, "refused", "superseded")
 
 
+@pytest.mark.parametrize(("later_roster", "code"), [([], "superseded"), (["trooper@example.org"], None)])
+async def test_a_replayed_confirmation_of_eligibility_does_not_answer_a_later_roster(office, later_roster, code):
+    def roster(*addresses):
+        return agency_list(*addresses, sent_on=START.date()).model_copy(update={"administrator": ADMINISTRATOR})
+
+    form = registration.Applicant(first_name="Sam", last_name="Sample", agency_name=roster().agency).model_dump_json()
+    await change(office.store, f"UPDATE registrations SET applicant = '{form}' WHERE registration_id = 'trooper'")
+    retirement = account.AccountProfileChanged(account_id="trooper", employment="retired")
+    await office.accept(roster("trooper@example.org"), retirement)
+    message_id = await office.fail(account.AccountEligibilityKept(account_id="trooper", administrator=ADMINISTRATOR))
+    await office.accept(roster(*later_roster))
+    assert (await office.run_again(message_id)).code == code
+    assert await read(office, "SELECT kept_on FROM agency_persons") == [None]
+
+
 async def test_replays_in_the_wrong_order_end_with_the_last_decision(office):
     await office.accept(register())
     first = await office.fail(edit(name="First"))
