@@ -128,7 +128,10 @@ class _DispenserData(_RegistryChange):
     dispenser_kind: Literal["pharmacy", "practitioner", "veterinarian"]
     facility: Literal["institutional", "treatment_programme", "licensed_facility", "none"] | None = None
     keeps_protection: bool | None = None
-    """If true, ``facility`` is stored, but does not end the protection of a possible treatment program (rule 98)."""
+    """If true, ``facility`` is stored, but does not end the protection of a possible treatment program (rule 98).
+
+    If false, a type other than ``treatment_programme`` ends it even if the entry already has that type.
+    """
     contact_email: Email
     further_contacts: Annotated[tuple[Email, ...], Items(FURTHER_CONTACTS_MAX)] | None = None
     contact_phone: OrBlank[Phone] = None
@@ -176,8 +179,9 @@ class DispenserChanged(_DispenserData, AboutDispenser):
     If a replaced or former number never belonged to the dispenser, list it in ``wrong_numbers``.
 
     Omitting ``facility`` clears it, but a treatment program's fills stay hidden from law enforcement (rule 98). To decide that
-    it is not a program, set ``facility`` to ``none`` or to another type. The reply has a ``warning`` if that decision is
-    still open, or if it reveals stored fills. With ``keeps_protection``, ``facility`` is stored, but decides nothing.
+    it is not a program, set ``facility`` to ``none`` or to a new type. The reply has a ``warning`` if that decision is
+    still open, or if it reveals stored fills. The type that the entry already has decides nothing, unless
+    ``keeps_protection`` is false. If it is true, ``facility`` is stored, but ends no protection.
     """
 
     refusals = codes(

@@ -31,6 +31,8 @@ _TASK_DAILY_FILLS_MIN = 3
 """A dispenser with only one or two fills on its reported days most likely had none on its missing days."""
 _PROTECTION_REASONS = {
     "records": "its own records say that it is a treatment program",
+    "shared": "it has reported with the NPI or NCPDP number of a dispenser that is or may be a treatment program",
+    "imported": "an imported file lists it as a treatment program",
     "exemption": "it was given the exemption of a treatment program",
     "omitted": "it was listed as a treatment program until its entry was changed",
 }
@@ -49,7 +51,7 @@ async def _possible_programs(context: DigestContext) -> SectionRows:
     for program in await treatment_statuses.load_undecided(context.tx):
         if program.name:
             reason = _PROTECTION_REASONS[program.status]
-            text = reason.capitalize() if context.includes_today else f"{program.name}: {reason}"
+            text = reason[0].upper() + reason[1:] if context.includes_today else f"{program.name}: {reason}"
             entries.append(DigestEntry(text, reference=program.number, name=program.name))
     return first_rows(entries)
 

@@ -17,7 +17,13 @@ from handlers.dispensing.gaps import (
     update_gaps,
 )
 from handlers.dispensing.revealed_fills import describe_revealed_fills, find_hidden_numbers
-from handlers.dispensing.treatment_programs import apply_decision, is_protected, is_undecided, protect_exempt_dispenser
+from handlers.dispensing.treatment_programs import (
+    apply_decision,
+    follow_entry,
+    is_protected,
+    is_undecided,
+    protect_exempt_dispenser,
+)
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.program.dates import format_long_date
 from handlers.registry import handles
@@ -40,6 +46,9 @@ _DAY = timedelta(days=1)
 _UNDECIDED_WARNING = (
     "This dispenser may be an opioid treatment program, so its fills stay hidden from law enforcement until that is decided. "
     "Set the facility type to opioid treatment program, to another type, or to none."
+)
+_SAME_TYPE_ADVICE = (
+    "Repeating the present type decides nothing, unless the message also sets keeps_protection to false."
 )
 
 
@@ -136,10 +145,12 @@ async def _update_protection(
     context: AnyContext, before: Dispenser | None, after: Dispenser, hidden_before: Collection[str]
 ) -> str:
     """Apply what the message says about being a treatment program, and return a warning or an empty text (rule 98)."""
-    decision = None if context.message.keeps_protection else context.message.facility
-    await apply_decision(context.tx, decision, before, after, hidden_before)
+    message = context.message
+    await apply_decision(context.tx, message, before, after, hidden_before)
+    await follow_entry(context.tx, before, after, is_imported=False)
     if await is_undecided(context.tx, after):
-        return _UNDECIDED_WARNING
+        is_repeated = message.facility is not None and message.keeps_protection is None
+        return f"{_UNDECIDED_WARNING} {_SAME_TYPE_ADVICE}" if is_repeated else _UNDECIDED_WARNING
     return await describe_revealed_fills(context.tx, after.dispenser, hidden_before)
 
 

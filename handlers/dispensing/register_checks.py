@@ -28,7 +28,7 @@ from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser, Facility
 from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.drugs import Drug
-from store.dispensing.treatment_statuses import PROGRAM, UNDECIDED, Status
+from store.dispensing.treatment_statuses import PROGRAM, TYPED, UNDECIDED, Status
 
 LATE = "late"
 NOT_REPORTABLE = "not_reportable"
@@ -76,8 +76,10 @@ class PharmacyRegistration:
     may_be_exempt: bool = False
     """Whether its records must be checked for exemptions (rule 43)."""
     closed_weekdays: tuple[int, ...] = ()
-    is_program: bool = False
-    """Whether its records must be protected as a treatment program's (rule 98)."""
+    sign: Status | None = None
+    """The sign of a treatment program that its numbers or its declared type give, if any (rule 98)."""
+    other_entries: tuple[str, ...] = ()
+    """The keys of the entries that have its NPI or NCPDP number, but not the number under which it reports."""
 
     @property
     def is_unknown(self) -> bool:
@@ -126,13 +128,18 @@ class RegisterChecks:
             return _UNCHECKED_SOURCE
         facility = FACILITY_OF_TYPE.get(declared_type, "")
         dispenser = None if self._register is None else self._find_dispenser(numbers)
-        if dispenser is None:
-            return self._build_unregistered(declared_type, facility)
-        is_protected = self._is_protected(dispenser)
-        if (is_protected or facility == PROGRAM) and _has_other_dea_number(numbers, dispenser):
+        others = self._find_other_entries(numbers)
+        is_claimed = facility == PROGRAM
+        if dispenser and (is_claimed or self._is_protected(dispenser)) and _has_other_dea_number(numbers, dispenser):
             # The sites of a program often share an NPI, so this is more likely another site than a sale.
-            return self._build_unregistered(declared_type, PROGRAM)
-        if facility == PROGRAM and self._is_denied(dispenser):
+            dispenser, facility = None, PROGRAM
+        sign = self._find_sign(dispenser, others, is_claimed=is_claimed)
+        other_keys = tuple(other.dispenser for other in others)
+        if dispenser is None:
+            finding = None if self._register is None else self._unknown
+            kind = KIND_OF_TYPE.get(declared_type, "pharmacy")
+            return PharmacyRegistration(None, facility, finding, kind, bool(facility), (), sign, other_keys)
+        if is_claimed and self._is_denied(dispenser):
             facility = ""
         facility = dispenser.facility or facility
         finding = None
@@ -141,15 +148,33 @@ class RegisterChecks:
         elif self._has_conflicting_numbers(numbers, dispenser):
             finding = Finding("R21.numbers", "PHA03")  # PHA03 is the pharmacy's DEA number.
         may_be_exempt = bool(facility or dispenser.exemptions)
-        is_program = is_protected or facility == PROGRAM
         return PharmacyRegistration(
-            dispenser, facility, finding, dispenser.kind, may_be_exempt, dispenser.closed_weekdays, is_program
+            dispenser, facility, finding, dispenser.kind, may_be_exempt, dispenser.closed_weekdays, sign, other_keys
         )
 
-    def _build_unregistered(self, declared_type: str, facility: Facility) -> PharmacyRegistration:
-        finding = None if self._register is None else self._unknown
-        kind = KIND_OF_TYPE.get(declared_type, "pharmacy")
-        return PharmacyRegistration(None, facility, finding, kind, bool(facility), is_program=facility == PROGRAM)
+    def _find_other_entries(self, numbers: Sequence[str]) -> list[Dispenser]:
+        """Return the entries that have one of these numbers now, but never had the first, under which records are stored."""
+        register = self._register or {}
+        reported = filter(None, numbers)
+        first = next(reported, "")
+        others = []
+        for number in reported:
+            holder = register.get(number)
+            if holder and first != holder.dea and first not in holder.numbers and number in holder.current_numbers:
+                others.append(holder)
+        return others
+
+    def _find_sign(
+        self, dispenser: Dispenser | None, others: Sequence[Dispenser], *, is_claimed: bool
+    ) -> Status | None:
+        """Return the status that a pharmacy's records give it. ``is_claimed`` says that they declare it a treatment program."""
+        if not (is_claimed or others) or (dispenser and self._is_denied(dispenser)):
+            return None
+        if dispenser and has_decided_type(dispenser, self._statuses.get(dispenser.dispenser)):
+            return "overruled" if is_claimed else None
+        if is_claimed:
+            return "records"
+        return "shared" if any(map(self._is_protected, others)) else None
 
     def _is_protected(self, dispenser: Dispenser) -> bool:
         """Return whether the dispenser is a treatment program, or counts as one until that is decided."""
@@ -333,6 +358,11 @@ async def load_checks_and_registrations(
         for pharmacy in pharmacies
     ]
     return checks, sources
+
+
+def has_decided_type(dispenser: Dispenser, status: Status | None) -> bool:
+    """Return whether a person or message gave the dispenser a facility type that overrules its records (rule 98)."""
+    return status in TYPED and dispenser.facility not in ("", PROGRAM)
 
 
 def _has_other_dea_number(numbers: Sequence[str], dispenser: Dispenser) -> bool:

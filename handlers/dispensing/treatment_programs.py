@@ -6,14 +6,24 @@ program begins the protection, and only an explicit decision ends it. Until some
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import NamedTuple
 
-from handlers.dispensing.register_checks import PharmacyRegistration
+from handlers.dispensing.register_checks import PharmacyRegistration, has_decided_type
+from messages.dispenser import DispenserChanged, DispenserRegistered
 from store.contract import Transaction
-from store.dispensing import number_holders, treatment_statuses
+from store.dispensing import dispensers, number_holders, treatment_statuses
 from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser
-from store.dispensing.treatment_statuses import PROGRAM, TREATMENT_MARK, UNDECIDED
+from store.dispensing.treatment_statuses import PROGRAM, TREATMENT_MARK, TYPED, UNDECIDED, Status
+
+
+class _Claim(NamedTuple):
+    """A sign of a program. It is about either a dispenser's key or an unregistered number, and the other is empty."""
+
+    dispenser: str
+    number: str
+    status: Status
 
 
 async def is_protected(tx: Transaction, numbers: Collection[str]) -> bool:
@@ -30,36 +40,79 @@ async def protect_exempt_dispenser(tx: Transaction, dispenser: str, reason: str)
     """Protect a dispenser whose new exemption is a treatment program's. The protection outlasts the exemption."""
     if reason == "treatment":
         await treatment_statuses.set_status(tx, dispenser, "exemption")
+        await _protect_other_sites(tx, dispenser)
 
 
-async def protect_records(tx: Transaction, runs: Iterable[tuple[PharmacyRegistration, Iterable[Content]]]) -> None:
-    """Protect the senders of these records, and the unregistered numbers in them, if they are a program's."""
-    dispensers = set()
-    numbers = set()
+async def protect_imported_program(tx: Transaction, dispenser: Dispenser) -> bool:
+    """Protect a dispenser that an import calls a program without changing its type. Return whether the protection is new."""
+    status = await treatment_statuses.load_status(tx, dispenser.dispenser)
+    if status == "denied":
+        return False
+    await treatment_statuses.set_status(tx, dispenser.dispenser, "imported")
+    await _protect_other_sites(tx, dispenser.dispenser)
+    return status not in UNDECIDED
+
+
+async def protect_records(tx: Transaction, runs: Iterable[tuple[PharmacyRegistration, Sequence[Content]]]) -> None:
+    """Protect the senders of these records, and the unregistered numbers in them, if they are a program's.
+
+    Another entry's NPI or NCPDP number in the records is remembered, because that entry may turn out to be a program.
+    """
+    claims: set[_Claim] = set()
+    other_sites: set[tuple[str, str]] = set()
     for source, contents in runs:
-        stored_under = {
-            content.dispenser for content in contents if source.is_program or TREATMENT_MARK in content.marks
-        }
-        if stored_under and source.known is not None:
-            dispensers.add(source.known.dispenser)
-            stored_under.difference_update(source.known.numbers, source.known.shared_numbers)
-        numbers |= stored_under
-    for dispenser in sorted(dispensers):
-        await treatment_statuses.add_claim(tx, dispenser=dispenser)
-    for number in sorted(numbers):
-        await treatment_statuses.add_claim(tx, number=number)
+        claims.update(_iter_claims(source, contents))
+        for key in source.other_entries:
+            other_sites.update((key, content.dispenser) for content in contents)
+    await treatment_statuses.add_other_sites(tx, other_sites)
+    for claim in sorted(claims):
+        await _add_claim(tx, claim)
+
+
+def _iter_claims(source: PharmacyRegistration, contents: Sequence[Content]) -> Iterator[_Claim]:
+    sign = source.sign
+    if sign not in UNDECIDED and any(TREATMENT_MARK in content.marks for content in contents):
+        sign = "records"
+    if sign is None or not contents:
+        return
+    numbers = {content.dispenser for content in contents}
+    if source.known is not None:
+        yield _Claim(source.known.dispenser, "", sign)
+        numbers.difference_update(source.known.numbers, source.known.shared_numbers)
+    if sign in UNDECIDED:
+        yield from (_Claim("", number, sign) for number in numbers)
+
+
+async def _add_claim(tx: Transaction, claim: _Claim) -> None:
+    is_new = await treatment_statuses.add_claim(tx, dispenser=claim.dispenser, number=claim.number, status=claim.status)
+    if is_new and claim.dispenser and claim.status in UNDECIDED:
+        await _protect_other_sites(tx, claim.dispenser)
+
+
+async def _protect_other_sites(tx: Transaction, program: str) -> None:
+    """Protect the stored fills that came with a protected dispenser's NPI or NCPDP number, as if they arrived now."""
+    for number in await treatment_statuses.load_other_sites(tx, program):
+        site = await dispensers.get(tx, number)
+        if site is None:
+            await _add_claim(tx, _Claim("", number, "shared"))
+        elif not has_decided_type(site, await treatment_statuses.load_status(tx, site.dispenser)):
+            await _add_claim(tx, _Claim(site.dispenser, "", "shared"))
 
 
 async def apply_decision(
-    tx: Transaction, facility: str | None, before: Dispenser | None, after: Dispenser, hidden_before: Collection[str]
+    tx: Transaction,
+    message: DispenserRegistered | DispenserChanged,
+    before: Dispenser | None,
+    after: Dispenser,
+    hidden_before: Collection[str],
 ) -> None:
-    """Apply the facility type that a registry message has decided on, if any, after the entry has been stored.
+    """Store what a registry message decides about being a program, if anything, after the entry has been stored.
 
     ``hidden_before`` has those of the dispenser's old and new numbers that were protected before the message.
     """
     if after.facility == PROGRAM:
         return
-    if facility is None:
+    if not _is_decision(message, before):
         if before is not None and before.facility == PROGRAM:
             await treatment_statuses.set_status(tx, after.dispenser, "omitted")
         return
@@ -68,5 +121,31 @@ async def apply_decision(
         given_up = set(before.current_numbers) - set(after.current_numbers)
         for number in sorted(given_up.intersection(hidden_before)):
             await number_holders.keep_protected(tx, number, before.dispenser)
-    if facility == "none" or hidden_before:
+    if message.facility == "none" or message.keeps_protection is False or hidden_before:
         await treatment_statuses.set_status(tx, after.dispenser, "denied")
+
+
+def _is_decision(message: DispenserRegistered | DispenserChanged, before: Dispenser | None) -> bool:
+    if message.facility is None:
+        return False
+    if message.keeps_protection is not None:
+        return not message.keeps_protection
+    # Clients resend the whole entry to change any value, so the same type says nothing new.
+    return before is None or message.facility != before.facility
+
+
+async def follow_entry(tx: Transaction, before: Dispenser | None, after: Dispenser, *, is_imported: bool) -> None:
+    """Update the statuses of a dispenser and of its other sites after its entry has been stored."""
+    if after.facility != (before.facility if before else ""):
+        await _follow_type(tx, after.dispenser, is_decided=not is_imported and after.facility not in ("", PROGRAM))
+    if after.facility == PROGRAM or await is_undecided(tx, after):
+        await _protect_other_sites(tx, after.dispenser)
+
+
+async def _follow_type(tx: Transaction, dispenser: str, *, is_decided: bool) -> None:
+    """Let a decided facility type overrule the dispenser's records, and let them count again when it is gone."""
+    status = await treatment_statuses.load_status(tx, dispenser)
+    if is_decided and status not in TYPED:
+        await treatment_statuses.add_claim(tx, dispenser=dispenser, status="typed")
+    elif not is_decided and status in TYPED:
+        await treatment_statuses.set_status(tx, dispenser, "records" if status == "overruled" else "lapsed")

@@ -22,7 +22,7 @@ from handlers.history.report import list_fills
 from handlers.history.subjects import (
     NO_FILLS_ADVICE,
     Subject,
-    identify_subject,
+    identify_visible_subject,
     name_subject,
     read_newest_days,
 )
@@ -67,7 +67,7 @@ async def check_entered_subject(context: HandlerContext[HistoryActivityRequested
         # A hospital's DEA number may have the prescriber's suffix.
         _check_number((message.prescriber or "").partition("-")[0], "prescriber", "DEA number or NPI")
     entered = name_subject(prescriber=message.prescriber, pharmacy=message.pharmacy)
-    await _check_subject(context.tx, await identify_subject(context.tx, entered), field="pharmacy")
+    await _check_subject(context.tx, await identify_visible_subject(context.tx, entered), field="pharmacy")
     return entered
 
 
@@ -86,7 +86,7 @@ async def approve_subject(context: HandlerContext[HistoryRequestDecided], reques
     """Fix the name and the numbers that the subject of a request has now."""
     if period.from_on < request.from_on or period.to_on > request.to_on:
         raise Refuse("period_not_possible", "The approved dates must be within the requested dates.", field="period")
-    subject = await identify_subject(context.tx, request.subject)
+    subject = await identify_visible_subject(context.tx, request.subject)
     await _check_subject(context.tx, subject, field="decision")
     await approvals.set_subject(context.tx, request.request_id, asdict(subject))
 

@@ -21,7 +21,7 @@ from handlers.history.approved_activity import find_reopened_patients
 from handlers.history.release import record_release
 from handlers.history.requests import extract_warning, persons_to_choose, record_foreign_request
 from handlers.history.subject_warnings import write_subject_warning
-from handlers.history.subjects import Subject, find_subject_name, identify_subject
+from handlers.history.subjects import Subject, find_subject_name, identify_visible_subject
 from handlers.outcomes import Done, Refuse
 from handlers.program.roles import Role
 from handlers.registry import ReplyPolicy, handles
@@ -132,7 +132,7 @@ async def _is_case_closed(context: AnyContext, request: Request) -> bool:
 async def _describe_subject(tx: Transaction, request: Request) -> dict[str, object]:
     """Return whom the approval of a request covers or, without an approval, whom one would cover now."""
     approved = (await approvals.load(tx, request.request_id)).subject
-    subject = Subject(**approved) if approved else await identify_subject(tx, request.subject)
+    subject = Subject(**approved) if approved else await identify_visible_subject(tx, request.subject)
     return {
         "subject_name": subject.name or await find_subject_name(tx, request.subject) or None,
         "subject_numbers": tuple(subject.numbers),

@@ -94,6 +94,22 @@ async def identify_subject(tx: Transaction, entered: str) -> Subject:
     return Subject(label, numbers, pharmacy.dispenser, pharmacy.name)
 
 
+async def identify_visible_subject(tx: Transaction, entered: str) -> Subject:
+    """Return the subject of an investigator's request. A pharmacy loses the numbers that it has from a treatment program.
+
+    The entered number and the pharmacy's main numbers stay, so that a request about a program is recognized as one (rule 98).
+    """
+    subject = await identify_subject(tx, entered)
+    _, number = entered.split()
+    pharmacy = await dispensers.get(tx, number) if subject.is_pharmacy else None
+    if pharmacy is None:
+        return subject
+    hidden = await number_holders.find_treatment_numbers(tx, subject.numbers)
+    hidden -= {number, pharmacy.current_numbers[0], dispensers.choose_public_number(pharmacy)}
+    label = " ".join(word for word in subject.label.split() if word not in hidden)
+    return replace(subject, label=label, numbers=sorted(set(subject.numbers) - hidden))
+
+
 async def _identify_prescriber(tx: Transaction, number: str) -> Subject:
     """Add the other numbers of the account that has this one, unless the accounts of several people have it."""
     holders = await _load_holders(tx, number)

@@ -10,7 +10,7 @@ from typing import Any, Final
 from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.contact_changes import track_contacts
 from handlers.dispensing.gaps import restore_gaps, restore_gaps_of_former_veterinarian, update_gaps
-from handlers.dispensing.treatment_programs import is_undecided
+from handlers.dispensing.treatment_programs import follow_entry, is_undecided, protect_imported_program
 from handlers.outcomes import Outcome
 from handlers.registry import handles
 from handlers.switching.dispenser_updates import plan_update, read_entry_values
@@ -34,6 +34,14 @@ _ENDS_PROTECTION: Final = (
     'treatment program, an administrator must set its facility type in the portal, under "Edit pharmacy details"'
 )
 _EDITED: Final = "was not applied, because the value was changed in this system. Use the portal to change it again"
+_PROGRAM_IS_HIDDEN: Final = (
+    "was not applied, because the value was changed in this system. The dispenser's fills are hidden from law enforcement "
+    "until an administrator decides in the portal whether it is an opioid treatment program"
+)
+_PROGRAM_IS_DENIED: Final = (
+    "was not applied, because it was decided in this system that the dispenser is not an opioid treatment program. Its fills "
+    "are not hidden from law enforcement. If it is a treatment program, set its facility type in the portal immediately"
+)
 _REMOVED_SUBMITTER: Final = "has a submitter that was not added, because that would undo a change in this system"
 _MISSING_EMAIL: Final = (
     "is missing, so this dispenser will not receive emails and cannot sign in to the "
@@ -95,6 +103,7 @@ async def _register(context: AnyContext, row: ImportedDispenser) -> None:
     empty_values: dict[str, Any] = dict.fromkeys(("facility", "dea", "npi", "ncpdp", "contact_email"), "")
     dispenser = Dispenser(dispenser=key, submitters=row.submitters, **empty_values | read_entry_values(row))
     await dispensers.register_dispenser(tx, dispenser, on=context.today, seq=context.seq)
+    await follow_entry(tx, None, dispenser, is_imported=True)
     if row.closed_on is not None:
         await imports.close_dispenser(tx, key, row.closed_on)
     await store_exemption(context, row, dispenser)
@@ -109,6 +118,7 @@ async def _update(context: AnyContext, row: ImportedDispenser, existing: Dispens
     dispenser = update.dispenser
     if dispenser != existing:
         await dispensers.change_by_import(tx, dispenser, seq=context.seq)
+        await follow_entry(tx, existing, dispenser, is_imported=True)
         for sender in dispenser.submitters[len(existing.submitters) :]:
             await publishers.allow(tx, sender, key)
     if update.closed_on is not None and update.closed_on != details.closed_on:
@@ -120,11 +130,21 @@ async def _update(context: AnyContext, row: ImportedDispenser, existing: Dispens
     is_changed = dispenser != existing or update.closed_on != details.closed_on or exemption.is_changed
     if is_changed and existing.has_gaps:
         await update_gaps(context, dispenser)
-    return AcceptedRow(is_changed, [*map(_describe_kept_column, update.kept_columns), *exemption.differences])
+    kept = await _keep_columns(context, row, dispenser, update.kept_columns)
+    return AcceptedRow(is_changed or kept.is_changed, [*kept.differences, *exemption.differences])
 
 
-def _describe_kept_column(column: str) -> FieldFault:
-    return FieldFault(field=column, code="changed", text=_REMOVED_SUBMITTER if column == "submitters" else _EDITED)
+async def _keep_columns(
+    context: AnyContext, row: ImportedDispenser, dispenser: Dispenser, columns: Sequence[str]
+) -> AcceptedRow:
+    """Warn of each column that was not applied. If it names a treatment program, the protection begins anyway (rule 98)."""
+    texts = {column: _REMOVED_SUBMITTER if column == "submitters" else _EDITED for column in columns}
+    is_changed = False
+    if "facility" in columns and row.facility == PROGRAM:
+        is_changed = await protect_imported_program(context.tx, dispenser)
+        texts["facility"] = _PROGRAM_IS_HIDDEN if await is_undecided(context.tx, dispenser) else _PROGRAM_IS_DENIED
+    warnings = [FieldFault(field=column, code="changed", text=text) for column, text in texts.items()]
+    return AcceptedRow(is_changed, warnings)
 
 
 async def _load_edited_values(context: AnyContext, key: str) -> frozenset[str]:

@@ -60,7 +60,7 @@ async def replace_numbers(tx: Transaction, dispenser: str, numbers: Collection[s
     """
     entry = await tx.row("number_holders.entry", dispenser=dispenser)
     # Only the registry's own word stays with a number that is given up. A later decision can still overrule a mere claim.
-    was_listed_as_program = await treatment_statuses.load_status(tx, dispenser) in ("exemption", "omitted")
+    was_listed_as_program = await treatment_statuses.load_status(tx, dispenser) in treatment_statuses.LISTED
     before = {entry["dea"], entry["npi"], entry["ncpdp"]} - {""} if entry else set()
     for number in sorted(set(numbers) - before):
         await _inherit_protection(tx, number, dispenser)

@@ -1,7 +1,9 @@
 """Store what is known about opioid treatment programs besides the registry's facility type (rule 98).
 
 A row is about a registered dispenser, by its key, or about a number that the registry lacks. The other column is empty. When a
-dispenser registers such a number, it inherits the status, and the number's row becomes ``registered``.
+dispenser registers such a number, it inherits the status, and the number's row becomes ``lapsed``.
+
+The table ``other_sites`` has the numbers whose records came with the NPI or NCPDP number of a dispenser that does not have them.
 """
 
 from __future__ import annotations
@@ -19,14 +21,26 @@ PROGRAM: Final = "treatment_programme"
 TREATMENT_MARK: Final = "exempt:treatment"
 """The mark of a record that a program dispensed to treat opioid dependence (rule 43)."""
 
-Status = Literal["records", "exemption", "omitted", "denied"]
-"""``denied`` is the decision that a dispenser is not a program. The others say why its fills are hidden until somebody decides:
+Status = Literal["records", "shared", "exemption", "omitted", "imported", "denied", "typed", "overruled", "lapsed"]
+"""These say why a dispenser's fills are hidden until somebody decides:
 
 - ``records``: Its own records say that it is a program.
+- ``shared``: Its records have the NPI or NCPDP number of a dispenser that is or may be a program.
 - ``exemption``: It was given the exemption of a program.
 - ``omitted``: The registry had it as a program, and a later change did not say what it is.
+- ``imported``: An import says that it is a program, but could not replace a facility type that was edited here.
+
+The others hide nothing:
+
+- ``denied``: It was decided that the dispenser is not a program.
+- ``typed``: A person or message gave it another facility type, which overrules its records as long as it stays.
+- ``overruled``: The same, and its records have said that it is a program.
+- ``lapsed``: The row no longer says anything.
 """
-UNDECIDED: Final = frozenset({"records", "exemption", "omitted"})
+UNDECIDED: Final = frozenset({"records", "shared", "exemption", "omitted", "imported"})
+LISTED: Final = frozenset({"exemption", "omitted", "imported"})
+"""The reasons that come from the registry, and not from records."""
+TYPED: Final = frozenset({"typed", "overruled"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,16 +72,31 @@ async def set_status(tx: Transaction, dispenser: str, status: Status) -> None:
     await tx.run("treatment_statuses.put", dispenser=dispenser, number="", status=status)
 
 
-async def add_claim(tx: Transaction, *, dispenser: str = "", number: str = "") -> None:
-    """Store that the records of a dispenser, or those under an unregistered number, say that they are a program's."""
-    await tx.run("treatment_statuses.claim", dispenser=dispenser, number=number, status="records")
+async def add_claim(tx: Transaction, *, dispenser: str = "", number: str = "", status: Status = "records") -> bool:
+    """Give a dispenser or an unregistered number a status, unless it is undecided or denied. Return whether that happened."""
+    return await tx.run("treatment_statuses.claim", dispenser=dispenser, number=number, status=status) > 0
 
 
 async def inherit_claim(tx: Transaction, number: str, dispenser: str) -> None:
     """Pass a number's claim on to the dispenser that registers it. An earlier decision was not about that number."""
-    has_claim = await tx.run("treatment_statuses.register_number", number=number) > 0
-    if has_claim and await load_status(tx, dispenser) not in UNDECIDED:
-        await set_status(tx, dispenser, "records")
+    claim = await tx.row("treatment_statuses.of_number", number=number)
+    if claim is None or claim["status"] not in UNDECIDED:
+        return
+    await tx.run("treatment_statuses.put", dispenser="", number=number, status="lapsed")
+    if await load_status(tx, dispenser) not in UNDECIDED:
+        await set_status(tx, dispenser, claim["status"])
+
+
+async def add_other_sites(tx: Transaction, sites: Collection[tuple[str, str]]) -> None:
+    """Store pairs of a dispenser's key and a number whose records came with that dispenser's NPI or NCPDP number."""
+    if sites:
+        await tx.insert_all("treatment_statuses.put_other_site", sorted(sites))
+
+
+async def load_other_sites(tx: Transaction, dispenser: str) -> list[str]:
+    """Return the other numbers that have active records, and were reported with a dispenser's NPI or NCPDP number."""
+    numbers = sorted(row["number"] for row in await tx.rows("treatment_statuses.other_sites", dispenser=dispenser))
+    return [number for number in numbers if await tx.row("treatment_statuses.active_record", dispenser=number)]
 
 
 async def load_undecided(tx: Transaction) -> Sequence[PossibleProgram]:

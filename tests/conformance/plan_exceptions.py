@@ -22,7 +22,7 @@ FEW_PER_OWNER = {
     "who the user is, and what the user may do": "accounts agency_persons credentials delegate_links further_dea_numbers "
     "held_credentials prescriber_numbers registration_documents registration_questions registrations",
     "the pharmacy's entry in the register": "dispenser_exemptions dispenser_numbers dispenser_submitters dispensers "
-    "further_contacts number_holders",
+    "further_contacts number_holders other_sites registrants",
     "a few rows a year": "account_history address_changes cases change_requests error_closings login_passwords outbox_access",
     "what is open now": "open_errors_by_sender open_errors_of reporting_gaps suspensions_open",
     "deleted within days": "entry_links password_resets sessions",
@@ -35,7 +35,7 @@ SMALL_TABLES = {
     "projection_late sweep_progress troubles",
     "a few rows a day, month or year": "agency_lists inbox_tally record_months recovery_findings sweep_runs terms",
     "one row for each sender or queue": "backlog_turns queue_marks",
-    "one row for each of the few dispensers that were ever taken for a treatment program": "treatment_statuses",
+    "one row for each of the few dispensers that may be a program or have a facility type": "treatment_statuses",
     "at most 50,000 rows a queue, and mostly none": "backlog",
     "catalogs, which do not grow with use": "covered_drugs drugs other_products publishers unmonitored_products",
     "emptied within seconds or days": "flow journal_changes journal_notes sign_ins sweeps_begun",

@@ -81,18 +81,19 @@ class Registry(Office):
     async def fill(
         self, dea: str, quantity: int, way: str = "file", *, npi: str = "", patient: str = "Robin", **fields: str
     ) -> Done | Refuse:
-        """Report methadone. ``fields`` may have the dispenser's type (PHA14), the treatment type (DSP24) and a status (DSP01)."""
-        number, dispenser_type = f"RX{quantity}", fields.pop("PHA14", "")
+        """Report methadone. ``fields`` may have the dispenser's NCPDP number (PHA02) and type (PHA14), DSP01 and DSP24."""
+        number, ncpdp, dispenser_type = f"RX{quantity}", fields.pop("PHA02", ""), fields.pop("PHA14", "")
         if way == "record":
             record = json_record(number, product_id=quarter.METHADONE, quantity=str(quantity))
-            record["dispenser"] = {"dea": dea, "npi": npi or None, "details": {"type": dispenser_type or None}}
+            record["dispenser"] = {"dea": dea, "npi": npi or None, "ncpdp": ncpdp or None}
+            record["dispenser"]["details"] = {"type": dispenser_type or None}
             record["patient"]["first_name"] = patient
             record["prescriber"] |= {"dea": DOCTOR, "npi": DOCTORS_NPI}
             record["treatment_type"] = fields.get("DSP24")
             return await self.send(DispensationRecordSubmitted.model_validate_json(json.dumps(record)))
         fields |= {"PAT08": patient, "DSP08": quarter.METHADONE, "DSP09": str(quantity)}
         fill = dispensing(number, PRE01=DOCTORS_NPI, PRE02=DOCTOR, **fields)
-        pharmacy = {"PHA01": npi, "PHA02": "", "PHA03": dea, "PHA14": dispenser_type}
+        pharmacy = {"PHA01": npi, "PHA02": ncpdp, "PHA03": dea, "PHA14": dispenser_type}
         body = file(f"T{next(_NUMBERS)}", fill, version="5.0", **pharmacy)
         if way == "file":
             return await self.send(DispensationFileSubmitted(body=body, file_name="example.dat"))
@@ -146,10 +147,14 @@ class Registry(Office):
 
     async def tasks(self, title: str = "Possible opioid treatment programs") -> set[str]:
         """Return the numbers in the Dashboard's sections whose titles begin like this."""
+        return set(await self.read_tasks(title))
+
+    async def read_tasks(self, title: str = "Possible opioid treatment programs") -> dict[str, str]:
+        """Return the text of each such task, by its number."""
         key = make_key()
         request = {"list": "today", "administrator": "a@example.org", "answer_key": public_part(key)}
         outcome = await self.send(ListRequested.model_validate(request))
         assert isinstance(outcome, Done), outcome
         sections = ListPage.model_validate_json(open_sealed(str(outcome.result["sealed"]), key)).items
         tasks = [section for section in sections if section.title.startswith(title) and section.needs_you]
-        return {row.reference for section in tasks for row in section.rows}
+        return {row.reference: row.text for section in tasks for row in section.rows}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from datetime import date
 from pathlib import Path
 
@@ -41,6 +42,8 @@ async def list_labeled(registry):
 async def upgrade(store):
     """Forget what earlier releases did not store, and migrate again."""
     await change(store, "DROP TABLE treatment_statuses")
+    await change(store, "DROP TABLE other_sites")
+    await change(store, "DROP INDEX registrants_by_npi")
     await change(store, "DROP INDEX dispensations_of_programs")
     engine = "postgres" if "Postgres" in type(store).__name__ else "sqlite"
     for statement in split_script(next(script for name, script in migrations(engine) if name.startswith("0330"))):
@@ -187,6 +190,158 @@ async def test_the_imported_fills_of_a_second_site_are_hidden(registry):
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
 
 
+LATE_SIGNS = {
+    "message": lambda registry: registry.change(CLINIC, npi=NPI, facility=PROGRAM),
+    "import": lambda registry: registry.import_entry(CLINIC, facility=PROGRAM),
+    "exemption": lambda registry: registry.exempt(CLINIC),
+    "claim": lambda registry: registry.fill(CLINIC, 9, PHA14="05"),
+}
+
+
+@pytest.mark.parametrize(("sign", "way"), list(zip(LATE_SIGNS, (*WAYS, "file"), strict=True)))
+@pytest.mark.parametrize("is_registered", [False, True])
+async def test_a_site_s_stored_fills_are_hidden_when_the_program_is_recognized(registry, sign, way, is_registered):
+    if is_registered:
+        await registry.register(NEW)
+    await registry.fill(NEW, 1, way, npi=NPI)
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
+    await LATE_SIGNS[sign](registry)
+    assert (await registry.disclosed(), await registry.study(), await registry.tasks() - {CLINIC}) == (set(), [], {NEW})
+    assert await registry.investigate(pharmacy=NEW) is None
+
+
+async def test_a_site_is_also_recognized_by_the_ncpdp_number(registry):
+    await registry.change(CLINIC, ncpdp="0700004")
+    await registry.fill(NEW, 1, "record", PHA02="0700004")
+    await registry.change(CLINIC, ncpdp="0700004", facility=PROGRAM)
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
+
+
+async def test_a_site_s_fills_may_be_stored_before_the_program_is_registered(registry):
+    await registry.fill(NEW, 1, "import", npi="1111111112")
+    await registry.import_entry(STORE, npi="1111111112", facility=PROGRAM)
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
+
+
+async def test_a_mistyped_number_whose_fills_were_voided_is_no_site(registry):
+    await registry.fill(NEW, 1, npi=NPI)
+    await registry.fill(NEW, 1, npi=NPI, DSP01="02")
+    await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    assert await registry.tasks() == set()
+
+
+@pytest.mark.parametrize("way", WAYS)
+async def test_a_registered_site_with_a_program_s_npi_is_hidden_until_a_decision(registry, way):
+    await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    await registry.register(NEW)
+    await registry.fill(NEW, 1, way, npi=NPI)
+    assert (await registry.disclosed(), await registry.study(), await registry.tasks()) == (set(), [], {NEW})
+    assert REVEALED in await registry.change(NEW, facility="none")
+    await registry.fill(NEW, 2, way, npi=NPI)
+    await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    assert (await registry.disclosed(), await registry.tasks()) == ({1, 2}, set())
+
+
+async def test_a_hospital_pharmacy_may_share_a_program_s_npi(registry):
+    await registry.register(NEW, facility="institutional")
+    for quantity in (1, 2):
+        await registry.fill(NEW, quantity, npi=NPI)
+        await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    assert (await registry.disclosed(), await registry.tasks()) == ({1, 2}, set())
+
+
+@pytest.mark.parametrize(
+    ("fields", "reason"), [({"DSP24": "02"}, "It has reported with the NPI"), (CLAIM, "Its own records say")]
+)
+async def test_a_second_site_s_task_gives_the_true_reason(registry, fields, reason):
+    await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    await registry.fill(NEW, 1, "import", npi=NPI, **fields)
+    await registry.register(NEW)
+    assert (await registry.read_tasks())[NEW].startswith(reason)
+
+
+async def test_a_site_is_hidden_where_unregistered_pharmacies_only_get_a_warning(registry):
+    policy = registry.programme.policy.model_copy(update={"check_severities": {"R21": "warning"}})
+    registry.programme = replace(registry.programme, policy=policy)
+    await registry.fill(NEW, 1, npi=NPI)
+    await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    assert faults((await registry.fill(STORE, 2, npi=NPI)).result) == [("R21", "warning", None)]
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW, STORE})
+
+
+@pytest.mark.parametrize("is_first", [False, True])
+@pytest.mark.parametrize("facility", ["institutional", "licensed_facility"])
+async def test_an_imported_type_does_not_overrule_a_claim(registry, facility, is_first):
+    if not is_first:
+        await registry.import_entry(NEW, submitters=("portal",))
+    await registry.import_entry(NEW, facility=facility, submitters=("portal",))
+    await registry.change(NEW, facility=facility, contact_phone="860-555-0102")
+    await registry.fill(NEW, 1, PHA14="05")
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
+
+
+@pytest.mark.parametrize("has_claim", [False, True])
+@pytest.mark.parametrize("way", ["portal", "message", "import"])
+async def test_a_type_that_somebody_gave_overrules_claims_as_long_as_it_stays(registry, way, has_claim):
+    await registry.register(NEW, facility="institutional", keeps_protection=way == "portal" or None)
+    await registry.fill(NEW, 1, PHA14="05" if has_claim else "")
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
+    if way == "import":
+        await registry.import_entry(NEW, facility="licensed_facility")
+    else:
+        await registry.change(NEW, **({"facility": "none", "keeps_protection": True} if way == "portal" else {}))
+    assert (await registry.disclosed(), await registry.tasks()) == ((set(), {NEW}) if has_claim else ({1}, set()))
+    await registry.fill(NEW, 2, PHA14="05")
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
+
+
+@pytest.mark.parametrize(
+    "decision",
+    [{"facility": "none"}, {"facility": "licensed_facility"}, {"facility": "institutional", "keeps_protection": False}],
+)
+async def test_an_unchanged_type_decides_nothing(registry, decision):
+    await registry.change(CLINIC, facility="institutional")
+    await registry.fill(CLINIC, 1)
+    await registry.exempt(CLINIC)
+    warning = await registry.change(CLINIC, facility="institutional", contact_phone="860-555-0102")
+    assert STAYS_HIDDEN in warning
+    assert "keeps_protection" in warning
+    assert (await registry.register(CLINIC, facility="institutional")).result["warning"] == warning
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
+    assert REVEALED in await registry.change(CLINIC, **decision)
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
+
+
+@pytest.mark.parametrize("facility", ["none", "licensed_facility"])
+async def test_an_imported_program_is_protected_although_an_edited_type_stays(registry, facility):
+    async def import_program():
+        result = (await registry.import_entry(CLINIC, facility=PROGRAM)).result
+        (warning,) = result["warnings"]
+        return result["stored"], re.search("are (not )?hidden", warning["text"])[0]
+
+    await registry.change(CLINIC, facility="institutional")
+    await registry.change(CLINIC, facility=facility, keeps_protection=True)
+    await registry.fill(CLINIC, 1)
+    assert [await import_program(), await import_program()] == [(1, "are hidden"), (0, "are hidden")]
+    assert await rows(registry.store, "SELECT facility FROM dispensers") == [(facility.replace("none", ""),)]
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
+    await registry.change(CLINIC, facility="none")
+    assert await import_program() == (0, "are not hidden")
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
+
+
+async def test_a_report_on_the_buyer_of_a_program_has_only_the_buyer_s_fills(registry):
+    await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    await registry.fill(CLINIC, 1, npi=NPI)
+    await registry.change(CLINIC, dea=NEW, npi=NPI, facility="none")
+    await registry.fill(NEW, 2, npi=NPI)
+    for number in (NEW, NPI):
+        answer = await registry.investigate(pharmacy=number)
+        assert quantities(answer.report) == {2}
+        assert CLINIC not in answer.model_dump_json()
+    assert await registry.investigate(pharmacy=CLINIC) is None
+
+
 async def test_a_pharmacy_s_new_number_is_still_a_sale(registry):
     assert faults((await registry.fill(NEW, 1, npi=NPI)).result) == [("R21", "warning", None)]
     assert (await registry.register(NEW, npi=NPI)).result == {"dispenser": NEW}
@@ -207,6 +362,14 @@ async def test_the_upgrade_protects_what_earlier_releases_stored(registry, sign)
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, {number})
     await registry.register(number, facility="none")
     assert (await registry.disclosed(), await registry.tasks()) == ({1, 2}, set())
+
+
+@pytest.mark.parametrize("way", ["file", "import"])
+async def test_the_upgrade_protects_a_program_s_other_sites(registry, way):
+    await registry.fill(NEW, 1, way, npi=NPI)
+    await change(registry.store, f"UPDATE dispensers SET facility = '{PROGRAM}'")
+    await upgrade(registry.store)
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
 
 
 async def test_the_upgrade_does_not_suspect_the_buyer_of_a_program(registry):

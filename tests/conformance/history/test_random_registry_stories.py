@@ -34,8 +34,15 @@ class Site:
     sign: str = ""
     """Who has said since the last decision that it is a program: ``itself``, the ``registry``, or nobody."""
     is_denied: bool = False
-    had_program_as_owner: bool = False
+    is_edited: bool = False
+    """Whether a message has changed its facility type."""
+    has_claimed: bool = False
     fills: set[int] = field(default_factory=set)
+    other_sites: set[str] = field(default_factory=set)
+    """The unregistered numbers under which fills with its NPI were accepted."""
+
+    def is_decided_by(self, facility):
+        return facility not in (None, PROGRAM, self.facility)
 
 
 class Story:
@@ -47,11 +54,13 @@ class Story:
         self.patients = {}
         self.numbers = {}
         self.of_sold_programs = set()
+        self.hidden_numbers = set()
         self.saved_reports = []
 
     @property
     def visible(self):
-        return set(self.patients).difference(self.of_sold_programs, *(site.fills for site in self.sites if site.sign))
+        fills = {quantity for quantity, number in self.numbers.items() if number not in self.hidden_numbers}
+        return fills.difference(self.of_sold_programs, *(site.fills for site in self.sites if site.sign))
 
     async def begin(self):
         for site in self.sites:
@@ -59,13 +68,23 @@ class Story:
             site.sign = "registry" if site.facility else ""
             await self.registry.import_entry(site.dea, npi=site.npi, facility=site.facility, submitters=("portal",))
             await self.fill(site)
+            self.note_signs(site)
 
     async def step(self):
         actions = (
             self.fill, self.fill, self.fill, self.mark_as_program, self.omit_facility, self.decide, self.decide,
             self.import_wrong_file, self.exempt, self.backdate_exemption, self.sell, self.report_from_second_site,
+            self.import_as_program, self.give_type,
         )  # fmt: skip
-        await self.random.choice(actions)(self.random.choice(self.sites))
+        site = self.random.choice(self.sites)
+        await self.random.choice(actions)(site)
+        self.note_signs(site)
+
+    def note_signs(self, site):
+        if site.has_claimed and not (site.sign or site.is_denied or (site.facility and site.is_edited)):
+            site.sign = "itself"
+        if site.sign:
+            self.hidden_numbers |= site.other_sites
 
     async def fill(self, site):
         quantity = len(self.patients) + 1
@@ -76,8 +95,7 @@ class Story:
         assert isinstance(outcome, Done), outcome
         site.fills.add(quantity)
         self.numbers[quantity] = site.dea
-        if fields["PHA14"] == "05" and not (site.sign or site.is_denied or site.facility):
-            site.sign = "itself"
+        site.has_claimed |= fields["PHA14"] == "05"
 
     async def send_facility(self, site, facility):
         if self.random.random() < 0.5:
@@ -87,12 +105,14 @@ class Story:
         self.note_facility(site, facility)
 
     def note_facility(self, site, facility):
-        site.facility = None if facility == "none" else facility
         if facility == PROGRAM:
             site.sign = "registry"
-        elif facility:
+        elif site.is_decided_by(facility):
             site.is_denied = site.is_denied or facility == "none" or bool(site.sign)
             site.sign = ""
+        stored = None if facility == "none" else facility
+        site.is_edited |= stored != site.facility
+        site.facility = stored
 
     async def mark_as_program(self, site):
         await self.send_facility(site, PROGRAM)
@@ -103,9 +123,20 @@ class Story:
     async def decide(self, site):
         await self.send_facility(site, self.random.choice(("none", "institutional")) if site.sign else "none")
 
+    async def give_type(self, site):
+        await self.send_facility(site, "institutional")
+
     async def import_wrong_file(self, site):
-        facility = self.random.choice((None, "licensed_facility")) if site.sign else None
+        facility = self.random.choice((None, "licensed_facility"))
         await self.registry.import_entry(site.dea, facility=facility, closed_weekdays=("sunday",))
+        if facility and not (site.sign or site.is_denied or site.is_edited):
+            site.facility = facility
+
+    async def import_as_program(self, site):
+        await self.registry.import_entry(site.dea, facility=PROGRAM)
+        if site.sign or not site.is_denied:
+            site.sign = "registry"
+            site.facility = site.facility if site.is_edited else PROGRAM
 
     async def exempt(self, site):
         await self.registry.exempt(site.dea)
@@ -118,16 +149,19 @@ class Story:
 
     async def sell(self, site):
         facility = self.random.choice((site.facility, None, "none"))
-        if site.sign == "registry" or (site.sign and facility):
+        if site.sign == "registry" or (site.sign and site.is_decided_by(facility)):
             self.of_sold_programs |= {quantity for quantity in site.fills if self.numbers[quantity] == site.dea}
-            site.had_program_as_owner = True
         seller, site.dea = site.dea, next(self.deas)
         await self.registry.change(seller, dea=site.dea, npi=site.npi, facility=facility)
         self.note_facility(site, facility)
 
     async def report_from_second_site(self, site):
-        if site.sign:
-            await self.registry.fill(next(self.deas), 999, self.random.choice(("file", "record")), npi=site.npi)
+        number, quantity = next(self.deas), len(self.patients) + 1
+        await self.registry.fill(number, quantity, self.random.choice(("file", "record")), npi=site.npi)
+        if not site.sign:  # Otherwise the fill is rejected.
+            self.patients[quantity] = PATIENTS[0]
+            self.numbers[quantity] = number
+            site.other_sites.add(number)
 
     async def check(self):
         registry, visible = self.registry, self.visible
@@ -143,7 +177,7 @@ class Story:
                 assert not site.sign
                 assert quantities(answer.report) == site.fills & visible
             else:
-                assert site.sign or site.had_program_as_owner
+                assert site.sign
         assert {int(float(row.quantity)) for row in await registry.study()} == visible
         for answer in self.saved_reports[-8:]:
             request = HistoryReportReopened(
@@ -164,7 +198,7 @@ class Story:
         assert labeled.isdisjoint(self.visible)
 
     async def check_tasks(self):
-        assert await self.registry.tasks() == {
+        assert await self.registry.tasks() == self.hidden_numbers | {
             site.dea for site in self.sites if site.sign and site.facility != PROGRAM
         }
 

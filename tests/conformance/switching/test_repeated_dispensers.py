@@ -214,3 +214,20 @@ async def test_the_upgrade_finds_the_decisions_that_an_earlier_release_stored(op
     later = {"name": "New", "facility": "none", "contact_email": "other@example.org", "exempt_to_on": "2090-01-01"}
     kept = ["closed_on", "contact_email", "exempt_to_on", "facility", "submitters"] if is_edited else []
     assert (await imports(operator, extract | later), await read(operator, "name")) == ((kept, []), "New")
+
+
+@pytest.mark.parametrize(("steps", "is_decided"), [("import", False), ("import edit", True), ("edit import", False)])
+async def test_the_upgrade_tells_a_decided_facility_type_from_an_imported_one(operator, steps, is_decided):
+    for step in steps.split():
+        if step == "import":
+            await imports(operator, LISTED)
+        else:
+            entry = LISTED | {"facility": "licensed_facility", "submitters": []}
+            await operator.sends(d.DispenserRegistered.model_validate_json(json.dumps(entry)))
+    store = operator.portal.store
+    for name in ("TABLE treatment_statuses", "TABLE other_sites", "INDEX registrants_by_npi"):
+        await change(store, f"DROP {name}")
+    engine = "postgres" if "Postgres" in type(store).__name__ else "sqlite"
+    for statement in split_script(next(script for name, script in migrations(engine) if name.startswith("0330"))):
+        await change(store, statement)
+    assert await operator.rows("SELECT status FROM treatment_statuses") == ([("typed",)] if is_decided else [])
