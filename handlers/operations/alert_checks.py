@@ -51,7 +51,7 @@ _UPLOAD_ALERTS: Final[Mapping[str, Urgency]] = {"uploads_wait": "now", "uploads_
 """The alerts that SFTP servers report, with their urgency."""
 _INTAKE_ALERTS: Final = frozenset({"intake_blocked", "queues_unchecked"})
 _UNROUTED_ADVICE: Final = (
-    "Confirmed messages are not reaching the workers. Run `pmp topology declare`, and then bring the messages back: "
+    "Confirmed messages have not reached the workers. Run `pmp topology declare`, and then bring the messages back: "
     "with a journal, stop all processes and run `pmp recover`, and without one, replay the dead letters."
 )
 _CHANNEL_LABELS = {"mail": ("email", "emails"), "event": ("event", "events"), "answer": ("reply", "replies")}

@@ -103,13 +103,20 @@ ORDER BY t.relname, c.attnum
 INSERT INTO recovery_findings (code, text, found_at) VALUES (:code, :text, :found_at)
 
 -- name: open_findings
-SELECT code, text FROM recovery_findings WHERE checked_at IS NULL GROUP BY code, text ORDER BY min(no)
+-- The code not_routed comes from no recovery, but asks for one. See store/recovery/unrouted.py.
+SELECT code, text FROM recovery_findings WHERE checked_at IS NULL AND code <> 'not_routed' GROUP BY code, text ORDER BY min(no)
 
 -- name: check_findings
 UPDATE recovery_findings SET checked_at = :checked_at WHERE checked_at IS NULL
 
 -- name: last_finding
-SELECT max(found_at) AS found_at FROM recovery_findings
+SELECT max(found_at) AS found_at FROM recovery_findings WHERE code <> 'not_routed'
+
+-- name: has_unrouted
+SELECT 1 AS found FROM recovery_findings WHERE checked_at IS NULL AND code = 'not_routed' LIMIT 1
+
+-- name: close_unrouted
+UPDATE recovery_findings SET checked_at = :checked_at WHERE checked_at IS NULL AND code = 'not_routed'
 
 -- name: hold_mails_of
 UPDATE outbox SET state = 'held', reply = 'may have been sent before the database failover'

@@ -21,6 +21,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from messages.errors import PmpError
 from store.operations.intake import Check, format_intake_key
+from store.recovery import unrouted
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.definitions import CANARY_PREFIX
@@ -72,6 +73,7 @@ class IntakeCheck:
         self._failures = failures
         self._channel = PublishingChannel(amqp_url, name="pmp intake check", prepare=self._declare_sink)
         self._sink = ""
+        self._was_route_missing = False
         self._pending_probe: asyncio.Task[_ProbeResult] | None = None
         """A probe that hangs is kept instead of restarted, because RabbitMQ does not notice when a blocked connection closes."""
 
@@ -93,7 +95,7 @@ class IntakeCheck:
             return 0
         await self._report("broker", None)
         if isinstance(result, _MissingQueue):
-            await self._report("routing", f"The queue {result.name} is missing")
+            await self._report_routing(f"The queue {result.name} is missing")
         else:
             await self._check_bindings()
             await self._check_queues(result)
@@ -137,14 +139,25 @@ class IntakeCheck:
     async def _check_bindings(self) -> None:
         """Report the queues that lack a binding. Only the management API shows bindings."""
         if self._management is None:
-            await self._report("routing", None)
+            await self._report_routing(None)
             return
         try:
             bindings = await self._management.list_queue_bindings()
         except PmpError:  # Nothing is known, so an alert neither begins nor ends.
             return
         queues = ", ".join(sorted({binding.queue for binding in list_missing_bindings(plan_topology(), bindings)}))
-        await self._report("routing", f"These queues are missing a binding: {queues}" if queues else None)
+        await self._report_routing(f"These queues are missing a binding: {queues}" if queues else None)
+
+    async def _report_routing(self, failure: str | None) -> None:
+        """Report a missing route. With a journal, an alert about it lasts until its messages are recovered."""
+        store = self._failures.store
+        is_confirmed = failure is not None and self._was_route_missing
+        self._was_route_missing = failure is not None
+        if is_confirmed:
+            await store.write(lambda tx: unrouted.require_recovery(tx, self._failures.clock()))
+        elif failure is None and await store.read(unrouted.is_recovery_due):
+            failure = "The routing is repaired, but `pmp recover` has not brought back the messages that no queue got"
+        await self._report("routing", failure)
 
     async def _check_queues(self, depths: Mapping[str, int]) -> None:
         """Report the queues that are nearly full, and the long ones whose size in bytes is unknown."""

@@ -39,7 +39,9 @@ from workers.consumer.unrecorded import is_unrecorded
 from workers.infrastructure.service_loop import FailureTracker
 from workers.recovery.change_records import ROWS_BYTES_MAX, ChangeRecord
 from workers.recovery.journal_publisher import CHANGE_RECORD_TYPE, JournalPublisher, confirm_no_journal
+from workers.recovery.lost_findings import shorten_ids
 from workers.recovery.recovery_chain import RecoveryChain
+from workers.recovery.subjects import is_decision
 
 log = structlog.get_logger("pmp.journal")
 
@@ -191,8 +193,14 @@ class Replay:
         for code, kinds in kinds_by_code.items():
             if kinds:
                 counts = [f"{count:,} {kind}" for kind, count in sorted(Counter(kinds).items())]
-                findings.append(RecoveryFinding(code, f"{_FINDINGS[code]}: {', '.join(counts)}."))
+                details = self._name_decisions() if code == "decided_again" else ""
+                findings.append(RecoveryFinding(code, f"{_FINDINGS[code]}: {', '.join(counts)}.{details}"))
         return findings
+
+    def _name_decisions(self) -> str:
+        """Return a sentence with the reprocessed messages that can undo a later one, unlike fills and sign-ins."""
+        message_ids = [message_id for (_sender, message_id), kind in self._replayed.items() if is_decision(kind)]
+        return f" Message IDs of the decisions: {shorten_ids(message_ids)}." if message_ids else ""
 
     async def _handle(self, batch: Sequence[Delivered]) -> None:
         envelopes = [to_envelope(delivery) for delivery in batch if _is_recorded(delivery)]

@@ -100,7 +100,7 @@ async def _classify_outcome(tx: Transaction, key: Key, lost: LostMessage, reject
 async def _list_messages(tx: Transaction, work: LostWork, keys: Sequence[Key]) -> str:
     counts = Counter(sanitize_kind(work.messages[key].kind) for key in keys)
     message_ids = [message_id for _sender, message_id in keys]
-    text = f"{_format_counts(counts)} (message IDs: {_shorten(message_ids, _IDS_SHOWN)})."
+    text = f"{_format_counts(counts)} (message IDs: {shorten_ids(message_ids)})."
     account_ids = sorted(filter(None, {await _find_account(tx, work, key) for key in keys}))
     return f"{text} Accounts: {_shorten(account_ids, _ACCOUNTS_SHOWN)}." if account_ids else text
 
@@ -117,6 +117,11 @@ async def _find_account(tx: Transaction, work: LostWork, key: Key) -> str | None
         return None
     account = await accounts.get(tx, work.link_accounts.get(entry.record, entry.record))
     return account.account_id if account else None
+
+
+def shorten_ids(message_ids: Sequence[str]) -> str:
+    """Return as many message IDs as an alert can show, and the number of the others."""
+    return _shorten(message_ids, _IDS_SHOWN)
 
 
 def _shorten(items: Sequence[str], limit: int) -> str:

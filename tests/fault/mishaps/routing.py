@@ -1,7 +1,5 @@
 """A queue or a binding is missing, while RabbitMQ goes on confirming messages. The runbook's steps bring them back."""
 
-import json
-
 from tests.fault.load import each_once, publish, tickets
 from tests.fault.mishaps.stage import Alert, Calm, Mishap, Refusal, running
 from tests.helpers.journal import declare_journal
@@ -60,9 +58,12 @@ async def _expect_both_emails(stage):
 
 async def _declare_and_recover(stage):
     assert "run `pmp recover`" in await _run(stage, "topology declare")
+    await stage.within_two_minutes(lambda alerts: "routing is repaired" in alerts["intake_blocked"])
+    code, _, errors = await stage.pmp("recover")
+    assert (code, "Stop all processes first" in errors) == (78, True), errors
     await stage.stop()
-    _, out, _ = await stage.pmp("recover", "--json")
-    assert [finding["code"] for finding in json.loads(out)["findings"]] == ["unnoted_messages", "decided_again"]
+    code, out, _ = await stage.pmp("recover")
+    assert (code, "processed late" in out, "1 ticket.opened" in " ".join(out.split())) == (1, True, True), out
     await _run(stage, "recover --checked Reviewed")
     await stage.start("run")
     await _run(stage, "outbox release --all-matching --state held --why Unsent")

@@ -25,7 +25,7 @@ from store.engines import age
 from store.messaging import outbox
 from store.operations import flow, paused, unprocessed
 from store.operations.audit import record_operator_action
-from store.recovery import comparison, identity, journal
+from store.recovery import comparison, identity, journal, unrouted
 from store.recovery.comparison import Comparison
 from store.recovery.journal import RecoveryFinding
 from workers.backlog.sender_batches import SenderBatches
@@ -79,6 +79,8 @@ class _Recovery:
     findings: Sequence[RecoveryFinding]
     has_continued: bool = False
     """Whether the database had continued without the lost commits, so that their messages were processed again."""
+    was_unrouted: bool = False
+    """Whether a queue or a binding had been missing. The database has then lost nothing."""
 
 
 async def recover(
@@ -101,7 +103,8 @@ async def recover(
 
     The changed rows are read from the journal in RabbitMQ (`pmp topology declare --journal`). If any are missing, or if
     the database has been used since the failover, the messages are processed again. Emails that may already have been
-    sent are held for your review.
+    sent are held for your review. The command also processes the messages that only the journal got, because a queue or
+    a binding was missing.
 
     Exit code 1: some data could not be recovered. The details are listed, and an operator alert is raised.
     """
@@ -119,10 +122,14 @@ async def recover(
                 begins_at = min(database_identity.began_at, now())
         if state := await _find_loss_in_continued_database(settings, store):
             recovery = await _recover_lost_commits(settings, store, state, begins_at, quiet=json)
+        elif await store.read(unrouted.is_recovery_due):
+            recovery = await _recover_unrouted(settings, store, begins_at, quiet=json)
         else:
             recovery = await _restore(settings, store, begins_at, quiet=json)
     if json:
         print_json(_build_json(recovery))
+    elif recovery.was_unrouted:
+        _print_unrouted_recovery(recovery)
     else:
         _print_recovery(recovery)
     return EXIT_FAILURE if recovery.findings else EXIT_OK
@@ -204,6 +211,15 @@ async def _recover_lost_commits(
     )
 
 
+async def _recover_unrouted(settings: Settings, store: Store, begins_at: datetime | None, *, quiet: bool) -> _Recovery:
+    """Process the messages that only the journal got, and end their alert."""
+    await _refuse_running_processes(store)
+    recovery = await _restore(settings, store, begins_at, quiet=quiet)
+    await store.write(lambda tx: unrouted.record_recovery(tx, now()))
+    is_backup = recovery.restored_records > 0  # The backup may have been made while the alert was active.
+    return replace(recovery, was_unrouted=not is_backup)
+
+
 async def _restore(settings: Settings, store: Store, begins_at: datetime | None, *, quiet: bool) -> _Recovery:
     """Apply the journal's change records, and process messages again if the records were not enough."""
     with ThreadPoolExecutor(1) as threads, progress_bar("Reading the journal", quiet=quiet):
@@ -220,7 +236,7 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
         queued_count = 0 if findings else await survey.without_outcome()
         lost_count = await survey.lost() if queued_count else 0
         if lost_count:
-            text = f"Messages that are in the journal, but not in the database or any queue: {lost_count:,}."
+            text = f"Messages that were in the journal, but not in the database or any queue: {lost_count:,}."
             findings.append(RecoveryFinding("unnoted_messages", text))
         await store.migrate()  # The backup may be older than the last upgrade.
         await _store_findings(store, findings)
@@ -253,6 +269,20 @@ def _build_json(recovery: _Recovery) -> dict[str, object]:
         "waiting": recovery.queued_messages,
         "findings": recovery.findings,
     }
+
+
+def _print_unrouted_recovery(recovery: _Recovery) -> None:
+    print_line(f"Held emails: {recovery.held_emails:,}. They have not been sent. See `pmp outbox list --state held`.")
+    if not recovery.findings:
+        print_next_step("No message was missing. Start the processes, and release any held emails.")
+        return
+    print_line("The missing messages were processed late, so a decision among them may have undone a later one.")
+    for finding in recovery.findings:
+        print_wrapped(f"- {finding.text}")
+    print_next_step(
+        "Look at each decision with `pmp trace MESSAGE_ID`, and have a later one repeated if it was undone. Then run "
+        "`pmp recover --checked REASON`, start the processes, and release the held emails."
+    )
 
 
 def _print_recovery(recovery: _Recovery) -> None:
