@@ -32,11 +32,13 @@ async def needs_ordering(tx: Transaction, kind: str) -> bool:
 
 
 async def handle_in_order_of_receipt(
-    tx: Transaction, handler: Handler, context: AnyContext, *, is_late: bool
+    tx: Transaction, handler: Handler, context: AnyContext, *, is_late: bool, is_recovered: bool
 ) -> tuple[Outcome, list[StoredDecision]]:
     """Return the outcome of a message, and the later decisions that have superseded all or part of it.
 
     ``tx`` is the context's transaction without its recorder, because decisions do not belong in the audit trail.
+    ``is_recovered`` says that a failover had lost the message. Its new inbox number is higher than those of later messages,
+    so only its withdrawals count against others.
 
     Raises:
         Conflict: another transaction has stored a later decision while the handler ran.
@@ -57,7 +59,7 @@ async def handle_in_order_of_receipt(
     severities = {
         decision.subject: decision.severity
         for decision in _select_effective(remaining, outcome)
-        if decision.can_supersede
+        if decision.can_supersede and (decision.severity > 0 or not is_recovered)
     }
     await decisions.put(tx, severities, seq=context.seq, kind=handler.kind, message_id=context.envelope.message_id)
     return outcome, later

@@ -205,9 +205,12 @@ class OutcomeWriter:
         if not await needs_ordering(self.tx, handler.kind):
             return await handler.handle_all(contexts)
         is_late = not self.attempt.source.is_first_outcome
+        is_recovered = self.attempt.recovered_at is not None
         outcomes = []
         for context in contexts:
-            outcome, later_decisions = await handle_in_order_of_receipt(self.tx, handler, context, is_late=is_late)
+            outcome, later_decisions = await handle_in_order_of_receipt(
+                self.tx, handler, context, is_late=is_late, is_recovered=is_recovered
+            )
             outcomes.append(outcome)
             self.summary.superseded_by += later_decisions
         return outcomes

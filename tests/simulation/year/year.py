@@ -29,6 +29,7 @@ from tests.helpers.records import drug
 from tests.simulation.year.model import Model
 from tests.simulation.year.papers import (
     DRUGS,
+    HOSPITAL,
     PHARMACY,
     dispensing_of,
     facts_of,
@@ -179,6 +180,8 @@ class Year:
                 self.model.records[fill.number] = fill
             case "void":
                 self.model.records.pop(fill.number, None)
+            case "delegated" if number_of(fill.prescriber)[0] == HOSPITAL:
+                pass  # A resident may not have delegates, so the review is rejected.
             case "review" | "delegated":
                 self.model.reviews[fill.patient, fill.prescriber].append(sent.day)
             case "merged" | "rejoined":
