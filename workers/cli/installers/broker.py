@@ -135,7 +135,7 @@ async def declare(
 
 
 async def _warn_of_journal_only_messages(management: Management, topology: Plan) -> None:
-    """Name the remedy for messages that no work queue got. Declaring ends their alert, but does not bring them back."""
+    """Name the remedy for messages that no work queue got. No alert names it if no worker has seen the gap."""
     bindings = list_journal_only_bindings(topology, await management.list_queue_bindings())
     if queues := ", ".join(sorted({binding.queue for binding in bindings})):
         print_notice(
