@@ -17,6 +17,7 @@ from email.utils import format_datetime
 from pathlib import Path
 
 from messages.errors import Misconfigured, UnknownKind
+from messages.values.suggestions import advise_on_name
 from notifier.address import Sender, normalize_mailbox
 from notifier.catalog import LIST_VARIABLE, Template, load_catalog
 from notifier.compose import Composer
@@ -106,9 +107,9 @@ class Renderer:
             UnknownKind: there is no such notice.
         """
         if name not in self._templates:
-            raise UnknownKind(
-                f"there is no email template named {one_line(name)[:60]}", field="name", code="unknown_notice"
-            )
+            advice = advise_on_name(name, self._templates, listed_by="pmp mail templates")
+            text = f"there is no email template named {one_line(name)[:60]}. {advice}"
+            raise UnknownKind(text, field="name", code="unknown_notice")
         return self._templates[name]
 
     @property

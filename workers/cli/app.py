@@ -17,10 +17,11 @@ from cyclopts import App, CycloptsError, Parameter, Token, validators
 
 from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import AuditKeyMissing, Misconfigured, PmpError, Transient
+from messages.values.suggestions import ask_if_meant, suggest_names
 from messages.values.typed import read_date
 from store.contract import Conflict, Store, is_postgres
 from store.engines import age
-from workers.cli.commands import COMMANDS
+from workers.cli.commands import COMMANDS, GUESSES
 from workers.cli.journaling import journal_changes
 from workers.command_support.errors import WrongUse as WrongUse  # noqa: PLC0414 - the commands import it from here
 from workers.command_support.terminal import print_notice
@@ -60,6 +61,7 @@ def run_command_line(argv: Sequence[str]) -> int:
 
 def _run_command(argv: Sequence[str]) -> int:
     try:
+        _refuse_unknown_command(argv)
         result = _app()(list(argv), exit_on_error=False, print_error=False, result_action="return_value")
         sys.stdout.flush()
     except BrokenPipeError:  # `| head` has read enough. Python must not write the rest when it ends.
@@ -74,6 +76,15 @@ def _run_command(argv: Sequence[str]) -> int:
         print_notice(f"pmp: {error}")
         return exit_code(error)
     return result if isinstance(result, int) else EXIT_OK
+
+
+def _refuse_unknown_command(argv: Sequence[str]) -> None:
+    if not argv or argv[0] in COMMANDS or argv[0].startswith("-"):
+        return
+    guess = argv[0]
+    meant = [name for name, words in GUESSES.items() if guess in words.split()] or suggest_names(guess, COMMANDS)
+    advice = f"{ask_if_meant(meant)} Run `pmp --help` to see all commands."
+    raise WrongUse(f'Unknown command "{guess}". {advice.lstrip()}')
 
 
 def _has_reader_gone() -> bool:

@@ -87,6 +87,26 @@ GROUPS: Mapping[str, tuple[str, ...]] = MappingProxyType(
 )  # fmt: skip
 """The headings of ``pmp --help``. Each command is under exactly one of them."""
 
+GUESSES: Mapping[str, str] = MappingProxyType(
+    {
+        "status": "queue queues monitor jobs",
+        "publish": "send post message",
+        "submit": "send upload",
+        "check": "validate",
+        "kinds": "types schema schemas",
+        "up": "start serve init",
+        "mail": "email emails templates preview bounces",
+        "sweep": "job jobs cron remind reminders",
+        "dead-letters": "dlq failed errors replay retry",
+        "settings": "config configuration",
+        "lists": "users accounts registrations tickets",
+        "history": "search report",
+        "trace": "log logs",
+        "recover": "restore",
+    }
+)
+"""The words that people try for a command. They are no commands, but their error names it."""
+
 CHECKS: Mapping[str, str] = MappingProxyType(
     {
         "status": "What needs attention right now? Start here.",

@@ -46,6 +46,11 @@ class RequestSecrets:
             if name in secret_fields and isinstance(value, str) and not is_sealed(value)
         }
 
+    @property
+    def has_plaintext_secrets(self) -> bool:
+        """Return whether there is anything to seal."""
+        return bool(self._plaintext_secrets)
+
     def seal_for_validation(self) -> Envelope:
         """Return the message sealed with the current key and time, for validation only. Nothing is stored."""
         return self._seal(self._new_sealing()) if self._plaintext_secrets else self._envelope

@@ -14,12 +14,12 @@ from pydantic.json_schema import models_json_schema
 from messages.answer import Answer
 from messages.envelope import ASAP, BYTES, JSON
 from messages.events import events
-from messages.history_report import HistoryAnswer
-from messages.list import ListPage
 from messages.message import Message, class_prefix, kinds
-from messages.results import SealedResult
 from notifier.pages import PAGES, SECRET_PAGES
 from workers.broker.topology import EVENTS, INBOUND
+from workers.web.guide.fields import DEFAULT_PREFIX
+from workers.web.guide.schema_descriptions import add_field_descriptions
+from workers.web.result_types import result_type, sealed_content
 
 Document = dict[str, Any]
 
@@ -116,19 +116,6 @@ def _operation(model: type[Message]) -> Document:
         "responses": _RESPONSES | _typed_responses(model),
         **_sealed_extension(model),
     }
-
-
-def sealed_content(model: type[Message]) -> type[BaseModel] | None:
-    """Return the type of what is encrypted in the answers to a kind, or None if they are not encrypted."""
-    if "answer_key" not in model.model_fields:
-        return None
-    # A kind's family is the part before the dot. Without a declared type, the reply is a list's page or a patient history.
-    return model.returns or (ListPage if model.family == "list" else HistoryAnswer)
-
-
-def result_type(model: type[Message]) -> type[BaseModel] | None:
-    """Return the type of ``result`` in the answer that accepts a message, or None if it has no result."""
-    return SealedResult if sealed_content(model) else model.returns
 
 
 @cache
@@ -343,6 +330,7 @@ def _schemas(*, plain_secrets: bool) -> Document:
     # released clients index them. Their schemas come from the models of these names in ``messages.results``.
     schemas["Submission"]["properties"]["report"] = _reference("SubmissionReport")
     schemas["OpenError"]["properties"]["faults"]["items"] = _reference("ReportedFault")
+    add_field_descriptions(schemas)
     for schema_name, schema in schemas.items():
         # If two modules have a class of the same name, pydantic names the schemas ``package__module__Class``. Their titles must
         # differ too, because code generators name their classes after the titles.
@@ -356,7 +344,7 @@ def _schemas(*, plain_secrets: bool) -> Document:
                 schema["properties"][name] = {
                     "type": "string",
                     "writeOnly": True,
-                    "description": "In plain text, or sealed.",
+                    "description": f"{field['description']} Send it in plain text, or sealed.",
                 }
     return schemas
 
@@ -377,5 +365,7 @@ def _collect_models() -> list[type[BaseModel]]:
 
 def _describe_default(field: Document) -> None:
     """Move a field's default into its description, because openapi-typescript makes a field with a default required."""
-    if (default := field.pop("default", None)) not in (None, []):
-        field["description"] = f"{field.get('description', '')} Default: {json.dumps(default)}.".lstrip()
+    default = field.pop("default", None)
+    description = field.get("description", "")
+    if default not in (None, []) and DEFAULT_PREFIX not in description:
+        field["description"] = f"{description} Default: {json.dumps(default)}.".lstrip()

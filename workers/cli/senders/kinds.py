@@ -5,18 +5,18 @@ from __future__ import annotations
 import json as jsonlib
 from asyncio import CancelledError
 from collections.abc import Mapping
-from difflib import get_close_matches
 from pathlib import Path
 from typing import Annotated, Literal
 
 from cyclopts import App, Parameter
 
-from messages.answer import Answer
-from messages.envelope import ASAP, JSON
-from messages.errors import BrokerAway
+from messages.answer import Answer, AnsweredField
+from messages.envelope import ASAP, JSON, Envelope
+from messages.errors import BrokerAway, Permanent
 from messages.files.archives import ArchiveLimits, unpack_single_file
 from messages.message import Message, kinds
 from messages.samples import load_sample
+from messages.values.suggestions import advise_on_name
 from workers.broker.topology import INBOUND, MESSAGE_PRIORITY
 from workers.cli.app import (
     EXIT_FAILURE,
@@ -30,6 +30,8 @@ from workers.cli.app import (
 )
 from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
 from workers.cli.program_staff.submissions import print_reply
+from workers.cli.senders.kind_page import print_body_fields, print_replies, print_sample
+from workers.cli.senders.plain_secrets import seal_secrets
 from workers.client import Publisher, new_message_id
 from workers.command_support.files import APP_ID, prefix_errors_with_path, read_file_bytes, warn_if_no_reply
 from workers.command_support.terminal import print_notice
@@ -56,40 +58,40 @@ def list_(*, json: AsJson = False) -> None:
         [_describe_kind(model) for model in kinds().values()],
         {"type": "kind", "depends on": "builds_on", "description": "says"},
         json=json,
-        next_steps=["Run `pmp kinds show KIND` to see the properties, JSON Schema, sample message and reply"],
+        next_steps=["Run `pmp kinds show KIND` to see a sample message, its fields and its reply"],
     )
 
 
 @app.command
 def show(kind: KindName, /, *, json: AsJson = False) -> None:
-    """Show how to send a message type: its AMQP properties, a sample, and the JSON Schemas of the body and the reply."""
+    """Show how to send a message type: a sample, its fields, the AMQP properties and the replies.
+
+    With --json, the output has the JSON Schemas of the body and the reply.
+    """
     model = find_model(kind)
-    schema = build_json_schema(model)
-    sample = _build_sample(model)
-    answer_schema = Answer.model_json_schema()
     if json:
         print_json(
             _describe_kind(model)
             | {
                 "properties": describe_amqp_properties(model),
-                "schema": schema,
-                "sample": sample,
-                "answer_schema": answer_schema,
+                "schema": build_json_schema(model),
+                "sample": _build_sample(model),
+                "answer_schema": Answer.model_json_schema(),
             }
         )
         return
+    print_sample(model)
+    print_line()
     print_wrapped(f"{kind}: {_summarize_docstring(model)}")
+    print_body_fields(model)
+    print_line()
     rows = [
         (entry["name"], "yes" if entry["required"] else "no", entry["value"])
         for entry in describe_amqp_properties(model)
     ]
     print_table("AMQP properties", ["property", "required", "value"], rows)
-    print_line(
-        "Body: "
-        f"{jsonlib.dumps(schema, indent=2) if schema else 'the contents of an ASAP file. Validate it with `pmp check`.'}"
-    )
-    print_line(f"Sample: {sample if isinstance(sample, str) else jsonlib.dumps(sample, indent=2)}")
-    print_line(f"Reply: {jsonlib.dumps(answer_schema, indent=2)}")
+    print_line()
+    print_replies(model)
 
 
 @app.command
@@ -111,11 +113,7 @@ def find_model(kind: str) -> type[Message]:
     """
     model = kinds().get(kind)
     if model is None:
-        family = kind.partition(".")[0]
-        suggestions = get_close_matches(kind, kinds()) or [name for name in kinds() if name.startswith(f"{family}.")]
-        advice = (
-            f"Did you mean {' or '.join(suggestions)}?" if suggestions else "Run `pmp kinds list` to see all types."
-        )
+        advice = advise_on_name(kind, kinds(), listed_by="pmp kinds list")
         raise WrongUse(f'Unknown message type "{kind}". {advice}')
     return model
 
@@ -203,6 +201,9 @@ async def publish(
 ) -> int:
     """Publish one message. The command returns after RabbitMQ has stored the message.
 
+    Passwords and tokens may be in plain text. The command then encrypts them, for which it needs the site's sealing key
+    and database. It does not publish an invalid message of a type that has such a secret.
+
     Exit code 1: the status of the reply is not "accepted".
     """
     settings = load_site_settings()
@@ -214,6 +215,11 @@ async def publish(
             body = unpack_single_file(body, ArchiveLimits(bytes_max=settings.file_bytes_max))
     answer = None
     async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
+        try:
+            body = await seal_secrets(Envelope(message_id, kind, publisher.user, body), settings)
+        except Permanent as error:
+            _print_outcome(kind, message_id, _build_rejection(kind, message_id, error), json=json)
+            return EXIT_FAILURE
         try:
             if wait:
                 # This prints a notice if the reply takes more than a few seconds. It catches no errors.
@@ -239,6 +245,20 @@ async def publish(
             raise
     _print_outcome(kind, message_id, answer, json=json)
     return EXIT_OK if answer is None or answer.status == "accepted" else EXIT_FAILURE
+
+
+def _build_rejection(kind: str, message_id: str, error: Permanent) -> Answer:
+    """Return the reply that the workers would give to an invalid message."""
+    faults = tuple(AnsweredField(field=fault.field, code=fault.code, text=fault.text) for fault in error.faults)
+    return Answer(
+        status="refused",
+        message_id=message_id,
+        kind=kind,
+        code=error.code,
+        field=error.field,
+        text=error.text,
+        faults=faults,
+    )
 
 
 def _print_outcome(kind: str, message_id: str, answer: Answer | None, *, json: bool) -> None:

@@ -14,6 +14,7 @@ from cyclopts import App, Parameter
 from handlers.program.dates import format_count
 from handlers.sweeps import ChoreSweep, sweeps
 from messages.values.date_display import format_date
+from messages.values.suggestions import ask_if_meant, suggest_names
 from store.contract import Store
 from store.engines import age
 from store.reviews import projection_progress
@@ -192,7 +193,8 @@ async def sweep(
     settings = load_site_settings()
     job = sweeps().get(name)
     if job is None:
-        raise WrongUse(f"There is no scheduled job {name}. Choose from: {', '.join(sweeps())}.")
+        advice = ask_if_meant(suggest_names(name, sweeps())) or f"Choose from: {', '.join(sweeps())}."
+        raise WrongUse(f"There is no scheduled job {name}. {advice}")
     programme = build_programme(settings)
     today = now().astimezone(programme.policy.zone).date()
     day = parse_date_option(on, option="--on") if on else today

@@ -11,13 +11,25 @@ from typing import Any
 
 from messages.message import Message
 from messages.problems import Problem, list_refusal_codes
-from workers.web.specifications import sealed_content
+from workers.web.result_types import sealed_content
 
 
 @cache
 def load_descriptions() -> dict[str, Any]:
     """Return the tables ``fields``, ``results`` and ``errors``."""
     return tomllib.loads(resources.files(__package__).joinpath("descriptions.toml").read_text("utf-8"))
+
+
+def describe_codes(asap_field: str, codes: Iterable[str]) -> str:
+    """Return a sentence with the meaning of each code of an ASAP field. Empty if ``codes.toml`` does not have the field."""
+    meanings = _load_code_meanings().get(asap_field)
+    return ", ".join(f"`{code}` {meanings[code]}" for code in sorted(codes)) + "." if meanings else ""
+
+
+@cache
+def _load_code_meanings() -> dict[str, dict[str, str]]:
+    tables = tomllib.loads(resources.files(__package__).joinpath("codes.toml").read_text("utf-8"))
+    return {field: meanings for fields, meanings in tables.items() for field in fields.split()}
 
 
 def find_field_description(scopes: Iterable[str], path: str) -> str:

@@ -10,9 +10,12 @@ from messages.asap.table import get_segment_fields
 from messages.dispensation import DispensationRecordSubmitted
 from messages.message import Message
 from messages.record_layout import JSON_NAMES, VERSION
-from workers.web.guide.descriptions import find_field_description
+from workers.web.guide.descriptions import describe_codes, find_field_description
 
 Schema = dict[str, Any]
+
+DEFAULT_PREFIX = "Defaults to"
+"""How a description introduces the field's default."""
 
 _FORMATS = {
     "date": "date, such as 1980-01-31",
@@ -90,7 +93,7 @@ def _list_fields(model: type[Message], schema: Schema, definitions: Schema, path
         resolved = _resolve(field, definitions)
         content, description = _describe_field(model, path, resolved)
         if default := field.get("default"):
-            description += f" Defaults to `{default}`."
+            description += f" {DEFAULT_PREFIX} `{default}`."
         yield FieldRow(path, name in required, content, description)
         if "items" in resolved:
             path = f"{path}[]"
@@ -114,7 +117,9 @@ def _describe_field(model: type[Message], path: str, field: Schema) -> tuple[str
     elif "maxLength" in field:
         field = field | {"maxLength": asap_field.max_length}
     name = asap_field.plain_name
-    return _describe_content(field), f"{name[0].upper()}{name[1:]} (ASAP {asap_field.name}). {note}".rstrip()
+    title = f"{name[0].upper()}{name[1:]} (ASAP {asap_field.name})."
+    meanings = describe_codes(asap_field.name, field.get("enum", ()))
+    return _describe_content(field), " ".join(filter(None, (title, meanings, note)))
 
 
 def _resolve(field: Schema, definitions: Schema) -> Schema:

@@ -20,7 +20,7 @@ from messages.envelope import ASAP, JSON
 from messages.errors import Permanent, UnknownKind
 from messages.message import Message, has_encrypted_reply, kinds, sealed_fields
 from messages.problems import list_refusal_codes, problems
-from messages.samples import load_sample
+from messages.samples import load_plain_sample
 from notifier.styles import PROGRAMME_NAME
 from workers.server_common.guard import HEADERS
 from workers.server_common.styles import stylesheet_route
@@ -68,7 +68,7 @@ async def _show_kind(render: _Render, request: Request) -> Response:
         waits_for=model.builds_on,  # The field that names a prerequisite, such as an account.
         content_type=model.content_type,
         is_file=model.content_type == ASAP,  # The pharmacy industry's file format for dispensation records.
-        sample=load_sample(model),
+        sample=load_plain_sample(model),
         result=describe_result(model),
         refusals=describe_errors(model),  # The problems with which this kind can be rejected.
         fields=describe_fields(model) if model.content_type == JSON else (),

@@ -10,7 +10,7 @@ from messages.codec import Limits, decode
 from messages.envelope import JSON, Envelope
 from messages.message import kinds
 from tests.unit.workers.cli.filled_store import Pmp
-from workers.cli.senders.kinds import build_json_schema, find_model
+from workers.cli.senders.kinds import find_model
 
 
 def test_every_kind_is_listed(pmp: Pmp) -> None:
@@ -39,12 +39,12 @@ def test_a_message_made_of_what_is_shown_is_taken(pmp: Pmp, kind: str) -> None:
         )
 
 
-def test_for_people_the_schema_can_be_copied(pmp: Pmp) -> None:
-    """It stands whole between what comes before and behind it."""
-    code, out, err = pmp("kinds", "show", "ticket.opened")
-    written = out.partition("Body: ")[2].partition("Sample: ")[0]
-    assert json.loads(out.partition("Reply: ")[2])["properties"].keys() >= {"status", "code", "text", "result"}
-    assert (code, err, json.loads(written)) == (0, "", build_json_schema(find_model("ticket.opened")))
+def test_a_record_is_explained_in_a_few_screens(pmp: Pmp) -> None:
+    code, out, err = pmp("kinds", "show", "dispensation.record_submitted")
+    assert (code, err, out[0]) == (0, "", "{")
+    assert len(out.splitlines()) <= 400
+    (payment_line,) = [line for line in out.splitlines() if line.startswith("  payment_type ")]
+    assert "`01` private pay (cash)" in payment_line
     assert "user_id" in out
 
 
@@ -61,3 +61,23 @@ def test_a_kind_that_is_none_is_2(pmp: Pmp) -> None:
     """With those like it."""
     code, _, err = pmp("kinds", "show", "ticket.open")
     assert (code, "Did you mean ticket.opened" in err) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("command", "exit_code", "advice"),
+    [
+        ("queues", 2, "Did you mean status? Run `pmp --help`"),
+        ("send", 2, "Did you mean publish or submit?"),
+        ("statsu", 2, "Did you mean status?"),
+        ("xyzzy", 2, '"xyzzy". Run `pmp --help`'),
+        ("kinds show ticket.created", 2, "ticket.opened"),
+        ("kinds show xyzzy", 2, '"xyzzy". Run `pmp kinds list`'),
+        ("mail preview password_expiry", 1, "account.password_expiring? Run `pmp mail templates`"),
+        ("sweep password-expiry", 2, "Did you mean password_expiry?"),
+        ("sweep xyzzy", 2, "review_due"),
+    ],
+)
+def test_a_wrong_guess_leads_to_the_right_name(site, pmp, command, exit_code, advice):
+    code, _, err = pmp(*command.split())
+    assert code == exit_code
+    assert advice in " ".join(err.split())

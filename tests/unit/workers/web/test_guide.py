@@ -107,3 +107,25 @@ def test_a_file_name_is_read_from_the_beginning_of_its_header() -> None:
     assert parse_file_name('attachment; filename="june 1.dat"') == "june 1.dat"
     assert parse_file_name("attachment; filename*=UTF-8''j%C3%BCn.dat") == "jün.dat"
     assert not parse_file_name(f'a;"{";" * 2000}"; filename="june 1.dat"')
+
+
+@pytest.mark.parametrize("build", [specifications.openapi, specifications.asyncapi])
+def test_the_specifications_describe_every_field_as_the_guide_does(build):
+    schemas = build()["components"]["schemas"]
+    for model in kinds().values():
+        for row in describe_fields(model) if model.content_type == JSON else ():
+            if row.path.endswith("[]"):
+                continue
+            field = {"$ref": model.__name__}
+            for name in row.path.replace("[]", "").split("."):
+                value = field.get("anyOf", [field])[0]
+                field = schemas[value.get("items", value)["$ref"].rpartition("/")[2]]["properties"][name]
+            assert row.description and row.description in field["description"], (model.kind, row.path)
+
+
+def test_every_code_of_a_record_is_explained():
+    rows = [row for row in describe_fields(kinds()["dispensation.record_submitted"]) if "one of: " in row.content]
+    assert len(rows) > 25
+    for row in rows:
+        codes = row.content.removeprefix("one of: ").split(", ")
+        assert all(f"`{code}`" in row.description for code in codes), row.path
