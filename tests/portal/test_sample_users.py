@@ -13,5 +13,5 @@ async def test_every_link_in_the_navigation_opens(portal):
     assert "juniper" in seen["prescriber", "/reviews"].lower()
     assert ("investigator", "/to-do") in seen
     assert "Jo Hazel" in seen["prescriber", "/delegates"]
-    assert "All 8 records were accepted" in seen["pharmacist", "/reports"]
+    assert "All 6 records were accepted" in seen["pharmacist", "/reports"]
     assert "Dana Maple" in seen["delegate", "/search"]

@@ -91,11 +91,16 @@ _PATIENT: Final = Patient(
     zip="06103",
 )
 _FILLS: Final = (
-    *((days_ago, _OPIOID_NDC, 90) for days_ago in range(155, 0, -30)),
+    *((days_ago, _OPIOID_NDC, 90) for days_ago in range(90, 0, -29)),
     (40, _BENZODIAZEPINE_NDC, 30),
     (10, _BENZODIAZEPINE_NDC, 30),
 )
-"""Days ago, product and tablets for 30 days: half a year of an opioid, and lately a benzodiazepine with it."""
+"""Days ago, product and tablets for 30 days: an opioid, and lately a benzodiazepine with it.
+
+The treatment began 90 days ago, so its review is due today.
+"""
+_EXPIRING_USER: Final = "pharmacist"
+_EXPIRING_PASSWORD_DAYS: Final = 5
 SAMPLE_PATIENT: Final = f"{_PATIENT.first_name} {_PATIENT.last_name}, born {format_date(_PATIENT.date_of_birth)}"
 
 
@@ -119,12 +124,13 @@ async def add_sample_users(store: Store, programme: Programme, now: datetime, fi
     passwords = {name: f"Try-{secrets.token_hex(6)}-7" for name in _USERS}
     hashes = {name: programme.vault.hash(password) for name, password in passwords.items()}
     today = programme.policy.local_date(now)
-    expires_on = today + timedelta(days=programme.policy.password_days)
 
     async def store_samples(tx: Transaction) -> None:
         await terms.publish(tx, TERMS_VERSION, today, by=_SAMPLE_ACTOR, now=now, text=_TERMS)
         await terms.accept(tx, TEST_ACCOUNT, TERMS_VERSION, accepted_at=now, now=now)
         for name, user in _USERS.items():
+            days_left = _EXPIRING_PASSWORD_DAYS if name == _EXPIRING_USER else programme.policy.password_days
+            expires_on = today + timedelta(days=days_left)
             await _open_account(tx, name, user, hashes[name], now, today, expires_on)
         await agencies.record_training(tx, _account_id("investigator"), trained_on=today, by=_SAMPLE_ACTOR, now=now)
         await delegates.request_link(tx, _account_id("delegate"), _account_id("prescriber"), now=now)

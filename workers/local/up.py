@@ -44,6 +44,7 @@ from workers.local.portal_user import PORTAL_USER, add_portal_user, with_portal_
 from workers.local.private import Say
 from workers.local.rabbitmq import private_rabbitmq
 from workers.local.sample_account import add_test_account
+from workers.local.sample_reminders import send_reminders_now, send_reminders_when_due
 from workers.local.sample_site import (
     LOGINS_FILE,
     SAMPLE_PATIENT,
@@ -161,6 +162,8 @@ async def _prepare_samples(
         await add_test_account(store, factory.now())
         if is_new_with_portal and _is_portal_loopback_only(site):
             await add_sample_users(store, programme, factory.now(), LOCAL / LOGINS_FILE)
+            today = site.programme.local_date(factory.now())
+            await send_reminders_now(store, programme, "password_expiry", today, factory.now())
         logins = dict(await load_sample_logins(store, LOCAL / LOGINS_FILE))
         if await has_only_examples(store):
             say("Drugs:        fictional examples. Before using real data, run `pmp drugs update`.")
@@ -186,13 +189,7 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
     async def greet() -> None:
         await roles_ready.wait()
         if needs_fills:
-            url = site.amqp_url.get_secret_value()
-            try:
-                async with Publisher(url, app_id="pmp up") as gateway:
-                    today = site.programme.local_date(factory.now())
-                    await send_sample_fills(gateway, submitters=(gateway.user, PORTAL_USER), today=today)
-            except PmpError as error:
-                say(f"warning: The site has no sample fills. {error}")
+            await _add_sample_treatment(site, say)
         if site.portal_listen:
             say(f"Portal:       {site.portal_url}")
         for name, password in logins.items():
@@ -207,6 +204,18 @@ async def _run_roles(site: Settings, say: Say, logins: Mapping[str, str], *, nee
         await bootstrap.run(site, on_ready=roles_ready.set, bulk_command=bulk_command)
     finally:
         greeting.cancel()
+
+
+async def _add_sample_treatment(site: Settings, say: Say) -> None:
+    """Send the sample fills, and remind their prescriber of the review that they make due."""
+    today = site.programme.local_date(factory.now())
+    try:
+        async with Publisher(site.amqp_url.get_secret_value(), app_id="pmp up") as gateway:
+            await send_sample_fills(gateway, submitters=(gateway.user, PORTAL_USER), today=today)
+        async with factory.open_store(site) as store:
+            await send_reminders_when_due(store, factory.build_programme(site), "review_due", today, factory.now())
+    except PmpError as error:
+        say(f"warning: The site's sample data is incomplete. {error}")
 
 
 def with_portal(settings: Settings, *, is_private: bool, port_reservations: AsyncExitStack | None = None) -> Settings:
