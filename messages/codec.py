@@ -19,6 +19,7 @@ from typing import Any
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails, from_json
 
+from messages.credential import CredentialRosterReceived
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationRecordsSubmitted
 from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
@@ -67,6 +68,14 @@ _ERROR_TEXTS: Mapping[str, tuple[str, str]] = MappingProxyType(
         "less_than_equal": ("too_large", "must be no more than {le}"),
     }
 )
+
+_LATER_FIELDS: Mapping[str, str] = MappingProxyType(
+    {"dispenser.changed": "wrong_numbers", "history.request_decided": "takes_back", "import.licenses": "has_more"}
+)
+"""Fields that are sent only if they are true or not empty, because the workers of 0.7.0 reject them as unknown.
+
+A new field needs no entry if its default is None.
+"""
 
 _FAULTS_MAX = 100
 _GZIP_MEMBER_START = re.compile(rb"\x1f\x8b\x08[\x00-\x1f]")  # RFC 1952, 2.3.1. By chance it occurs once in 134 MB.
@@ -120,7 +129,10 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
         )
     model = kinds().get(envelope.kind)
     if model is None:
-        raise UnknownKind("There is no message type with this name (type property).", field="type")
+        raise UnknownKind(
+            "There is no message type with this name (type property). Run `pmp kinds list` to see all types.",
+            field="type",
+        )
     content_type = envelope.content_type.partition(";")[0].strip().lower()
     if content_type != model.content_type:
         raise Malformed(
@@ -163,7 +175,22 @@ def encode(message: Message) -> tuple[bytes, str]:
     """Return the body and its content type."""
     if isinstance(message, DispensationFileSubmitted):
         return message.body, ASAP
-    return message.model_dump_json(exclude_none=True).encode(), JSON
+    later_field = _LATER_FIELDS.get(message.kind)
+    omitted = {later_field} if later_field and not getattr(message, later_field) else None
+    return message.model_dump_json(exclude_none=True, exclude=omitted).encode(), JSON
+
+
+def list_client_bodies(message: Message) -> list[bytes]:
+    """Return each body that a release of the client sends for a message, if they differ.
+
+    A sender may be upgraded between a message and its retry, which is then still a duplicate.
+    """
+    if isinstance(message, CredentialRosterReceived):  # Before 0.9.0, the client sent each holder's default status.
+        holders = tuple(holder.model_copy(update={"status": holder.status}) for holder in message.holders)
+        return [encode(message.model_copy(update={"holders": holders}))[0]]
+    if message.kind in _LATER_FIELDS:
+        return [encode(message)[0], message.model_dump_json(exclude_none=True).encode()]
+    return []
 
 
 def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:

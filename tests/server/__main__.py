@@ -43,6 +43,7 @@ def list_procedures_of_upgraded_site(operator: Operator, bundle: Path, debian: P
     previous_bundle = build_bundle(debian, PREVIOUS_RELEASE)
     return {
         "install the previous release with PostgreSQL": partial(operator.install, previous_bundle, with_postgres=True),
+        "install a login for the license import": operator.add_license_importer,
         "upgrade": partial(operator.upgrade, bundle),
         "roll back": operator.roll_back,
         "upgrade again": partial(operator.upgrade, bundle),

@@ -37,6 +37,7 @@ class Operator:
     def __init__(self, server: Server) -> None:
         self.server = server
         self.has_postgres = False
+        self._has_license_importer = False
         self._ticket_numbers = count(1)
         self._tickets: list[str] = []
         server.placeholders = {"ANOTHER-PASSWORD": _PASSWORD, "PASSWORD": _PASSWORD}
@@ -108,17 +109,17 @@ class Operator:
         steps = self.page("portal").section("Set it up on a server")
         self.server.run(*steps.step(1).lines())
         self.server.edit(_SETTINGS, {"\nportal = ": "\npmp-portal = "})
-        self._allow_portal_messages()
+        self._list_portal_messages()
+        self._import_permissions()
         self.server.run("systemctl restart pmp@run")
         key = self.server.run(steps.step(3).inline("pmp keys public")).strip()
         self.server.edit("/etc/pmp-portal/portal.toml", {"CHANGE-ME": _PASSWORD, '_key = ""': f'_key = "{key}"'})
         self.server.run(*steps.step(3).lines())
 
-    def _allow_portal_messages(self) -> None:
+    def _list_portal_messages(self) -> None:
         kinds = re.findall(r"\w+\.\w+", self.server.run("pmp portal --kinds"))
         present = re.search(r"\npmp-portal = .*", self.server.run(f"cat {_SETTINGS}"))[0]
         self.server.edit(_SETTINGS, {present: f"\npmp-portal = {json.dumps(kinds)}"})
-        self._import_permissions()
 
     def _import_permissions(self) -> None:
         lines = self.page("install").section("Steps").step(5).lines()
@@ -133,6 +134,22 @@ class Operator:
         self.server.edit("/etc/pmp-sftp/sftp.toml", {"CHANGE-ME": _PASSWORD})
         self.server.run(*steps.step(2).lines("systemctl"))
         self.server.wait_for(*steps.step(2).lines("journalctl"))
+
+    def add_license_importer(self) -> None:
+        """Give the weekly license import a login of its own, with the permissions that the installed release generates."""
+        self.server.run(f"rabbitmqctl add_user licensing {_PASSWORD}")
+        self.server.edit(_SETTINGS, {"[publishers]\n": '[publishers]\nlicensing = ["import.*"]\n'})
+        self._import_permissions()
+        self.server.run("systemctl restart pmp@run")
+        self.server.write(f"{_DESK}/licenses.csv", "csp_number,status,expires_on\nCSP.0012345,active,2039-02-28\n")
+        self._has_license_importer = True
+
+    def _import_licenses(self) -> None:
+        login = f"PMP_AMQP_URL=amqp://licensing:{_PASSWORD}@127.0.0.1/pmp"
+        self.server.run(
+            f"{login} pmp import licenses {_DESK}/licenses.csv --as-of $(date -d yesterday +%F) --why Weekly"
+        )
+        self.server.run("pmp messages --sender licensing --state done | grep import.licenses")
 
     def list_waiting_uploads(self) -> None:
         self.server.run(*self.page("sftp").section("Files that wait").lines())
@@ -178,8 +195,8 @@ class Operator:
         run, steps = self.server.run, self.page("upgrade")
         run(*steps.step(1).lines(), steps.step(3).inline("systemctl"))
         run(*map(steps.step(4).inline, ("pmp migrate", "pmp topology", "pmp doctor")))
-        self._allow_portal_messages()
-        run(steps.step(6).inline("systemctl"))
+        self._list_portal_messages()
+        run(*steps.step(5).lines(), steps.step(6).inline("systemctl"))
         assert self.version in run(steps.step(6).inline("pmp status"))
         self.back_up()
         changelog = Passage((self._bundle / "CHANGELOG.md").read_text())
@@ -239,3 +256,5 @@ class Operator:
         if self._tickets:
             assert "ticket_exists" in self._publish_ticket(self._tickets[-1])
         self.open_ticket()
+        if self._has_license_importer:
+            self._import_licenses()

@@ -26,6 +26,10 @@ _PERMISSION_ERROR = (
     'This broker user does not have permission to import. Add "import.*" to its message types in '
     'PMP_PUBLISHERS, because "*" does not include imports.'
 )
+_BROKER_ADVICE = (
+    'Make sure that its message types in PMP_PUBLISHERS have "import.*", because "*" does not include imports. Then '
+    "import the output of `pmp publishers permissions` with `rabbitmqctl import_definitions`, as after every upgrade."
+)
 
 
 @dataclass(slots=True)
@@ -144,7 +148,7 @@ async def send_import_message(publisher: Publisher, message: Message, timeout_se
         with warn_if_no_reply(message.kind, timeout_seconds):
             answer = await publisher.ask(message, message_id=new_message_id(), timeout_seconds=timeout_seconds)
     except NotAuthorised:
-        raise NotAuthorised(_PERMISSION_ERROR) from None
+        raise NotAuthorised(f"RabbitMQ does not let this broker user send {message.kind}. {_BROKER_ADVICE}") from None
     if answer.code == NotAuthorised.code:
         raise NotAuthorised(_PERMISSION_ERROR)
     if answer.status not in ("accepted", "partly_accepted"):
