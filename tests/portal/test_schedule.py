@@ -79,10 +79,10 @@ async def test_a_list_without_birth_dates_says_what_to_export_and_searches_nobod
 
 
 async def test_selected_columns_outlast_an_edit_but_not_another_layout(portal):
-    text = "Resource\tPat Name\tPat DOB\nMaple, Dana\tGrace Okafor\t3/14/1958\nMaple, Dana\tPeter Lindqvist\t11/2/1971"
+    text = "Resource\tPat Nm\tPat DOB\nMaple, Dana\tGrace Okafor\t3/14/1958\nMaple, Dana\tPeter Lindqvist\t11/2/1971"
     browser = await paste(portal, await portal.person(), text)
-    answers = {NAME: ["Pat Name"], ORDER: "The first name", BORN: "Pat DOB"}
-    assert (await browser.press("Continue", answers | {NAME: ["Resource", "Pat Name", "Pat DOB"]})).error_at(NAME)
+    answers = {NAME: ["Pat Nm"], ORDER: "The first name", BORN: "Pat DOB"}
+    assert (await browser.press("Continue", answers | {NAME: ["Resource", "Pat Nm", "Pat DOB"]})).error_at(NAME)
     assert "Okafor Grace March 14, 1958" in (await browser.press("Continue", answers)).text
     assert (
         "3 patients" in (await browser.press("Read list", {"Patients": f"{text}\nMaple, Dana\tAl Wu\t1/2/1951"})).text
@@ -215,3 +215,28 @@ async def test_signing_out_deletes_the_list_even_after_a_timeout(portal, idle_mi
     portal.clock.later(minutes=idle_minutes)
     await browser.press("Sign out")
     assert "Vogel" not in (await sign_in(browser, doctor)).text and browser.path == "/schedule"
+
+
+async def test_only_a_patient_with_a_current_warning_is_tagged(portal):
+    browser = await portal.browser((await portal.add_samples())["prescriber"])
+    await fills(portal, await portal.person(), "Kim", "Vogel", (200,), patient={"date_of_birth": "1950-01-02"})
+    await portal.catch_up()
+    text = "Patient\tDOB\nJuniper, Casey\t4/28/1975\nVogel, Kim\t1/2/1950"
+    await (await (await browser.open("/schedule")).press("Read list", {"Patients": text})).press(START, CONFIRMED)
+    assert "Current warning" in browser.text and "Skip Kim Vogel" in browser.text
+    await (await browser.press("Next patient")).open("/schedule")
+    assert browser.text.count("Current warning") == browser.text.count("Report generated") == 1
+    assert browser.text.index("Current warning") < browser.text.index("Vogel")
+
+
+@pytest.mark.parametrize("label", ["Pat Name", "Resident Name"])
+async def test_every_word_for_the_patient_names_the_column(portal, label):
+    browser = await paste(portal, await portal.person(), THREE.replace("Patient", label))
+    assert "Your list has 3 patients" in browser.text
+
+
+async def test_only_columns_with_dates_are_offered_as_the_date_of_birth(portal):
+    text = "Who\tWhen\tRoom\tSince\nRivera, Ana\t3/9/1971\t4\t\nVogel, Kim\t1/2/1950\t5\t1/5/2020"
+    browser = await paste(portal, await portal.person(), text)
+    offered = [box.get("value") for box in browser.page.all("input") if box.get("name") == "born"]
+    assert offered == ["1", "3", "none"]

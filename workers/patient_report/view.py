@@ -468,13 +468,18 @@ def _build_note(fill: Fill, report: HistoryReport, overlaps: Sequence[DayRange])
     return text[:1].upper() + text[1:]
 
 
+def is_current_warning(indicator: Indicator, report: HistoryReport) -> bool:
+    """Return whether a threshold is still reached on the day of the report."""
+    return indicator.last_day >= report.made_on
+
+
 def _build_findings(report: HistoryReport, rows: Sequence[Row]) -> list[Finding]:
     """Return the indicators: those of today first, then the latest."""
     rows_by_number = {row.fill.no: row for row in rows}
     findings = []
     for indicator in report.indicators or ():
         causes = _interleave_drugs([rows_by_number[fill_number] for fill_number in indicator.fills])
-        findings.append(Finding(indicator, causes, is_now=indicator.last_day >= report.made_on))
+        findings.append(Finding(indicator, causes, is_now=is_current_warning(indicator, report)))
     return sorted(findings, key=lambda finding: (not finding.is_now, -finding.indicator.day.toordinal()))
 
 

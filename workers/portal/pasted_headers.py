@@ -19,7 +19,9 @@ _LABELS: Final = {
     "full": re.compile(r"(fullname|name)?(lastfirst(mi?|middle)?)?"),
 }
 """The labels of the columns, as letters only and without a leading "patient"."""
-_PATIENT_PREFIX: Final = re.compile(r"^(patients?|pt|client)?(legal)?")
+_PATIENT_WORDS: Final = ("patients", "patient", "pat", "pt", "client", "member", "person", "child", "resident")
+"""What a label calls the patient. A longer word comes before its beginning."""
+_PATIENT_PREFIX: Final = re.compile(rf"^({'|'.join(_PATIENT_WORDS)})?(legal)?")
 _PROVIDER_LABEL: Final = re.compile(
     r"(?<!ap)prov(?![eo]|ince|ided|ision)|prvdr|rendering|resource|doctor|physician|clinician|prescriber|practitioner|dentist"
     r"|attending|seenby|^(appt|appointment|scheduled|visit|treating)?(dr|md|with)(name)?$"
@@ -122,7 +124,7 @@ def _may_mean_another_person(header: Line, lines: Sequence[Line], columns: Colum
 
 
 def _says_patient(label: str) -> bool:
-    return label.startswith(("pat", "pt", "client", "member", "person", "child", "resident"))
+    return label.startswith(_PATIENT_WORDS)
 
 
 def _find_labels(line: Line, label: str) -> list[int]:

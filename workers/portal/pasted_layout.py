@@ -69,6 +69,8 @@ class ColumnQuestion:
     providers: tuple[int, ...]
     titles: Sequence[Line]
     """The other lines above the first row, which may say what its dates are."""
+    dated_columns: tuple[int, ...] = ()
+    """The columns in which any row has a date."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,11 +134,15 @@ class Layout:
         header = main.header
         if header is None and above and _may_be_labels(above[-1], width):
             header = above[-1]  # Its labels are unknown, but the user can read them.
+        dated_columns = _find_dated_columns(main.dated)
         if header is None or len(header.cells) < width:  # Labels that do not line up would mislead.
-            return ColumnQuestion(("",) * width, samples, suggested=None, providers=(), titles=above[-_SAMPLE_LINES:])
+            titles = above[-_SAMPLE_LINES:]
+            return ColumnQuestion(
+                ("",) * width, samples, suggested=None, providers=(), titles=titles, dated_columns=dated_columns
+            )
         titles = [line for line in above if line.number < header.number][-_SAMPLE_LINES:]
         providers = find_provider_columns(header.cells)
-        return ColumnQuestion(header.cells, samples, _read_known_header(main), providers, titles)
+        return ColumnQuestion(header.cells, samples, _read_known_header(main), providers, titles, dated_columns)
 
     def apply(self, columns: Columns) -> list[Entry]:
         """Return the entries of a list that has these columns. A part under another header needs a known one."""
@@ -154,6 +160,10 @@ class Layout:
     @property
     def _main_section(self) -> _Section:
         return next((section for section in self._sections if section.dated), self._sections[0])
+
+
+def _find_dated_columns(lines: Sequence[Line]) -> tuple[int, ...]:
+    return tuple(sorted({position for line in lines for position, cell in enumerate(line.cells) if find_dates(cell)}))
 
 
 def _may_be_labels(line: Line, width: int) -> bool:

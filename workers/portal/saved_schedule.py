@@ -19,6 +19,8 @@ from workers.portal.session_cache import SessionCache
 
 SKIPPED: Final = "skipped"
 """The outcome of a row that the user has passed over."""
+WARNED: Final = "warned"
+"""The outcome of a row whose report has a current warning."""
 NOT_MY_SUPERVISOR: Final = "-"
 """Stands in place of a supervisor's ID for a provider whose rows are not searched."""
 

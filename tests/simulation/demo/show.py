@@ -105,8 +105,8 @@ def _say_paragraph(say: Say, text: str) -> None:
 
 def _quote(say: Say, lines: Sequence[str]) -> None:
     for line in lines:
-        quoted = f"   | {line}"
-        say(quoted if len(quoted) <= COLUMNS else quoted[: COLUMNS - 1] + "…")
+        for wrapped_line in textwrap.wrap(line, COLUMNS, initial_indent="   | ", subsequent_indent="   |   "):
+            say(wrapped_line)
 
 
 def _quote_mail(say: Say, job: MainJob, template: str) -> None:

@@ -60,7 +60,7 @@ def test_the_usual_forms_give_the_same_patient_without_a_question(text):
     ("text", "names", "born", "is_last_first"),
     [
         ("6/16/26\t9:30 AM\tDr. Lee\tRivera, Ana\tF\t3/9/1971\t1/5/2026\tKnee pain", (3,), 5, False),
-        ("Resource\tPat Name\tPat DOB\nMaple, Dana\tAna Rivera\t3/9/1971", (1,), 2, False),
+        ("Resource\tPat Nm\tPat DOB\nMaple, Dana\tAna Rivera\t3/9/1971", (1,), 2, False),
         ("Name\tPatient Nm\tDOB\nMaple, Dana\tRivera, Ana\t3/9/1971", (1,), 2, True),
         ("Patient\tName\tDOB\n4471\tAna Rivera\t3/9/1971", (1,), 2, False),
         ("Patient\tGuarantor\tDOB\nAna Rivera\tAl Wu\t3/9/1971", (0,), 2, False),

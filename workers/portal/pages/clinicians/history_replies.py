@@ -19,10 +19,12 @@ from messages.history import Criteria, OtherName
 from messages.history_report import HistoryAnswer, HistoryReport
 from messages.values.typed import format_phone
 from workers.patient_report import embedded, fills, gaps, wording
+from workers.patient_report.view import is_current_warning
 from workers.portal import activity_view, cached_pages
 from workers.portal.pages.clinicians.queues import NextStep
 from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import Audience
+from workers.portal.saved_schedule import WARNED
 from workers.server_common.guard import policy_with_style
 
 SEARCH_RIGHTS: Final[tuple[Audience, ...]] = ("search", "cases", "administer")
@@ -39,6 +41,15 @@ SEARCH_REFUSALS: Final = {
 def read_outcome(answer: Answer) -> str:
     """Return the outcome of a search, such as "complete"."""
     return str((answer.result or {}).get("outcome"))
+
+
+def read_queue_outcome(answer: Answer) -> str:
+    """Return the outcome that a list of patients shows for a search. It tells a report with a current warning apart."""
+    outcome = read_outcome(answer)
+    report = parse_result(answer, HistoryAnswer).report if outcome == "complete" else None
+    if report and any(is_current_warning(indicator, report) for indicator in report.indicators or ()):
+        return WARNED
+    return outcome
 
 
 def show_answer(

@@ -21,7 +21,7 @@ from messages.list import DueReview, ListedPatient, ListPage, ListRequested, Rai
 from workers.patient_report.wording import patient_name, readable
 from workers.portal.forms import Form
 from workers.portal.request_context import RequestContext
-from workers.portal.saved_schedule import SKIPPED, Schedule, load_schedule, save_schedule
+from workers.portal.saved_schedule import SKIPPED, WARNED, Schedule, load_schedule, save_schedule
 from workers.portal.sending import Refused
 
 LIST_NAMES: Final = {"reviews": "reviews_due", "alerts": "alerts"}
@@ -186,7 +186,9 @@ def offer_namesake(
 
 async def continue_schedule(context: RequestContext, schedule: Schedule, line: int, outcome: str) -> NextStep:
     """Note the outcome of the search for one line, and return the patient after it."""
-    schedule.outcomes[line] = outcome
+    # A request's page knows only that the report is complete, and not that it has a warning.
+    if (schedule.outcomes.get(line), outcome) != (WARNED, "complete"):
+        schedule.outcomes[line] = outcome
     schedule.last_line = line
     await save_schedule(context, schedule)
     query = urlencode({"queue": "schedule", "list": schedule.list_id, "line": line})

@@ -22,7 +22,12 @@ from workers.portal import wording
 from workers.portal.fields import Choice, Text
 from workers.portal.form_data import FormData
 from workers.portal.forms import Form
-from workers.portal.pages.clinicians.history_replies import SEARCH_RIGHTS, build_back_link, read_outcome, show_answer
+from workers.portal.pages.clinicians.history_replies import (
+    SEARCH_RIGHTS,
+    build_back_link,
+    read_queue_outcome,
+    show_answer,
+)
 from workers.portal.pages.clinicians.queues import continue_queue, list_unviewed_namesakes, offer_namesake, read_place
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
@@ -125,7 +130,7 @@ async def show_request(context: RequestContext) -> Response:
     )
     for form, message_class in actions:
         if answer := await form.send(message_class, request_id=request.request_id):
-            next_step = await continue_queue(context, read_outcome(answer))
+            next_step = await continue_queue(context, read_queue_outcome(answer))
             if next_step and form is choice_form:
                 next_step = offer_namesake(context, next_step, request, form.values["persons"])
             return show_answer(context, answer, is_reopened=form is reopen_form, next_step=next_step)

@@ -15,7 +15,13 @@ from workers.patient_report.wording import readable
 from workers.portal.fields import Choice, Hidden, Text
 from workers.portal.forms import Form
 from workers.portal.pages.clinicians.delegates import load_supervisor_names, render_no_supervisor
-from workers.portal.pages.clinicians.history_replies import SEARCH_REFUSALS, build_back_link, read_outcome, show_answer
+from workers.portal.pages.clinicians.history_replies import (
+    SEARCH_REFUSALS,
+    build_back_link,
+    read_outcome,
+    read_queue_outcome,
+    show_answer,
+)
 from workers.portal.pages.clinicians.queues import (
     LIST_NAMES,
     build_row_values,
@@ -96,7 +102,7 @@ async def _review_for_other_supervisor(context: RequestContext) -> Response:
     if answer := await form.send(
         HistoryRequested, request_id=context.new_id(repr(form.values)), is_current_patient=True
     ):
-        return show_answer(context, answer, next_step=await continue_queue(context, read_outcome(answer)))
+        return show_answer(context, answer, next_step=await continue_queue(context, read_queue_outcome(answer)))
     if not form.errors:
         return context.redirect("/reviews")
     form.button = "Complete the review"

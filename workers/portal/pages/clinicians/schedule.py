@@ -16,7 +16,7 @@ from workers.portal.fields import Checkbox, Choice, Field, Hidden
 from workers.portal.forms import Form
 from workers.portal.pages.clinicians import schedule_reading
 from workers.portal.pages.clinicians.delegates import load_supervisor_names, render_no_supervisor
-from workers.portal.pages.clinicians.history_replies import SEARCH_REFUSALS, read_outcome, show_answer
+from workers.portal.pages.clinicians.history_replies import SEARCH_REFUSALS, read_queue_outcome, show_answer
 from workers.portal.pages.clinicians.queues import continue_schedule, explain_lost_click, find_schedule_step
 from workers.portal.pages.clinicians.requests import REQUEST_STATE_TAGS
 from workers.portal.pasted_patients import PastedRow
@@ -26,6 +26,7 @@ from workers.portal.routing import page
 from workers.portal.saved_schedule import (
     NOT_MY_SUPERVISOR,
     SKIPPED,
+    WARNED,
     Schedule,
     delete_schedule,
     load_schedule,
@@ -113,7 +114,7 @@ async def _work_through(
         next_step=find_schedule_step(schedule, after_line=schedule.last_line),
         continue_at=_describe_pause_end(context, schedule),
         supervisors=supervisors,
-        states=REQUEST_STATE_TAGS | {SKIPPED: ("Skipped", "")},
+        states=REQUEST_STATE_TAGS | {SKIPPED: ("Skipped", ""), WARNED: ("Current warning", "act")},
         readable=readable,
     )
 
@@ -222,7 +223,7 @@ async def _search(context: RequestContext, form: Form, schedule: Schedule, row: 
         if form.refusal and form.refusal.code in ("no_name", "not_a_birth_date"):  # Trying this row again is of no use.
             await continue_schedule(context, schedule, row.line, "error")
         return None
-    outcome = read_outcome(answer)
+    outcome = read_queue_outcome(answer)
     if outcome == "deferred":
         schedule.paused_until = parse_result(answer, SealedResult).retry_at
         await save_schedule(context, schedule)

@@ -130,6 +130,7 @@ def _build_columns_form(
 ) -> Form:
     options = {str(position): _describe_column(question, position) for position in range(len(question.labels))}
     options = {position: text for position, text in options.items() if text} | {_NONE: "There is no such column"}
+    date_choices = {_NONE, *map(str, question.dated_columns)}
     fields: list[Field] = [
         Hidden("list"),
         Choice(
@@ -150,7 +151,7 @@ def _build_columns_form(
             "born",
             "Which column has the patient's date of birth?",
             hint="Do not select the date of an appointment or an earlier visit.",
-            options=options,
+            options={position: text for position, text in options.items() if position in date_choices},
             errors={"missing": "Select the column with the date of birth."},
         ),
     ]
