@@ -95,31 +95,49 @@ def _has_new_details(new: CredentialStatus, stored: StoredStatus | None) -> bool
 def _choose(
     rows: Sequence[CredentialStatus], stored: StoredStatus | None, today: date, *, is_overtaken: bool
 ) -> tuple[CredentialStatus | None, list[_Verdict]]:
-    """Return the status to write for one number, if any, and the verdict on each of its rows."""
-    current = stored.status if stored else None
-    last_message_at = stored.message_as_of if stored else None
-    winner = None
+    """Return the status to write for one number, if any, and the verdict on each of its rows.
+
+    Of the rows with the same time, only the one with the highest rank is applied.
+    """
     ascending = sorted(range(len(rows)), key=lambda index: (rows[index].as_of, _rank(rows[index])))
     best_index_by_time = {rows[index].as_of: index for index in ascending}
+    best_rows = [rows[index] for index in best_index_by_time.values()]
+    winner, verdict_by_time = _apply_in_order(best_rows, stored, today, is_overtaken=is_overtaken)
+    verdicts: list[_Verdict] = []
+    for index, row in enumerate(rows):
+        best_index = best_index_by_time[row.as_of]
+        verdict = verdict_by_time[row.as_of]
+        verdicts.append(verdict if index == best_index else _judge_rival(row, rows[best_index], verdict))
+    return winner, verdicts
+
+
+def _apply_in_order(
+    rows: Sequence[CredentialStatus], stored: StoredStatus | None, today: date, *, is_overtaken: bool
+) -> tuple[CredentialStatus | None, dict[datetime, _Verdict]]:
+    """Apply rows of different times to the stored status. Return the status to write, if any, and each time's verdict."""
+    current = stored.status if stored else None
+    last_message_at = (stored and stored.message_as_of) or UNDATED
+    is_on_hold = stored is not None and stored.is_on_hold
+    winner = None
     verdict_by_time = dict[datetime, _Verdict]()
-    for index in best_index_by_time.values():
-        row = rows[index]
-        result = _merge(current, row, last_message_at or UNDATED, today, is_overtaken=is_overtaken) if current else row
-        if isinstance(result, str):
+    for row in rows:
+        result = _merge(current, row, last_message_at, today, is_overtaken=is_overtaken) if current else row
+        if isinstance(result, str):  # This is the reason for a rejection.
             verdict_by_time[row.as_of] = result
             continue
         is_unchanged = current is not None and _adds_nothing(result, current)
         verdict_by_time[row.as_of] = "unchanged" if is_unchanged else "stored"
         # A row on hold that another list repeats is written again, so that it is judged together with that list.
-        if not is_unchanged or (stored and stored.is_on_hold):
+        if not is_unchanged or is_on_hold:
             current = winner = result
-    verdicts: list[_Verdict] = []
-    for index, row in enumerate(rows):
-        best_index, verdict = best_index_by_time[row.as_of], verdict_by_time[row.as_of]
-        if _rank(row) < _rank(rows[best_index]):
-            verdict = "outranked"
-        verdicts.append("unchanged" if verdict == "stored" and index != best_index else verdict)
-    return winner, verdicts
+    return winner, verdict_by_time
+
+
+def _judge_rival(row: CredentialStatus, applied_row: CredentialStatus, applied_verdict: _Verdict) -> _Verdict:
+    """Return the verdict on a row that was not applied, because another one has the same time and at least its rank."""
+    if _rank(row) < _rank(applied_row):
+        return "outranked"
+    return "unchanged" if applied_verdict == "stored" else applied_verdict
 
 
 def _merge(

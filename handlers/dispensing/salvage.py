@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from itertools import chain, islice
 from typing import Final
 
+from messages.asap import positions
 from messages.asap.frame import Frame, open_frame
 from messages.asap.records import STATUSES
 from messages.asap.severities import CheckRules
@@ -20,6 +21,9 @@ from messages.files.text import convert_utf16_to_utf8
 from store.dispensing.failed_files import AwaitedRecord
 
 _ZERO_REPORT_PERIOD: Final = re.compile(r"#[0-9]{8}#-#([0-9]{8})#")
+_IS_MESSAGE: Final = 3
+"""The position of IS03, which has a zero report's period."""
+_TT_SEGMENT_COUNT: Final = 2
 _FIELDS_READ: Final = 9
 """DSP09 is the last field that is needed of any segment."""
 _NUMBER_CHARS_MAX: Final = 20
@@ -59,42 +63,67 @@ def salvage_file(body: bytes, rules: CheckRules, *, is_test: bool) -> SalvagedFi
     frame = _open(body, rules)
     if frame is None:
         return SalvagedFile(is_test=is_test)
-    pharmacies: dict[tuple[str, ...], SalvagedPharmacy] = {}
-    pharmacy = record = None
-    counts: Counter[str] = Counter()  # The segments by name.
-    readable_count = 0
-    stated_count = period_ends_on = patient_text = ""
-    is_zero_report = False
+    reader = _SegmentReader(frame.terminator)
     for text, fields in _read_segments(frame, rules):
-        name = fields[0]
-        counts[name] += 1
-        if name == "IS":
-            period = _ZERO_REPORT_PERIOD.match(fields[3])
-            period_ends_on = iso_date(period[1]) if period else ""
-        elif name == "PHA":
-            numbers = _read_numbers(fields)
-            pharmacy = pharmacies.setdefault(numbers, SalvagedPharmacy(numbers))
-        elif name == "PAT":
-            patient_text = text
-            is_zero_report = (fields[7].upper(), fields[8].upper()) == ("REPORT", "ZERO")
-        elif name == "DSP" and pharmacy:
-            record = _read_record(fields)
-            if is_zero_report and (last_day := period_ends_on or iso_date(fields[5])):
-                pharmacy.zero_days.append(last_day)
-                readable_count += 1
-            elif record:
-                pharmacy.records.append(record)
-                readable_count += 1
-                if record.status == "revise":
-                    pharmacy.revision_texts[record] = patient_text + frame.terminator + text
-        elif name in ("PRE", "CDI", "AIR") and pharmacy and record in pharmacy.revision_texts:
-            pharmacy.revision_texts[record] += frame.terminator + text
-        elif name == "TT":
-            stated_count = fields[2].lstrip("0")
-    # Each record has one DSP and one PRE segment, so it is counted even if one of the two is damaged.
-    are_all_readable = readable_count >= max(counts["DSP"], counts["PRE"], 1)
-    is_complete = are_all_readable and stated_count == str(counts.total())
-    return SalvagedFile(pharmacies=list(pharmacies.values()), is_test=is_test, is_complete=is_complete)
+        reader.read(text, fields)
+    return SalvagedFile(pharmacies=list(reader.pharmacies.values()), is_test=is_test, is_complete=reader.is_complete)
+
+
+class _SegmentReader:
+    """Collects a file's pharmacies and records. A segment belongs to the last pharmacy, patient and record before it."""
+
+    def __init__(self, terminator: str) -> None:
+        self.pharmacies: dict[tuple[str, ...], SalvagedPharmacy] = {}
+        self._terminator = terminator
+        self._segment_counts = Counter[str]()
+        self._readable_record_count = 0
+        self._stated_segment_count = ""
+        self._period_ends_on = ""
+        self._pharmacy: SalvagedPharmacy | None = None
+        self._patient_text = ""
+        self._is_zero_report = False
+        self._record: AwaitedRecord | None = None
+
+    @property
+    def is_complete(self) -> bool:
+        """Return whether every record was readable, and the file has as many segments as its trailer says."""
+        counts = self._segment_counts
+        # Each record has one DSP and one PRE segment, so it is counted even if one of the two is damaged.
+        are_all_readable = self._readable_record_count >= max(counts["DSP"], counts["PRE"], 1)
+        return are_all_readable and self._stated_segment_count == str(counts.total())
+
+    def read(self, text: str, fields: Sequence[str]) -> None:
+        """Take the next segment."""
+        name, *_ = fields
+        self._segment_counts[name] += 1
+        match name:
+            case "IS":
+                period = _ZERO_REPORT_PERIOD.match(fields[_IS_MESSAGE])
+                self._period_ends_on = iso_date(period[1]) if period else ""
+            case "PHA":
+                numbers = _read_numbers(fields)
+                self._pharmacy = self.pharmacies.setdefault(numbers, SalvagedPharmacy(numbers))
+            case "PAT":
+                self._patient_text = text
+                patient_name = (fields[positions.PAT_LAST_NAME].upper(), fields[positions.PAT_FIRST_NAME].upper())
+                self._is_zero_report = patient_name == ("REPORT", "ZERO")
+            case "DSP" if self._pharmacy:
+                self._read_dispensation(self._pharmacy, text, fields)
+            case "PRE" | "CDI" | "AIR" if self._pharmacy and self._record in self._pharmacy.revision_texts:
+                self._pharmacy.revision_texts[self._record] += self._terminator + text
+            case "TT":
+                self._stated_segment_count = fields[_TT_SEGMENT_COUNT].lstrip("0")
+
+    def _read_dispensation(self, pharmacy: SalvagedPharmacy, text: str, dsp: Sequence[str]) -> None:
+        record = self._record = _read_record(dsp)
+        if self._is_zero_report and (last_day := self._period_ends_on or iso_date(dsp[positions.DSP_DATE_FILLED])):
+            pharmacy.zero_days.append(last_day)
+            self._readable_record_count += 1
+        elif record:
+            pharmacy.records.append(record)
+            self._readable_record_count += 1
+            if record.status == "revise":
+                pharmacy.revision_texts[record] = self._patient_text + self._terminator + text
 
 
 def _open(body: bytes, rules: CheckRules) -> Frame | None:
@@ -118,13 +147,17 @@ def _read_segments(frame: Frame, rules: CheckRules) -> Iterator[tuple[str, list[
 
 
 def _read_numbers(pha: Sequence[str]) -> tuple[str, ...]:
-    """Return the DEA number (PHA03), the NPI (PHA01) and the NCPDP pharmacy number (PHA02)."""
-    return tuple(number[:_NUMBER_CHARS_MAX] for number in (pha[3].upper(), pha[1], pha[2]))
+    """Return the DEA number, the NPI and the NCPDP number."""
+    return tuple(
+        number[:_NUMBER_CHARS_MAX]
+        for number in (pha[positions.PHA_DEA].upper(), pha[positions.PHA_NPI], pha[positions.PHA_NCPDP])
+    )
 
 
 def _read_record(dsp: Sequence[str]) -> AwaitedRecord | None:
-    prescription_number = dsp[2]
-    filled_on = iso_date(dsp[5])
+    prescription_number = dsp[positions.DSP_PRESCRIPTION_NUMBER]
+    filled_on = iso_date(dsp[positions.DSP_DATE_FILLED])
     if filled_on and prescription_number.isprintable() and 0 < len(prescription_number) <= IDENTIFIER_CHARS_MAX:
-        return AwaitedRecord(prescription_number, filled_on, STATUSES.get(dsp[1], "new"), canonical_quantity(dsp[9]))
+        status = STATUSES.get(dsp[positions.DSP_STATUS], "new")
+        return AwaitedRecord(prescription_number, filled_on, status, canonical_quantity(dsp[positions.DSP_QUANTITY]))
     return None

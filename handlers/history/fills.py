@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import date
 from functools import lru_cache
 from types import MappingProxyType
-from typing import Final, get_args
+from typing import Final, NamedTuple, get_args
 
 from handlers.drugs.doses import UNIT_NAMES, daily_amounts, get_quantity_unit
 from handlers.history.indicators import rounded_mme
@@ -42,6 +42,21 @@ _PRESCRIPTION_ORIGIN: Final = "DSP12"
 _DATE_SOLD: Final = "DSP17"
 
 
+class _ClinicalDetails(NamedTuple):
+    """What only a clinical reader sees of a fill."""
+
+    mme_per_day: float | None = None
+    buprenorphine_mg_per_day: float | None = None
+    daily_doses: tuple[DailyDose, ...] | None = None
+    days_early: int | None = None
+    """What was left of the previous supply."""
+    days_saved: int | None = None
+    """What was left of all earlier supplies."""
+
+
+_NO_CLINICAL_DETAILS: Final = _ClinicalDetails()
+
+
 def build_fill_line(
     line_number: int,
     fill: Dispensed,
@@ -74,17 +89,8 @@ def build_fill_line(
     # Only a fill that is identified by a National Drug Code (NDC) has a single product. Compounds and cannabis have none.
     product = fill.drugs[0] if fill.drugs and supply.kind == "ndc" else None
 
-    buprenorphine_mg_per_day = None
-    mme_per_day = None
-    daily_doses = None
-    if is_clinical:
-        if supply.dose:
-            buprenorphine_mg_per_day = supply.dose.buprenorphine_mg
-        mme_per_day = rounded_mme(supply)
-        if mme_per_day is not None and is_for_animal(fill):  # The MME conversion factors apply only to people.
-            mme_per_day = None
-        if product:
-            daily_doses = _calculate_daily_doses(product, record.quantity, unit_code, record.days_supply)
+    unit = UNIT_NAMES.get(unit_code) or (get_quantity_unit(product) if product else "")
+    clinical = _describe_dose(fill, product, unit_code) if is_clinical else _NO_CLINICAL_DETAILS
 
     return Fill(
         no=line_number,
@@ -101,7 +107,7 @@ def build_fill_line(
         refills_authorized=int(refills) if refills.isdecimal() else None,
         partial_fill=record.partial_fill,
         quantity=record.quantity,
-        unit=UNIT_NAMES.get(unit_code) or (get_quantity_unit(product) if product else ""),
+        unit=unit,
         days_supply=record.days_supply,
         payment=PAYMENTS.get(fill.row["payment_type"], "Other"),
         marks=_collect_flags(fill),
@@ -110,15 +116,15 @@ def build_fill_line(
         form=dosage_form,
         schedule=_find_strictest_schedule(fill),
         ndc=fill.row["product_id"],
-        drug_class=next((drug_class for drug_class in _DRUG_CLASSES if supply.holds(drug_class)), "other"),
-        mme_per_day=mme_per_day,
-        mg_per_day=None if buprenorphine_mg_per_day is None else round(float(buprenorphine_mg_per_day), 2),
+        drug_class=_find_drug_class(fill),
+        mme_per_day=clinical.mme_per_day,
+        mg_per_day=clinical.buprenorphine_mg_per_day,
         # This is the code for how the prescription reached the pharmacy, such as in writing or electronically.
         origin=read_field(_PRESCRIPTION_ORIGIN),
         route=product.route if product else "",
-        days_early=supply.days_early if is_clinical else None,  # What was left of the previous supply.
-        days_saved=supply.days_saved if is_clinical else None,  # What was left of all earlier supplies.
-        daily_doses=daily_doses,
+        days_early=clinical.days_early,
+        days_saved=clinical.days_saved,
+        daily_doses=clinical.daily_doses,
         # A device is a diabetes supply.
         is_device=supply.is_device or None,
         same_as=numbers.get(supply.same_as) if supply.same_as else None,  # The line that may be the same fill.
@@ -126,6 +132,26 @@ def build_fill_line(
         is_sedative=any(drug.is_sedative for drug in fill.drugs),
         is_unknown=supply.is_unknown,  # The drug, or an ingredient of it, is not in the drug table.
     )
+
+
+def _describe_dose(fill: Dispensed, product: Drug | None, unit_code: str) -> _ClinicalDetails:
+    record, supply = fill.record, fill.supply
+    mme_per_day = rounded_mme(supply)
+    if mme_per_day is not None and is_for_animal(fill):  # The MME conversion factors apply only to people.
+        mme_per_day = None
+    buprenorphine_mg = supply.dose.buprenorphine_mg if supply.dose else None
+    daily_doses = _calculate_daily_doses(product, record.quantity, unit_code, record.days_supply) if product else None
+    return _ClinicalDetails(
+        mme_per_day=mme_per_day,
+        buprenorphine_mg_per_day=None if buprenorphine_mg is None else round(float(buprenorphine_mg), 2),
+        daily_doses=daily_doses,
+        days_early=supply.days_early,
+        days_saved=supply.days_saved,
+    )
+
+
+def _find_drug_class(fill: Dispensed) -> Class:
+    return next((drug_class for drug_class in _DRUG_CLASSES if fill.supply.holds(drug_class)), "other")
 
 
 @lru_cache(maxsize=4096)  # Refills repeat their dose.

@@ -14,6 +14,7 @@ from handlers.patients.namesakes import middle_words, read_animal_name
 from handlers.patients.originals import Original
 from handlers.program.policy import Policy
 from messages.history_report import Identity, Pharmacy, Prescriber, ReportedPatient, Similar
+from messages.values.ages import compute_age
 from messages.values.identifiers import NCPDP_LENGTH
 from store.contract import Transaction
 from store.dispensing import dispensers, number_holders, registrants
@@ -104,9 +105,7 @@ def reported_patient(
     row = newest.row
     read_field = newest.original
     born_on = date.fromisoformat(row["patient_born_on"])
-    age = today.year - born_on.year
-    if (today.month, today.day) < (born_on.month, born_on.day):
-        age -= 1
+    age = compute_age(born_on, today)
     middle_name = _clean_middle_name(read_field(_PATIENT_MIDDLE_NAME))
     if not middle_name:
         middle_name = _find_first_nonempty(identity.middle_name for identity in identities)

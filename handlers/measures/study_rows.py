@@ -21,6 +21,7 @@ from handlers.program.policy import Policy
 from handlers.reviews.supply import Supply, daily_mme, parse_day, read_reported_schedules
 from messages.asap.values import canonical_quantity
 from messages.files.formulas import escape_formula
+from messages.values.ages import compute_age
 from messages.values.identifiers import is_digits
 from store.dispensing.drugs import Drug, DrugLookup
 from store.measures.reading import QuarterRecord
@@ -98,8 +99,7 @@ def _compute_age(born_text: str, day: date) -> str:
     born_on = parse_day(born_text)
     if born_on is None:
         return ""
-    is_before_birthday = (day.month, day.day) < (born_on.month, born_on.day)
-    age = day.year - born_on.year - is_before_birthday
+    age = compute_age(born_on, day)
     return str(min(age, _AGE_MAX)) if age in _PLAUSIBLE_AGES else ""
 
 

@@ -39,50 +39,58 @@ class Hints:
 
         ``people`` are patient IDs. Pass their birth dates to include their records that are not indexed yet.
         """
-        candidates = self._candidates
-        await candidates.unread.read(born_on)  # This loads the records that are not indexed yet.
-        await candidates.read(patient_id[:KEY_DIGITS] for patient_id in people)
-        own_entries = select_patient_records(people, [*candidates.known.values()])
+        own_entries = await self._load_own_records(people, born_on)
         if not own_entries:
             return []
-        own_fill_keys = {entry.record for entry in own_entries}
-        own_patients = [
-            patient
-            for patient in candidates.known.values()
-            if any(entry.record in own_fill_keys for entry in patient.entries)
-        ]
-        # These are the other patients in these patients' open proposals. They are listed even without any likeness.
-        proposed_ids = await proposals.find_match_partners(
-            candidates.tx, {patient.decided_id for patient in own_patients}
-        )
-        await candidates.read(patient_id[:KEY_DIGITS] for patient_id in proposed_ids)
+        own_patients = self._find_patients_with(own_entries)
+        proposed_ids = await self._load_proposed_partners(own_patients)
         if any(entry.traits.animal is not None for entry in own_entries):
             return await self._find_similar_animals(own_entries)
 
         own_variants = collect_name_variants(own_entries)
+        matches = []
+        for patient, entries in await self._load_other_people(own_entries, own_variants):
+            entry_by_variant = {entry.form: entry for entry in select_distinct_records(entries)}
+            verdict = compare_patients(own_variants, entry_by_variant, self._candidates.counts)
+            # A patient in an open proposal is listed even without any likeness.
+            if verdict.likeness != "none" or patient.decided_id in proposed_ids:
+                likeness = await self._decide_likeness(verdict, patient, own_patients)
+                matches.append(_build_hint(patient, entry_by_variant, verdict, likeness))
+        return sorted(matches, key=lambda match: (match.likeness == "weak", -match.points, match.patient_id))
+
+    async def _load_own_records(self, people: Collection[str], born_on: Iterable[str]) -> Sequence[ParsedRecord]:
+        candidates = self._candidates
+        await candidates.unread.read(born_on)  # This loads the records that are not indexed yet.
+        await candidates.read(patient_id[:KEY_DIGITS] for patient_id in people)
+        return select_patient_records(people, [*candidates.known.values()])
+
+    def _find_patients_with(self, entries: Sequence[ParsedRecord]) -> list[LoadedPatient]:
+        """Return the loaded patients who have any of these records."""
+        fill_keys = {entry.record for entry in entries}
+        loaded = self._candidates.known.values()
+        return [patient for patient in loaded if any(entry.record in fill_keys for entry in patient.entries)]
+
+    async def _load_proposed_partners(self, patients: Sequence[LoadedPatient]) -> Collection[str]:
+        """Load the other patients in these patients' open proposals, and return their IDs."""
+        decided_ids = {patient.decided_id for patient in patients}
+        partner_ids = await proposals.find_match_partners(self._candidates.tx, decided_ids)
+        await self._candidates.read(patient_id[:KEY_DIGITS] for patient_id in partner_ids)
+        return partner_ids
+
+    async def _load_other_people(
+        self, own_entries: Sequence[ParsedRecord], own_variants: Collection[NameVariant]
+    ) -> Sequence[tuple[LoadedPatient, Sequence[ParsedRecord]]]:
+        """Return everyone who is worth a comparison, each with their records."""
+        candidates = self._candidates
         await self._load_similar_people(own_entries, own_variants)
         await self._load_people_with_other_birth_dates(own_entries)
-        others = self._list_other_people(own_fill_keys)
+        others = self._list_other_people({entry.record for entry in own_entries})
         if others:
+            # Rare names and addresses weigh more in a comparison, so their frequencies go into the cache too.
             other_entries = [entry for _, entries in others for entry in entries]
-            # This loads how common these names and addresses are, because rare ones weigh more in a comparison. The
-            # numbers are added to ``candidates.counts``.
-            await load_value_frequencies(
-                candidates.tx, collect_name_variants([*own_entries, *other_entries]), candidates.counts
-            )
-
-        matches = []
-        for patient, entries in others:
-            entry_by_variant = {entry.form: entry for entry in select_distinct_records(entries)}
-            verdict = compare_patients(own_variants, entry_by_variant, candidates.counts)
-            if verdict.likeness != "none" or patient.decided_id in proposed_ids:
-                # The verdict is about the best pair of name variants. Its ``bits`` are the score, which a match calls ``points``.
-                _own_variant, best_variant = verdict.forms
-                entry = entry_by_variant[best_variant]
-                match = build_match(patient, read_identity(entry.row, entry.key), verdict.bits, is_exact=False)
-                likeness = await self._decide_likeness(verdict, patient, own_patients)
-                matches.append(replace(match, likeness=likeness, verdict=verdict))
-        return sorted(matches, key=lambda match: (match.likeness == "weak", -match.points, match.patient_id))
+            variants = collect_name_variants([*own_entries, *other_entries])
+            await load_value_frequencies(candidates.tx, variants, candidates.counts)
+        return others
 
     def _list_other_people(self, own_fill_keys: Set[RecordKey]) -> list[tuple[LoadedPatient, list[ParsedRecord]]]:
         """Return each loaded person who has records other than these fills, with those records."""
@@ -220,6 +228,19 @@ class Hints:
         patient_keys = [blocking_key.holder for blocking_key in stored]
         unindexed_entries = select_distinct_records(parse_records(self._candidates.unread.rows))
         return patient_keys + [entry.key for entry in unindexed_entries if own_hashes & hash_blocking_keys(entry)]
+
+
+def _build_hint(
+    patient: LoadedPatient,
+    entry_by_variant: Mapping[NameVariant, ParsedRecord],
+    verdict: ComparisonResult,
+    likeness: Likeness,
+) -> Match:
+    """Return the match that shows a patient under the name variant that fits best."""
+    _own_variant, best_variant = verdict.forms
+    entry = entry_by_variant[best_variant]
+    match = build_match(patient, read_identity(entry.row, entry.key), verdict.bits, is_exact=False)
+    return replace(match, likeness=likeness, verdict=verdict)
 
 
 def _are_clearly_separated(verdict: ComparisonResult, person: LoadedPatient, other: LoadedPatient) -> bool:

@@ -124,36 +124,51 @@ async def place_version(
     The result lets the sender get the same counts as without the delay. With ``only_if_active``, the version is not stored
     unless the record was active just before it.
     """
-    rows = await tx.rows("dispensations.said", **identity)  # The current version comes first, and then the history.
-    stored_versions = [_read_version(row, late_version.content) for row in rows]
-    current = stored_versions[0]
-    # A record is confirmed when a later message repeats it as new. The time is empty if none has.
-    confirmed_at = rows[0]["confirmed_at"]
-    confirmed_seq = rows[0]["confirmed_seq"]
+    history = await _load_history(tx, identity, late_version.content)
     # A repetition is not in the history yet. It needs its own version now, because the late one may fall before it.
-    new_versions = (
-        [Version("new", said_at=confirmed_at, seq=confirmed_seq, content=current.content)] if confirmed_at else []
-    )
-    new_versions.append(late_version)
-
-    versions = [*stored_versions, *new_versions]
+    new_versions = [*history.list_repetitions(), late_version]
+    versions = [history.current, *history.earlier, *new_versions]
     message_order = await MessageOrder.among(tx, {version.seq for version in versions})  # Loads when each was received.
     was_active, state = _replay(_sort_versions(versions, message_order), late_version)
     assert state.version is not None
     if only_if_active and not was_active:
         return VersionResult(was_active=False, is_outdated=state.is_active and state.version is not late_version)
 
-    is_current_replaced = state.version is not current
+    is_current_replaced = state.version is not history.current
     if is_current_replaced:  # Copy it into the history first, because row numbers order the versions from one file.
         await tx.run("dispensations.keep", **identity, by_seq=by_seq, superseded_at=format_db_timestamp(now))
     for version in new_versions:
         await store_version(tx, identity, version, now=now, by_seq=by_seq)
-    if is_current_replaced or state.confirmed != (confirmed_at, confirmed_seq):
+    if is_current_replaced or state.confirmed != history.confirmed:
         await update_record(tx, identity, state)
 
     is_other_message_in_effect = state.version.seq != late_version.seq
     agrees_on_void = late_version.status == "void" and not state.is_active
     return VersionResult(was_active, is_outdated=is_other_message_in_effect and not agrees_on_void)
+
+
+@dataclass(frozen=True, slots=True)
+class _History:
+    """The stored versions of one record."""
+
+    current: Version
+    earlier: Sequence[Version]
+    confirmed: MessageStamp
+    """The last message that repeated the current version as a new record. Its time is empty if none has."""
+
+    def list_repetitions(self) -> list[Version]:
+        """Return that repetition as a version, if there is one."""
+        said_at, seq = self.confirmed
+        return [Version("new", said_at=said_at, seq=seq, content=self.current.content)] if said_at else []
+
+
+async def _load_history(tx: Transaction, identity: Mapping[str, Value], columns: Mapping[str, Value]) -> _History:
+    current_row, *earlier_rows = await tx.rows("dispensations.said", **identity)
+    return _History(
+        current=_read_version(current_row, columns),
+        earlier=[_read_version(row, columns) for row in earlier_rows],
+        confirmed=MessageStamp(current_row["confirmed_at"], current_row["confirmed_seq"]),
+    )
 
 
 async def update_record(tx: Transaction, identity: Mapping[str, Value], state: RecordState) -> None:

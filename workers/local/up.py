@@ -94,44 +94,45 @@ async def up(settings: Settings, say: Say, *, no_samples: bool = False, quiet: b
     """
     is_private = not settings.amqp_url.get_secret_value()
     async with prepare_site(settings, say) as base_site, AsyncExitStack() as port_reservations:
-        api_address = base_site.entrance_listen or "127.0.0.1:8485"
-        # Each ``with_...`` function returns a copy of the settings that is completed for one component.
-        site = with_sftp(base_site.model_copy(update={"entrance_listen": api_address}), is_private=is_private)
-        site = with_portal(site, is_private=is_private, port_reservations=port_reservations)
-        site = _with_automatic_merges(site)
-        # The programme has the state program's rules and the vault, which holds the private keys.
+        site = _complete_settings(base_site, is_private=is_private, port_reservations=port_reservations)
         programme = factory.build_programme(site)
-        sealing_key = programme.vault.sealing_key
-        public_key = (sealing_key.key_id, base64.b64encode(sealing_key.public_key).decode())
-        if is_private and site.transport == "folder":
-            # Emails only go to a folder. This default gives a file its status report before any pharmacy is registered.
-            # ``submitters`` maps broker users to the address that gets their status reports, and "*" matches any user.
-            site = site.model_copy(update={"submitters": {"*": "pharmacy@example.org"} | site.submitters})
-
         samples = await _prepare_samples(site, programme, say, is_private=is_private, no_samples=no_samples)
-        # ``site.programme`` is the settings of the program's rules. A site with sample users relaxes the one about registered
-        # pharmacies.
         if samples.logins:
             site = site.model_copy(update={"programme": allow_unregistered_pharmacies(site.programme)})
-        portal_amqp_url = site.amqp_url
-        if is_private and site.portal_listen:
-            portal_amqp_url = await add_portal_user(site)
-
-        # This context manager keeps a file with the addresses and logins for clients while the site runs.
-        client_file = write_site_file(
-            site,
-            public_key,
-            portal_login=portal_amqp_url,
-            logins=samples.logins,
-            has_test_account=samples.has_test_account,
-        )
-        with client_file if is_private else nullcontext() as file:
-            await _print_addresses(site, public_key, file, say, has_test_account=samples.has_test_account)
-            portal_settings = site.model_copy(update={"amqp_url": portal_amqp_url})
-            portal_server = serving_portal(portal_settings) if site.portal_listen else nullcontext()
-            async with portal_server, serve_sftp_if_configured(site, say):
-                await _run_roles(site, say, samples.logins, needs_fills=samples.needs_fills, quiet=quiet)
+        async with _serve_beside_roles(site, programme, samples, say, is_private=is_private):
+            await _run_roles(site, say, samples.logins, needs_fills=samples.needs_fills, quiet=quiet)
         say("Stopping after the messages in progress are finished.")
+
+
+def _complete_settings(settings: Settings, *, is_private: bool, port_reservations: AsyncExitStack) -> Settings:
+    """Return the settings with the addresses and defaults of a site that runs on one machine."""
+    site = settings.model_copy(update={"entrance_listen": settings.entrance_listen or "127.0.0.1:8485"})
+    site = with_sftp(site, is_private=is_private)
+    site = with_portal(site, is_private=is_private, port_reservations=port_reservations)
+    site = _with_automatic_merges(site)
+    if is_private and site.transport == "folder":
+        # Any sender's file gets a status report, even before a pharmacy is registered. It only goes to the mail folder.
+        site = site.model_copy(update={"submitters": {"*": "pharmacy@example.org"} | site.submitters})
+    return site
+
+
+@asynccontextmanager
+async def _serve_beside_roles(
+    site: Settings, programme: Programme, samples: _Samples, say: Say, *, is_private: bool
+) -> AsyncIterator[None]:
+    """Say where everything is. While the block runs, serve the portal and SFTP, and keep a private site's file for clients."""
+    sealing_key = programme.vault.sealing_key
+    public_key = (sealing_key.key_id, base64.b64encode(sealing_key.public_key).decode())
+    portal_amqp_url = await add_portal_user(site) if is_private and site.portal_listen else site.amqp_url
+    client_file = write_site_file(
+        site, public_key, portal_login=portal_amqp_url, logins=samples.logins, has_test_account=samples.has_test_account
+    )
+    with client_file if is_private else nullcontext() as file:
+        await _print_addresses(site, public_key, file, say, has_test_account=samples.has_test_account)
+        portal_settings = site.model_copy(update={"amqp_url": portal_amqp_url})
+        portal_server = serving_portal(portal_settings) if site.portal_listen else nullcontext()
+        async with portal_server, serve_sftp_if_configured(site, say):
+            yield
 
 
 def _with_automatic_merges(site: Settings) -> Settings:

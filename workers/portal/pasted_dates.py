@@ -8,6 +8,7 @@ from contextlib import suppress
 from datetime import date
 from typing import Final
 
+from messages.values.ages import compute_age
 from workers.portal.fields import Mistake
 from workers.portal.text_input import parse_date_parts
 
@@ -106,11 +107,6 @@ def check_birth_date(born_on: date, today: date) -> None:
         raise Mistake("The date of birth must be in the past.")
     if born_on.year < today.year - _AGE_MAX_YEARS:
         raise Mistake(f"The date of birth is more than {_AGE_MAX_YEARS} years ago.")
-
-
-def compute_age(born_on: date, today: date) -> int:
-    """Return an age in full years."""
-    return today.year - born_on.year - ((today.month, today.day) < (born_on.month, born_on.day))
 
 
 def is_day_first(texts: Iterable[str]) -> bool:

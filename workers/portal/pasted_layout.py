@@ -190,25 +190,35 @@ def _read_known_header(section: _Section) -> Columns | None:
 
 
 def _read_section(section: _Section, columns: Columns, today: date) -> list[Entry]:
-    has_aligned_header = section.header is not None and len(section.header.cells) > max(*columns.names, columns.born)
-    width = len(section.header.cells) if section.header and has_aligned_header else section.usual_width
-    regular = [line for line in section.dated if len(line.cells) == width] or section.dated
-    date_count = max((len(line.dates) for line in regular), default=0)
+    width, date_count = _measure_regular_line(section, columns)
     entries = []
     for pasted in section.lines:
         if _is_plain_under_header(section, pasted, columns) and (entry := _read_plain_line(pasted.split_further())):
             entries.append(replace(entry, is_last_first=columns.is_last_first) if len(entry.names) == 1 else entry)
             continue
         line = _join_unquoted_name(pasted, columns)
-        has_second_patient = _may_have_second_patient(line, columns, section.header, today)
         if len(pasted.cells) != width and line.dates and _may_be_shifted(line, columns, date_count, today):
-            entries.append(Entry(line, problem=_SHIFTED, has_second_patient=has_second_patient))
-            continue
-        names = tuple(line.get_cell(position) for position in columns.names)
-        provider = _read_provider(line, columns, width)
-        entry = Entry(line, names, line.get_cell(columns.born), columns.is_last_first, provider)
+            entry = Entry(line, problem=_SHIFTED)
+        else:
+            entry = _read_columns(line, columns, width)
+        has_second_patient = _may_have_second_patient(line, columns, section.header, today)
         entries.append(replace(entry, has_second_patient=has_second_patient))
     return entries
+
+
+def _measure_regular_line(section: _Section, columns: Columns) -> tuple[int, int]:
+    """Return how many cells a regular line of the section has, and how many dates at most."""
+    header = section.header
+    last_position = max(*columns.names, columns.born)
+    width = len(header.cells) if header and len(header.cells) > last_position else section.usual_width
+    regular_lines = [line for line in section.dated if len(line.cells) == width] or section.dated
+    return width, max((len(line.dates) for line in regular_lines), default=0)
+
+
+def _read_columns(line: Line, columns: Columns, width: int) -> Entry:
+    names = tuple(line.get_cell(position) for position in columns.names)
+    provider = _read_provider(line, columns, width)
+    return Entry(line, names, line.get_cell(columns.born), columns.is_last_first, provider)
 
 
 def _may_have_second_patient(line: Line, columns: Columns, header: Line | None, today: date) -> bool:
@@ -291,20 +301,36 @@ def _read_plain_list(lines: Sequence[Line], today: date) -> list[Entry] | None:
 
 def _read_plain_line(line: Line) -> Entry | None:
     """Return the entry of a line that is one name and one date. Numbers beside them need a sign that it is a birth date."""
-    cells = [rest for cell in line.cells if (rest := PHONE.sub("", cell).strip())]
-    if re.fullmatch(r"\d{1,3}[.)]?", cells[0] if cells else ""):  # This is a row number.
-        del cells[0]
+    cells = _drop_phones_and_row_number(line.cells)
     dates = find_dates(*cells)
     if len(dates) != 1 or dates[0].isdecimal():  # Eight digits could also be a record number.
         return None
+    (born,) = dates
     if _is_marked_as_birth_date(line):
-        cells = [cell for cell in cells if cell == dates[0] or not re.match(r"\d|mrn\b", cell, re.IGNORECASE)]
-    elif has_other_words(line.text) or any(re.search(r"^\d+ | \d+$", cell) for cell in cells if cell != dates[0]):
+        cells = [cell for cell in cells if cell == born or not _is_record_number(cell)]
+    elif has_other_words(line.text) or _has_number_beside_name(cells, born):
         return None
-    if dates[0] not in (cells[0], cells[-1]):
+    is_date_at_an_end = born in (cells[0], cells[-1])
+    if not is_date_at_an_end:
         return None
-    names = _select_plain_name([cell for cell in cells if cell != dates[0]])
-    return Entry(line, names, dates[0], is_last_first=len(names) == 2) if names else None
+    names = _select_plain_name([cell for cell in cells if cell != born])
+    return Entry(line, names, born, is_last_first=len(names) == 2) if names else None
+
+
+def _drop_phones_and_row_number(cells: Sequence[str]) -> list[str]:
+    remaining = [rest for cell in cells if (rest := PHONE.sub("", cell).strip())]
+    has_row_number = remaining and re.fullmatch(r"\d{1,3}[.)]?", remaining[0])
+    return remaining[1:] if has_row_number else remaining
+
+
+def _is_record_number(cell: str) -> bool:
+    """Return whether a cell begins with a digit or with "MRN", which stands for medical record number."""
+    return bool(re.match(r"\d|mrn\b", cell, re.IGNORECASE))
+
+
+def _has_number_beside_name(cells: Sequence[str], born: str) -> bool:
+    """Return whether a cell other than the date begins or ends with a number, as "Room 12" does."""
+    return any(re.search(r"^\d+ | \d+$", cell) for cell in cells if cell != born)
 
 
 def _select_plain_name(cells: Sequence[str]) -> tuple[str, ...]:
@@ -327,16 +353,33 @@ def _is_marked_as_birth_date(line: Line) -> bool:
 def _may_be_two_things(entries: Sequence[Entry]) -> bool:
     """Return whether the two parts of the names may be a full name and something else, such as a town or a provider."""
     pairs = [parts for entry in entries if len(parts := ",".join(entry.names).split(",")) == 2]
-    lefts, rights = [left for left, _ in pairs], [right.strip() for _, right in pairs]
-    full_lefts, full_rights = sum(map(may_be_full_name, lefts)), sum(map(may_be_full_name, rights))
-    # "Rivera Soto, Ana" and "Smith, Mary Ann" are usual. In two cells of a spreadsheet, such words may be a full name.
-    in_two_cells = [
-        entry for entry in entries if len(entry.names) == 2 and ", ".join(entry.names) not in entry.line.text
-    ]
-    full_in_two_cells = sum(any(map(may_be_full_name, entry.names)) for entry in in_two_cells)
-    if full_in_two_cells and (2 * full_in_two_cells > len(in_two_cells) or len(pairs) < len(entries)):
+    if _has_full_names_in_own_cell(entries, are_all_pairs=len(pairs) == len(entries)):
         return True
-    if len(pairs) < 2:
-        return bool(full_lefts and full_rights)
-    is_left_repeated, is_right_repeated = (2 * len(set(parts)) <= len(pairs) for parts in (lefts, rights))
-    return 2 * full_lefts > len(pairs) or is_right_repeated or (is_left_repeated and full_rights == len(pairs))
+    return _are_unlike_last_and_first([left for left, _ in pairs], [right.strip() for _, right in pairs])
+
+
+def _has_full_names_in_own_cell(entries: Sequence[Entry], *, are_all_pairs: bool) -> bool:
+    """Return whether one of two spreadsheet cells may have a full name, in most lines or in a list that mixes forms.
+
+    After a comma, two words prove nothing, because "Rivera Soto, Ana" and "Smith, Mary Ann" are usual.
+    """
+    with_two_names = [entry for entry in entries if len(entry.names) == 2]
+    in_two_cells = [entry for entry in with_two_names if ", ".join(entry.names) not in entry.line.text]
+    full_name_count = sum(any(map(may_be_full_name, entry.names)) for entry in in_two_cells)
+    if not full_name_count:
+        return False
+    return 2 * full_name_count > len(in_two_cells) or not are_all_pairs
+
+
+def _are_unlike_last_and_first(lefts: Sequence[str], rights: Sequence[str]) -> bool:
+    """Return whether the left and right parts of a list's names look unlike last and first names."""
+    count = len(lefts)
+    full_left_count = sum(map(may_be_full_name, lefts))
+    full_right_count = sum(map(may_be_full_name, rights))
+    if count < 2:
+        return bool(full_left_count and full_right_count)
+    are_lefts_full_names = 2 * full_left_count > count
+    # A town or a provider repeats, and so does a family's last name. A first name seldom does.
+    do_rights_repeat = 2 * len(set(rights)) <= count
+    do_lefts_repeat = 2 * len(set(lefts)) <= count
+    return are_lefts_full_names or do_rights_repeat or (do_lefts_repeat and full_right_count == count)

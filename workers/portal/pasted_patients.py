@@ -10,6 +10,7 @@ from typing import Final
 from pydantic import BaseModel, ValidationError
 
 from messages.history import Criteria, OtherName
+from messages.values.ages import compute_age
 from workers.portal import pasted_dates
 from workers.portal.fields import Mistake
 from workers.portal.pasted_headers import Columns
@@ -158,7 +159,7 @@ def _check_date(entry: Entry, born_on: date, today: date, *, is_day_first: bool)
     beside_patient = map(pasted_dates.AGE.search, (*entry.names, entry.born))
     in_own_cell = map(pasted_dates.AGE.match, entry.line.cells)
     for age in filter(None, (*beside_patient, *in_own_cell)):
-        if abs(int(age[1]) - pasted_dates.compute_age(born_on, today)) > 1:
+        if abs(int(age[1]) - compute_age(born_on, today)) > 1:
             raise Mistake("The date does not fit the patient's age, so it may not be the date of birth.")
 
 

@@ -25,24 +25,42 @@ _TITLED_NAME: Final = re.compile(
 def apply_headings(lines: Sequence[Line], today: date) -> list[Line]:
     """Return the lines, each with the provider of the heading above it, such as "Provider: Dana Maple"."""
     providers = [_read_heading(line, today) for line in lines]
-    headings = [line.number for line, provider in zip(lines, providers, strict=True) if provider]
-    rows = [line.number for line in lines if line.dates and line.number not in headings]
-    if not headings or not rows or (rows[0] < headings[0] and rows[-1] < headings[-1]):
-        return list(lines)  # A provider who follows each patient is no heading for the next one.
+    if not _are_headings_above_rows(lines, providers):
+        return list(lines)
     marked = []
-    current = ""
+    heading = ""
     has_rows = False
     for line, provider in zip(lines, providers, strict=True):
         if provider:
-            current, has_rows = provider, False
+            heading, has_rows = provider, False
         elif line.dates:
             has_rows = True
-        elif current and has_rows and not is_header(line) and not line.text.strip()[:1].isdigit():
-            current = f"{UNNAMED_BELOW}line {line.number}"  # This may be a heading in another form.
-        is_only_heading = provider and not line.dates and line.text.count(":") == 1
-        if not is_only_heading:
-            marked.append(replace(line, heading=current))
+        elif heading and has_rows and _may_be_unknown_heading(line):
+            heading = f"{UNNAMED_BELOW}line {line.number}"
+        if not (provider and _has_only_heading(line)):
+            marked.append(replace(line, heading=heading))
     return marked
+
+
+def _are_headings_above_rows(lines: Sequence[Line], providers: Sequence[str]) -> bool:
+    """Return whether the lines that name a provider are headings. A provider who follows each patient is none."""
+    headings = [line.number for line, provider in zip(lines, providers, strict=True) if provider]
+    rows = [line.number for line in lines if line.dates and line.number not in headings]
+    if not headings or not rows:
+        return False
+    do_providers_follow = rows[0] < headings[0] and rows[-1] < headings[-1]
+    return not do_providers_follow
+
+
+def _may_be_unknown_heading(line: Line) -> bool:
+    """Return whether a line without a date may announce a provider in a form that is not recognized."""
+    begins_with_digit = line.text.strip()[:1].isdigit()
+    return not is_header(line) and not begins_with_digit
+
+
+def _has_only_heading(line: Line) -> bool:
+    """Return whether a heading's line is only a label and a name, so that it cannot also have a patient."""
+    return not line.dates and line.text.count(":") == 1
 
 
 def name_groups(cells: Sequence[tuple[Line, str | None]]) -> list[str | None]:

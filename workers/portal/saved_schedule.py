@@ -11,7 +11,7 @@ from typing import Final, Literal
 
 from pydantic import BaseModel, Field, ValidationError
 
-from workers.portal.pasted_dates import compute_age
+from messages.values.ages import compute_age
 from workers.portal.pasted_headers import Columns
 from workers.portal.pasted_patients import PastedRow
 from workers.portal.request_context import RequestContext

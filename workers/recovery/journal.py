@@ -13,13 +13,14 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from itertools import groupby
-from typing import Final
+from typing import Any, Final
 
 import aio_pika
 import structlog
 from aio_pika.exceptions import PublishError
 
 from handlers.operations.operator_alerts import sanitize_kind
+from messages.codec import Limits
 from messages.envelope import Envelope, Key
 from messages.errors import Misconfigured, Transient
 from messages.message import has_encrypted_reply
@@ -364,19 +365,8 @@ async def _read(
 ) -> bool:
     """Pass the journal to ``handle`` in batches, up to its current end. Return False if there is no journal."""
     end_id = f"{machine} {processor.clock().isoformat()}"
-    async with (
-        connected(amqp_url, timeout_seconds=10.0) as connection,
-        connection.channel(on_return_raises=True) as channel,
-    ):
-        end_marker = aio_pika.Message(
-            b"", type=END_MARKER_TYPE, message_id=end_id, delivery_mode=aio_pika.DeliveryMode.PERSISTENT
-        )
-        try:
-            # ``JOURNAL`` is the name of the stream. The message is returned as unroutable if the stream does not exist.
-            await channel.default_exchange.publish(end_marker, JOURNAL)
-        except PublishError:
-            await confirm_no_journal(channel)
-            return False
+    if not await _mark_end(amqp_url, end_id):
+        return False
     consumer_arguments: dict[str, datetime | str | int] = {"x-stream-offset": since or "first"}
 
     async def handle_to_end(batch: Sequence[Delivered]) -> None:
@@ -386,22 +376,44 @@ async def _read(
         if any(_is_internal(delivery) and delivery.properties.get("message_id") == end_id for delivery in batch):
             consumer.stop()
 
-    settings = ConsumerSettings(
-        JOURNAL,
-        arguments=consumer_arguments,
-        # RabbitMQ counts no consumers of a stream, so the periodic check that it still knows this one is put off for a day.
-        watch_seconds=86_400,
-        # This many connections may fail in a row. Each may reach another node, and only one with a replica can deliver.
-        refusals_max=15,
-        # A change record has a header and encryption overhead on top of its rows.
-        body_bytes_max=lambda properties, routing_key: (
-            2 * ROWS_BYTES_MAX
-            if routing_key == JOURNAL
-            else processor.limits.body_bytes_max(get_kind(properties, routing_key))
-        ),
-    )
+    settings = _build_reader_settings(consumer_arguments, processor.limits)
     # If the consumer meets an unexpected error, the tracker logs it and stores it in the database for `pmp status`.
     failures = FailureTracker(processor.store, processor.clock, machine)
     consumer = QueueConsumer(amqp_url, settings, handle_to_end, failures)
     await consumer.run()
     return True
+
+
+async def _mark_end(amqp_url: str, end_id: str) -> bool:
+    """Append a marker to the journal, at which the reader will stop. Return False if there is no journal."""
+    marker = aio_pika.Message(
+        b"", type=END_MARKER_TYPE, message_id=end_id, delivery_mode=aio_pika.DeliveryMode.PERSISTENT
+    )
+    async with (
+        connected(amqp_url, timeout_seconds=10.0) as connection,
+        connection.channel(on_return_raises=True) as channel,
+    ):
+        try:
+            await channel.default_exchange.publish(marker, JOURNAL)
+        except PublishError:  # RabbitMQ returns the marker as unroutable if the stream does not exist.
+            await confirm_no_journal(channel)
+            return False
+    return True
+
+
+def _build_reader_settings(arguments: dict[str, datetime | str | int], limits: Limits) -> ConsumerSettings:
+    def find_size_limit(properties: Mapping[str, Any], routing_key: str) -> int:
+        is_change_record = routing_key == JOURNAL
+        if is_change_record:  # It has a header and encryption overhead on top of its rows.
+            return 2 * ROWS_BYTES_MAX
+        return limits.body_bytes_max(get_kind(properties, routing_key))
+
+    return ConsumerSettings(
+        JOURNAL,
+        arguments=arguments,
+        # RabbitMQ counts no consumers of a stream, so the periodic check that it still knows this one is put off for a day.
+        watch_seconds=86_400,
+        # This many connections may fail in a row. Each may reach another node, and only one with a replica can deliver.
+        refusals_max=15,
+        body_bytes_max=find_size_limit,
+    )

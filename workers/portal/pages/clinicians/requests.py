@@ -7,12 +7,14 @@ a reason.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any, Final
 
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
+from messages.answer import Answer
 from messages.history import HistoryPersonChosen, HistoryReportCollected, HistoryReportReopened, HistoryRequestsListed
 from messages.history_report import HistoryAnswer, ListedPerson, ListedRequest
 from messages.patient import PatientMixReported
@@ -123,17 +125,29 @@ async def show_request(context: RequestContext) -> Response:
     reopen_form = _build_reopen_form(context, request)
     has_pages = bool(request.subject and request.report_ids)
     collect_form = Form(context, name="collect", button="Retrieve the next page" if has_pages else "Retrieve report")
-    actions = (
-        (choice_form, HistoryPersonChosen),
-        (collect_form, HistoryReportCollected),
-        (reopen_form, HistoryReportReopened),
-    )
-    for form, message_class in actions:
-        if answer := await form.send(message_class, request_id=request.request_id):
-            next_step = await continue_queue(context, read_queue_outcome(answer))
-            if next_step and form is choice_form:
-                next_step = offer_namesake(context, next_step, request, form.values["persons"])
-            return show_answer(context, answer, is_reopened=form is reopen_form, next_step=next_step)
+    if answer := await choice_form.send(HistoryPersonChosen, request_id=request.request_id):
+        return await _show_chosen_patient(context, request, answer, choice_form.values["persons"])
+    if answer := await collect_form.send(HistoryReportCollected, request_id=request.request_id):
+        return show_answer(context, answer, next_step=await continue_queue(context, read_queue_outcome(answer)))
+    if answer := await reopen_form.send(HistoryReportReopened, request_id=request.request_id):
+        next_step = await continue_queue(context, read_queue_outcome(answer))
+        return show_answer(context, answer, is_reopened=True, next_step=next_step)
+    return await _offer_next_step(context, request, choice_form, collect_form, reopen_form)
+
+
+async def _show_chosen_patient(
+    context: RequestContext, request: ListedRequest, answer: Answer, chosen: Collection[int]
+) -> Response:
+    next_step = await continue_queue(context, read_queue_outcome(answer))
+    if next_step:
+        next_step = offer_namesake(context, next_step, request, chosen)
+    return show_answer(context, answer, next_step=next_step)
+
+
+async def _offer_next_step(
+    context: RequestContext, request: ListedRequest, choice_form: Form, collect_form: Form, reopen_form: Form
+) -> Response:
+    """Show a request with those of the three forms that apply to its state."""
     # In the state "choose", several patients match and the user has not selected one yet.
     is_choosing = request.state == "choose" and bool(request.persons)
     if read_place(context).viewed and not choice_form.is_posted:  # The user has come back for the next namesake.
