@@ -9,8 +9,7 @@ from __future__ import annotations
 
 from typing import TypeVar
 
-from pydantic import JsonValue
-
+from handlers.accounts.access_notices import notify_of_access
 from handlers.accounts.numbers import check_may_reopen
 from handlers.accounts.states import NEXT_ACCOUNT_STATE, REASON_TEXTS, Decision, State
 from handlers.accounts.suspensions import (
@@ -52,8 +51,8 @@ async def suspend_account(context: HandlerContext[AccountSuspended]) -> Done:
         raise Refuse("until_is_past", "The suspension end date must be after today (rule 20).", field="until")
     account, state = await _load_for_decision(context, "suspended")
     await suspensions.begin(context.tx, account.account_id, cause="administrator", until_on=until, now=context.now)
-    template_vars = await _remove_access(context, account, state)
-    context.notify("account.suspended", account.email, template_vars | {"until": until.isoformat() if until else None})
+    reason = await _remove_access(context, account, state)
+    await notify_of_access(context, account, began="administrator", reason=reason)
     context.publish("account.suspended", {"account_id": account.account_id, "cause": "administrator"})
     return Done({"state": state})
 
@@ -62,7 +61,8 @@ async def suspend_account(context: HandlerContext[AccountSuspended]) -> Done:
 async def revoke_account(context: HandlerContext[AccountRevoked]) -> Done:
     """Revoke the access of an account (rule 20)."""
     account, state = await _load_for_decision(context, "revoked")
-    context.notify("account.revoked", account.email, await _remove_access(context, account, state))
+    reason = await _remove_access(context, account, state)
+    context.notify("account.revoked", account.email, {"name": account.name, "reason": reason})
     context.publish("account.revoked", {"account_id": account.account_id})
     return Done({"state": state})
 
@@ -71,13 +71,14 @@ async def revoke_account(context: HandlerContext[AccountRevoked]) -> Done:
 async def deactivate_account(context: HandlerContext[AccountDeactivated]) -> Done:
     """Deactivate an account. Its address can be used for a new registration (rules 2, 20)."""
     account, state = await _load_for_decision(context, "deactivated")
-    context.notify("account.deactivated", account.email, await _remove_access(context, account, state))
+    reason = await _remove_access(context, account, state)
+    context.notify("account.deactivated", account.email, {"name": account.name, "reason": reason})
     context.publish("account.deactivated", {"account_id": account.account_id})
     return Done({"state": state})
 
 
-async def _remove_access(context: HandlerContext[Closing], account: Account, state: State) -> dict[str, JsonValue]:
-    """Store the new state and its reason. Return the template variables for the email to the user."""
+async def _remove_access(context: HandlerContext[Closing], account: Account, state: State) -> str:
+    """Store the new state and its reason. Return the reason in words for the user."""
     message = context.message
     await record_account_change(
         context,
@@ -93,7 +94,7 @@ async def _remove_access(context: HandlerContext[Closing], account: Account, sta
     )
     await set_account_state(context, account, state)
     reason_lines = filter(None, (REASON_TEXTS[message.ground], message.reason))
-    return {"name": account.name, "reason": "\n".join(reason_lines)}
+    return "\n".join(reason_lines)
 
 
 @handles(AccountReinstated)
@@ -132,6 +133,10 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
     if await _sync_credential_suspensions(context, account):
         state = "suspended"
         await set_account_state(context, account, state)
+        update_lines = filter(
+            None, ("An administrator has approved the reinstatement of your account.", message.reason)
+        )
+        await notify_of_access(context, account, ended="administrator", reason="\n".join(update_lines))
     else:
         await reinstate(context, account, message.reason)  # activates the account and emails its user
     return Done({"state": state})

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from handlers.accounts.access_notices import notify_of_access
 from handlers.accounts.change_requests import end_request
 from handlers.accounts.states import CREDENTIAL_NAMES, State
-from handlers.accounts.validity import assess_validity, describe_license_list
+from handlers.accounts.validity import assess_validity
 from handlers.context import Context
-from messages.credential import SANCTIONS
 from store.accounts import accounts, change_requests, delegates, prescriber_numbers, sessions, suspensions
 from store.accounts.accounts import Account
 from store.accounts.credentials import HeldCredential, Kind
@@ -86,7 +86,7 @@ async def _notify_delegates(context: Context, supervisor: Account, *, has_access
 
 
 async def end_suspension(context: Context, account: Account, cause: Cause, reason: str, *, actor: str) -> bool:
-    """End the suspension for one cause. Reinstate the account if no other cause is left.
+    """End the suspension for one cause. Reinstate the account, or tell its user which causes are left.
 
     Return False if the account was not suspended for this cause.
     """
@@ -95,7 +95,11 @@ async def end_suspension(context: Context, account: Account, cause: Cause, reaso
     await record_account_change(
         context, account.account_id, change_type="suspension_ended", ground=cause, actor=actor, reason=reason
     )
-    if account.state == "suspended" and not await suspensions.list_causes(context.tx, account.account_id):
+    if account.state != "suspended":
+        return True
+    if await suspensions.list_causes(context.tx, account.account_id):
+        await notify_of_access(context, account, ended=cause, reason=reason)
+    else:
         await reinstate(context, account, reason)
     return True
 
@@ -115,12 +119,7 @@ def list_unneeded_causes(context: Context, account: Account) -> dict[Cause, Kind
 async def reinstate(context: Context, account: Account, reason: str | None) -> None:
     """Make an account active again, and email its user."""
     await set_account_state(context, account, "active")
-    context.notify(
-        "account.reinstated",
-        account.email,
-        {"name": account.name} if reason is None else {"name": account.name, "reason": reason},
-        occasion=f"{account.account_id}:{context.occasion}",
-    )
+    await notify_of_access(context, account, reason=reason)
     context.publish("account.reinstated", {"account_id": account.account_id})
 
 
@@ -146,29 +145,17 @@ async def update_credential_suspensions(context: Context, held_credentials: Iter
             if await end_suspension(context, account, cause, reason, actor=LICENSING_ACTOR):
                 changed_count += 1
         elif validity == "lapsed" and cause not in await suspensions.list_causes(context.tx, credential.account_id):
-            await _suspend(context, account, credential, cause)
+            await _suspend(context, account, cause)
             changed_count += 1
     return changed_count
 
 
-async def _suspend(context: Context, account: Account, credential: HeldCredential, cause: Cause) -> None:
+async def _suspend(context: Context, account: Account, cause: Cause) -> None:
     # The suspension has no end date. It lasts until the credential is renewed.
     await suspensions.begin(context.tx, account.account_id, cause=cause, until_on=None, now=context.now)
     await record_account_change(
         context, account.account_id, change_type="suspended", ground=cause, actor=LICENSING_ACTOR
     )
     await set_account_state(context, account, "suspended")
-    context.notify(
-        "credential.lapsed",
-        account.email,
-        {
-            "name": account.name,
-            "credential": CREDENTIAL_NAMES[credential.kind],
-            "renewal_page": f"renew_{credential.kind}",
-            "lapsed_on": credential.lapses_on.isoformat(),
-            "listed_on": describe_license_list(credential).get("listed_on"),
-            "sanction": credential.status if credential.status in SANCTIONS else None,
-        },
-        occasion=f"{account.account_id}:{credential.kind}:{context.occasion}",
-    )
+    await notify_of_access(context, account, began=cause, reason=None)
     context.publish("account.suspended", {"account_id": account.account_id, "cause": cause})

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from handlers.accounts.access_notices import notify_invited
 from handlers.accounts.validity import assess_validity
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import Done, Outcome
@@ -81,9 +82,5 @@ async def send_invitation(context: Context, invitee: Invitee) -> bool:
     )
     if not await invitations.mark_invited(context.tx, invitee.account_id, context.today):
         return False
-    # The email names the day on which this system takes over, if that is still to come.
-    begins_on = context.policy.first_day.isoformat() if context.today < context.policy.first_day else None
-    variables = {"name": f"{invitee.first_name} {invitee.last_name}", "begins_on": begins_on}
-    # ``occasion`` is the deduplication key. It leaves out the address, so an account is invited once even if that changes.
-    context.notify("account.invited", invitee.email, variables, occasion=invitee.account_id, is_per_address=False)
+    notify_invited(context, invitee.account_id, invitee.email, f"{invitee.first_name} {invitee.last_name}")
     return True

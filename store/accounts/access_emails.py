@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import date
 
+from store.accounts.suspensions import Cause
 from store.contract import Transaction
 from store.fields import build_from_row
 
@@ -25,3 +27,9 @@ class AccessEmail:
 async def list_for_address(tx: Transaction, address: str) -> list[AccessEmail]:
     """Return the emails to one address in any state, oldest first."""
     return [build_from_row(AccessEmail, row) for row in await tx.rows("access_emails.to_address", destination=address)]
+
+
+async def load_end_dates(tx: Transaction, account_id: str) -> dict[Cause, date | None]:
+    """Return why an account is suspended, each cause with the day on which it ends, if it has one."""
+    rows = await tx.rows("access_emails.causes", account_id=account_id)
+    return {row["cause"]: date.fromisoformat(row["until_on"]) if row["until_on"] else None for row in rows}

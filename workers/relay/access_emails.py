@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from itertools import takewhile
 from typing import Final, Literal
 
+from handlers.accounts.access_notices import STILL_SUSPENDED
 from store.accounts import access_emails
 from store.accounts.access_emails import AccessEmail
 from store.contract import Transaction
@@ -32,7 +33,9 @@ async def choose_action(tx: Transaction, mail: LeasedMessage, leased_by: str) ->
         has_ended = any(email.no > mail.no and email.name in _REINSTATEMENTS for email in emails)
         return "discard" if has_ended else "send"
     losses = _list_losses_before(mail, emails)
-    if not losses or not all(map(_is_unsent_suspension, losses)):
+    # The list is newest first. If its oldest email only says what remains, the suspension began without an email.
+    began_without_email = not losses or f":{STILL_SUSPENDED}:" in (losses[-1].key or "")
+    if began_without_email or not all(map(_is_unsent_suspension, losses)):
         return "send"
     return "wait" if any(email.leased_by not in (None, leased_by) for email in losses) else "discard"
 

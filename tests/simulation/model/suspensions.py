@@ -91,9 +91,17 @@ class Suspensions:
             account.causes.pop(f"{what} lapsed", None)
             account.causes |= {f"{what} lapsed": None} if on <= today else {}
         self._move(sent.at, account, "suspended" if account.causes else "active")
-        if account.state == "active":
-            self.book.expect(sent.at, "account.reinstated", account.email)
+        self._tell_state(sent.at, account)
         return "done"
+
+    def _tell_state(self, at: datetime, account: Account) -> None:
+        """Tell the holder that the account is active again, or what still keeps it suspended."""
+        if not account.causes:
+            self.book.expect(at, "account.reinstated", account.email)
+        elif account.causes.keys() == {ADMINISTRATOR}:
+            self.book.expect(at, "account.suspended", account.email)
+        else:
+            self.book.expect(at, "credential.lapsed", account.email)
 
     def _move(self, at: datetime, account: Account, state: str) -> None:
         """Tell delegates that a link is suspended or active again (rule 23)."""
@@ -109,9 +117,9 @@ class Suspensions:
 
     def _lift(self, at: datetime, account: Account, cause: str) -> None:
         del account.causes[cause]
-        if account.state == "suspended" and not account.causes:
-            self._move(at, account, "active")
-            self.book.expect(at, "account.reinstated", account.email)
+        if account.state == "suspended":
+            self._move(at, account, "suspended" if account.causes else "active")
+            self._tell_state(at, account)
 
     def suspensions_end(self, at: datetime) -> None:
         for account in self.book.accounts.values():

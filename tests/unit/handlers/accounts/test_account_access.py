@@ -138,7 +138,8 @@ async def test_rule_21_an_account_is_active_after_the_last_cause_has_ended(bench
                 await bench.send(csp(f"CSP.{name}"))
             else:
                 await bench.sweep(date(2026, 7, 1), "suspensions_ended")
-            assert bench.sent == ([("account.reinstated", email)] if number else [])
+            remaining_cause = "account.suspended" if step == "renewed" else "credential.lapsed"
+            assert bench.sent == [("account.reinstated" if number else remaining_cause, email)]
         assert (await account(bench, name)).state == "active"
 
 
@@ -148,7 +149,7 @@ async def test_rule_21_an_administrator_cannot_end_a_suspension_for_a_credential
     assert _code(await bench.send(_act("reinstated"))) == "credential_lapsed"
     await bench.send(suspension())
     assert await bench.send(_act("reinstated")) == Done({"state": "suspended"})
-    assert bench.sent == []
+    assert bench.sent == [("credential.lapsed", ROBIN)]
     await bench.send(csp())
     assert (await account(bench)).state == "active"
 

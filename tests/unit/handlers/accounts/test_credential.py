@@ -67,7 +67,7 @@ async def test_rule_21_a_renewal_ends_only_its_own_cause(bench: Bench) -> None:
     await bench.send(csp(status="lapsed"))
     await bench.send(CredentialChanged(credential="license", number="D.1", status="revoked"))
     await bench.send(csp())
-    assert bench.sent == []
+    assert bench.sent == [("credential.lapsed", ROBIN)]
     assert await causes(bench) == ["credential:license"]
     await bench.send(CredentialChanged(credential="license", number="D.1", status="active"))
     assert (await account(bench)).state == "active"

@@ -1,0 +1,138 @@
+"""Tell a user whether they can sign in after a suspension began or ended, and what to do next (rules 20, 21 and 130).
+
+An account can be suspended for several causes at once, and its password can be missing or expired. One event therefore does
+not say whether the user has access, so these emails are built from the state that the event leaves.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import date
+from typing import Final, cast
+
+from pydantic import JsonValue
+
+from handlers.accounts.states import CREDENTIAL_NAMES, REASON_TEXTS
+from handlers.accounts.validity import assess_validity, describe_license_list
+from handlers.context import Context
+from handlers.program.dates import format_long_date
+from messages.credential import SANCTIONS
+from store.accounts import access_emails, credentials
+from store.accounts.accounts import Account
+from store.accounts.credentials import HeldCredential
+from store.accounts.suspensions import Cause
+
+STILL_SUSPENDED: Final = "still suspended"
+"""This is part of the deduplication key of an email that says that one cause has ended and another remains."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Obstacle:
+    """A reason why an account stays suspended."""
+
+    cause: Cause
+    credential: HeldCredential | None = None
+    """The credential that is no longer active, or None for an administrator's suspension."""
+    until_on: date | None = None
+
+
+async def notify_of_access(
+    context: Context, account: Account, *, began: Cause | None = None, ended: Cause | None = None, reason: str | None
+) -> None:
+    """Email the user the state of the account after the suspension for one cause ``began`` or ``ended``.
+
+    ``reason`` says why it did. The change must be stored already.
+    """
+    end_dates = await access_emails.load_end_dates(context.tx, account.account_id)
+    if not end_dates:
+        _notify_reinstated(context, account, reason)
+        return
+    obstacles = await _list_obstacles(context, account, end_dates)
+    if not obstacles:  # The remaining causes are about to end too, and the last of them sends the email.
+        return
+    main, *others = sorted(obstacles, key=lambda obstacle: obstacle.cause != began)
+    variables: dict[str, JsonValue] = {"name": account.name}
+    if others:
+        variables["other_causes"] = [_describe(obstacle) for obstacle in others]
+    occasion = ""
+    if began is None:
+        variables["update"] = reason
+        occasion = f"{account.account_id}:{ended}:{STILL_SUSPENDED}:{context.occasion}"
+    if main.credential is not None:
+        _notify_lapsed(context, main.credential, account.email, variables, occasion)
+        return
+    variables["reason"] = reason if began else REASON_TEXTS["other"]
+    ends_on = main.until_on.isoformat() if main.until_on else None
+    # The template promises access on the day ``until``, which holds only if nothing else is in the way.
+    variables |= {"until": None, "ends_on": ends_on} if others else {"until": ends_on}
+    context.notify("account.suspended", account.email, variables, occasion=occasion)
+
+
+async def _list_obstacles(context: Context, account: Account, end_dates: dict[Cause, date | None]) -> list[_Obstacle]:
+    """Return what keeps an account suspended. Credentials come first, because the user can do something about them.
+
+    Several credentials can lapse or be renewed at once. Their suspensions are stored one by one, so a known status counts
+    for more than a stored suspension.
+    """
+    held = {one.kind: one for one in await credentials.list_for_account(context.tx, account.account_id)}
+    obstacles = []
+    for kind in sorted(context.programme.roles.named(account.role).credentials):
+        cause = cast("Cause", f"credential:{kind}")
+        validity = assess_validity(context, held[kind]) if kind in held else "unconfirmed"
+        if validity == "lapsed" or (validity == "unconfirmed" and cause in end_dates):
+            # An account that was imported as suspended may have no status on file.
+            credential = held.get(kind) or HeldCredential(account.account_id, kind, lapses_on=context.today)
+            obstacles.append(_Obstacle(cause, credential))
+    if "administrator" in end_dates:
+        obstacles.append(_Obstacle("administrator", until_on=end_dates["administrator"]))
+    return obstacles
+
+
+def _describe(obstacle: _Obstacle) -> str:
+    if obstacle.credential is None:
+        until = f" until {format_long_date(obstacle.until_on)}" if obstacle.until_on else ""
+        return f"An administrator has suspended your account{until}."
+    name = CREDENTIAL_NAMES[obstacle.credential.kind]
+    if obstacle.credential.status in SANCTIONS:
+        return f"Your {name} is no longer active. Please contact the office that issued it."
+    return f"Your {name} is no longer active. Please renew it."
+
+
+def _notify_lapsed(
+    context: Context, credential: HeldCredential, address: str, variables: dict[str, JsonValue], occasion: str
+) -> None:
+    context.notify(
+        "credential.lapsed",
+        address,
+        {
+            **variables,
+            "credential": CREDENTIAL_NAMES[credential.kind],
+            "renewal_page": f"renew_{credential.kind}",
+            # A renewal that is on hold has a date in the future.
+            "lapsed_on": min(credential.lapses_on, context.today).isoformat(),
+            "listed_on": describe_license_list(credential).get("listed_on"),
+            "sanction": credential.status if credential.status in SANCTIONS else None,
+        },
+        occasion=occasion or f"{credential.account_id}:{credential.kind}:{context.occasion}",
+    )
+
+
+def _notify_reinstated(context: Context, account: Account, reason: str | None) -> None:
+    variables: dict[str, JsonValue] = {"name": account.name}
+    if reason is not None:
+        variables["reason"] = reason
+    if not account.password_hash:
+        variables["next_step"] = "set_password"
+    elif account.password_expires_on <= context.today:
+        variables["next_step"] = "reset_password"
+    context.notify("account.reinstated", account.email, variables, occasion=f"{account.account_id}:{context.occasion}")
+    if not account.password_hash:  # An imported user gets no invitation while the account is suspended.
+        notify_invited(context, account.account_id, account.email, account.name)
+
+
+def notify_invited(context: Context, account_id: str, address: str, name: str) -> None:
+    """Tell an imported user how to set a password. Each account gets this email once, even if its address changes."""
+    # The email names the day on which this system takes over, if that is still to come.
+    begins_on = context.policy.first_day.isoformat() if context.today < context.policy.first_day else None
+    variables = {"name": name, "begins_on": begins_on}
+    context.notify("account.invited", address, variables, occasion=account_id, is_per_address=False)
