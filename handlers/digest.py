@@ -25,6 +25,9 @@ from store.operations import digest_sections, follow_ups
 ROWS_MAX = 50
 """The number of rows of a section that the email shows. It only counts the others."""
 
+TASK_DAYS = 30
+"""For how many days an event that needs a follow-up stays listed, if nobody marks it as done."""
+
 _DONE_FLAG_LIFETIME = timedelta(days=30)
 
 T = TypeVar("T")
@@ -103,7 +106,9 @@ class DigestContext(Context):
     includes_today: bool = False
     """The email leaves today's events for tomorrow. The list ``today`` shows them at once."""
     reader: str | None = None
-    """The administrator who reads the list ``today``. The email is the same for all."""
+    """The administrator who reads the list ``today``, or the email if the section ``depends_on_reader``."""
+    writes: list[Callable[[Context], Awaitable[object]]] = field(default_factory=list)
+    """What the sections want to remember for later days. The email's job stores it, and the list ``today`` does not."""
 
     @property
     def since_last(self) -> tuple[datetime, datetime]:
@@ -111,6 +116,12 @@ class DigestContext(Context):
         last_on = self.last_on or self.today - timedelta(days=1)
         until_on = self.today + timedelta(days=1) if self.includes_today else self.today
         return self.policy.day_begins(last_on), self.policy.day_begins(until_on)
+
+    @property
+    def while_listed(self) -> tuple[datetime, datetime]:
+        """Return the start and end of the period whose events are tasks until they are done."""
+        last_digest_at, until = self.since_last
+        return min(last_digest_at, self.policy.day_begins(self.today - timedelta(days=TASK_DAYS))), until
 
     def format_days_since(self, moment: datetime) -> str:
         """Format the number of calendar days since a time: ``today``, ``1 day``, ``12 days``."""
@@ -162,6 +173,10 @@ class Section:
     """Adds what takes a query of its own to a row. It is called only for the rows that the Dashboard or a page shows."""
     recheck: Recheck | None = None
     """Returns which rows of the last email are still open. A large site's Dashboard calls it if ``find`` reads all accounts."""
+    depends_on_reader: bool = False
+    """Whether ``find`` hides rows from some administrators. It is then called for each recipient of the email."""
+    is_for_support_staff: bool = False
+    """Whether the rows are tickets that the support staff get in an email of their own."""
 
     @property
     def key(self) -> str:
@@ -193,6 +208,8 @@ def digest_section(
     is_standing: bool = False,
     add_details: AddDetails | None = None,
     recheck: Recheck | None = None,
+    depends_on_reader: bool = False,
+    is_for_support_staff: bool = False,
 ) -> Callable[[Find], Find]:
     """Register a function that loads the rows of a digest section. ``Section`` describes the arguments."""
 
@@ -212,6 +229,8 @@ def digest_section(
             is_standing=is_standing,
             add_details=add_details,
             recheck=recheck,
+            depends_on_reader=depends_on_reader,
+            is_for_support_staff=is_for_support_staff,
         )
         _registered.append(section)
         return find

@@ -6,57 +6,42 @@ from typing import get_args
 
 from handlers.digest import DigestContext, DigestEntry, SectionRows, digest_section, first_rows, format_on_demand
 from handlers.program.dates import format_long_date
-from handlers.rights.subjects import is_same_person
+from handlers.rights.conduct_cases import is_case_about
 from messages.ticket import Category
 from store.help_desk import conduct, ticket_targets, tickets
 from store.help_desk.ticket_targets import MissedTarget
 
-
-@digest_section(
-    1, "Unanswered critical and high tickets", "Respond to each ticket as soon as you can.", page="admin_ticket"
-)
-async def _urgent_tickets(context: DigestContext) -> SectionRows:
-    """Return the critical and then the high tickets without a response, oldest first (rule 74)."""
-    if not context.includes_today:  # These tickets have emails of their own, so only the Dashboard lists them.
-        return SectionRows()
-    return format_on_demand(
-        await tickets.list_urgent_unanswered(context.tx),
-        lambda ticket: DigestEntry(
-            f"{ticket.category} priority, opened {context.ago(ticket.opened_at)}", reference=ticket.number
-        ),
-    )
-
-
-@digest_section(70, "Overdue tickets", "Respond to, resolve, or escalate each ticket.", page="admin_ticket")
-async def tickets_past_target(context: DigestContext) -> SectionRows:
-    """Return the tickets that were overdue when the day began and still are, by priority and then by age (rule 74)."""
-    # A target's ``what`` is "response" or "resolution", and its ``number`` is the ticket's.
-    earliest_by_ticket: dict[str, MissedTarget] = {}
-    async for page in ticket_targets.iter_missed(context.tx, context.policy.day_begins(context.today)):
-        for target in page:
-            earliest_by_ticket.setdefault(target.number, target)
-    priorities = get_args(Category)
-    return format_on_demand(
-        sorted(earliest_by_ticket.values(), key=lambda target: priorities.index(target.category)),
-        lambda target: DigestEntry(
-            f"{target.what} was due on {format_long_date(context.policy.local_date(target.due_at))} ({target.category} priority)",
-            reference=target.number,
-        ),
-    )
+_STEP_TEXTS = {"opened": "opened", "reopened": "reopened", "reply_received": "the requester replied"}
 
 
 @digest_section(
-    71,
-    "New tickets",
-    "These tickets are awaiting a response. If your program has no help desk staff, please respond to them yourself.",
+    1,
+    "Tickets awaiting the help desk",
+    "Respond to each ticket, and resolve those that are past their resolution deadline.",
     page="admin_ticket",
-    needs_you=False,
+    is_for_support_staff=True,
 )
-async def tickets_opened(context: DigestContext) -> SectionRows:
-    """Return the new medium and low tickets that have no answer. There was no email about them (rule 74)."""
-    since, until = context.since_last
-    opened = await tickets.opened_since(context.tx, since, until)
-    return first_rows([DigestEntry(f"{category} priority", reference=number) for number, category in opened])
+async def _tickets_awaiting(context: DigestContext) -> SectionRows:
+    """Return the tickets that await a response or are overdue, by priority, and then the overdue and oldest first (rule 74)."""
+    steps = {step.number: step for step in await tickets.list_unanswered_steps(context.tx)}
+    missed_targets: dict[str, MissedTarget] = {}
+    async for page in ticket_targets.iter_missed(context.tx, context.now):
+        for target in page:
+            missed_targets.setdefault(target.number, target)  # A ticket's earliest deadline comes first.
+    categories = {number: target.category for number, target in missed_targets.items()}
+    for step in sorted(steps.values(), key=lambda step: (step.acted_at, step.number)):
+        categories.setdefault(step.number, step.category)
+
+    def describe(number: str) -> DigestEntry:
+        phrases = [f"{categories[number]} priority"]
+        if step := steps.get(number):
+            phrases.append(f"{_STEP_TEXTS[step.act]} {context.ago(step.acted_at)}")
+        if target := missed_targets.get(number):
+            phrases.append(f"{target.what} was due on {format_long_date(context.policy.local_date(target.due_at))}")
+        return DigestEntry(", ".join(phrases), reference=number)
+
+    priorities = get_args(Category)
+    return format_on_demand(sorted(categories, key=lambda number: priorities.index(categories[number])), describe)
 
 
 @digest_section(
@@ -64,6 +49,7 @@ async def tickets_opened(context: DigestContext) -> SectionRows:
     "Open complaints",
     "Review each open complaint. A referred complaint remains on this list until its outcome is recorded.",
     page="admin_conduct",
+    depends_on_reader=True,
 )
 async def conduct_open(context: DigestContext) -> SectionRows:
     """Return the misconduct cases without an outcome, oldest first (rule 25)."""
@@ -80,6 +66,7 @@ async def conduct_open(context: DigestContext) -> SectionRows:
     "Verify that no administrator closed a complaint about their own conduct.",
     page="admin_conduct",
     needs_you=False,
+    depends_on_reader=True,
 )
 async def conduct_closed(context: DigestContext) -> SectionRows:
     """Return the cases closed since the last digest.
@@ -94,9 +81,6 @@ async def _build_case_rows(context: DigestContext, cases: list[tuple[str, str]])
     """Return a row for each case reference and text, except for cases about the reader, who may not see them (rule 25)."""
     rows = []
     for reference, text in cases:
-        if context.reader:
-            accused_id, accused_email = await conduct.person_by_reference(context.tx, reference)
-            if await is_same_person(context, context.reader, account_id=accused_id, account_email=accused_email):
-                continue
-        rows.append(DigestEntry(text, reference=reference, name=f"Complaint {reference}"))
+        if context.reader is None or not await is_case_about(context, reference, context.reader):
+            rows.append(DigestEntry(text, reference=reference, name=f"Complaint {reference}"))
     return first_rows(rows)

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from handlers.context import HandlerContext
 from handlers.help_desk.states import category_name, compute_reopen_deadline, next_ticket_state
@@ -21,6 +21,7 @@ from handlers.outcomes import DONE, Defer, Done, Refuse
 from handlers.program.dates import format_local_datetime, next_help_desk_opening
 from handlers.registry import handles
 from handlers.rights.administrators import list_administrator_addresses, list_on_call_addresses
+from handlers.rights.staff import list_support_staff_addresses
 from messages.message import normalize_address
 from messages.ticket import (
     TicketAnswered,
@@ -41,13 +42,15 @@ _TARGET_NAMES: Final = {"vendor": "the software vendor", "state_bureau": "the st
 _EMAIL_BATCH_INTERVAL: Final = timedelta(minutes=10)
 """Emails about steps are sent on ten-minute boundaries of the clock, so that several steps are combined into one email."""
 
+_TargetsEvent = Literal["opened", "reopened", "recategorised"]
+"""Why a ticket's targets begin."""
+
 
 @handles(TicketOpened)
 async def open_ticket(context: HandlerContext[TicketOpened]) -> Done:
     """Store a ticket and email the requester (rules 70, 74).
 
-    The person on call gets an email about a critical ticket, and the administrators about a high one. The others are in the
-    administrators' daily email.
+    The help desk gets an email about a critical or high ticket at once. The others are in its daily email.
     """
     message = context.message
     # The store assigns the next ticket number of ``year``, and returns None if the ticket's ID is taken.
@@ -68,13 +71,7 @@ async def open_ticket(context: HandlerContext[TicketOpened]) -> Done:
         template_vars | ({"next_opening": format_local_datetime(opening, context.policy)} if opening else {}),
         occasion=ticket.number,
     )
-    # ``_begin_targets`` has already emailed the person on call if the ticket is critical.
-    if ticket.category == "high":
-        for administrator in await list_administrator_addresses(context):
-            requester_vars = {"requester_name": message.requester_name}
-            context.notify(
-                "ticket.opened_administrators", administrator, template_vars | requester_vars, occasion=ticket.number
-            )
+    await _announce_if_urgent(context, ticket, "opened", deadline_texts)
     _publish_ticket_event(context, "opened", ticket)
     # ``brings`` wakes the messages about this ticket that arrived before it existed.
     return Done({"number": ticket.number}, brings=(f"ticket_id:{ticket.ticket_id}",))
@@ -104,7 +101,8 @@ async def recategorize_ticket(context: HandlerContext[TicketRecategorised]) -> D
     ticket = await _store_step(context, ticket, "recategorised", message.reason)
     names = {"category": category_name(ticket.category), "previous": category_name(previous)}
     _notify_requester("ticket.recategorised", context, ticket, **names)
-    await _begin_targets(context, ticket)
+    deadline_texts = await _begin_targets(context, ticket)
+    await _announce_if_urgent(context, ticket, "recategorised", deadline_texts)
     return DONE
 
 
@@ -215,11 +213,12 @@ async def _reopen(context: HandlerContext[Any], ticket: Ticket, action: Act, tex
     ticket = replace(ticket, period=ticket.period + 1, answered_at=None, ended_at=None)
     ticket = await _store_step(context, ticket, action, text)
     _notify_requester("ticket.reopened", context, ticket, category=category_name(ticket.category))
-    await _begin_targets(context, ticket)
+    deadline_texts = await _begin_targets(context, ticket)
+    await _announce_if_urgent(context, ticket, "reopened", deadline_texts)
 
 
 async def _begin_targets(context: HandlerContext[Any], ticket: Ticket) -> dict[str, str]:
-    """Begin the targets of the category. Email the person on call if the ticket is critical.
+    """Begin the targets of the category.
 
     Returns:
         The times by which the ticket must be solved and, if nobody has answered yet, answered.
@@ -231,18 +230,51 @@ async def _begin_targets(context: HandlerContext[Any], ticket: Ticket) -> dict[s
         response = compute_target_times("response", ticket.category, context.now, context.policy)
         await ticket_targets.begin(context.tx, ticket, "response", response, context.now)
         deadline_texts["respond_by_text"] = format_local_datetime(response.due_at, context.policy)
-    if ticket.category == "critical":
-        template_vars = {
-            "number": ticket.number,
-            "requester_name": ticket.requester_name,
-            "requester_email": ticket.requester_email,
-            "requester_phone": ticket.requester_phone,
-            "since_text": format_local_datetime(context.now, context.policy),
-            **deadline_texts,
-        }
-        for recipient in await list_on_call_addresses(context):
-            context.notify("ticket.critical", recipient, template_vars, occasion=f"{ticket.number}:{ticket.period}")
     return deadline_texts
+
+
+async def _announce_if_urgent(
+    context: HandlerContext[Any], ticket: Ticket, event: _TargetsEvent, deadline_texts: dict[str, str]
+) -> None:
+    """Email the help desk that the targets of a critical or high ticket have begun (rule 74)."""
+    if ticket.category == "critical":
+        await _announce_critical(context, ticket, deadline_texts)
+    elif ticket.category == "high":
+        await _announce_high(context, ticket, event, deadline_texts)
+
+
+async def _announce_critical(context: HandlerContext[Any], ticket: Ticket, deadline_texts: dict[str, str]) -> None:
+    template_vars = {
+        "number": ticket.number,
+        "requester_name": ticket.requester_name,
+        "requester_email": ticket.requester_email,
+        "requester_phone": ticket.requester_phone,
+        "since_text": format_local_datetime(context.now, context.policy),
+        **deadline_texts,
+    }
+    recipients = [*await list_on_call_addresses(context), *await _list_help_desk_addresses(context)]
+    for recipient in dict.fromkeys(recipients):
+        context.notify("ticket.critical", recipient, template_vars, occasion=f"{ticket.number}:{ticket.period}")
+
+
+async def _announce_high(
+    context: HandlerContext[Any], ticket: Ticket, event: _TargetsEvent, deadline_texts: dict[str, str]
+) -> None:
+    template_vars = {
+        "number": ticket.number,
+        "category": category_name(ticket.category),
+        "requester_name": ticket.requester_name,
+        "event": event,
+        "opened_at_text": format_local_datetime(context.now, context.policy),
+        **deadline_texts,
+    }
+    occasion = ticket.number if event == "opened" else f"{ticket.number}:{ticket.period}"
+    for recipient in await _list_help_desk_addresses(context):
+        context.notify("ticket.opened_administrators", recipient, template_vars, occasion=occasion)
+
+
+async def _list_help_desk_addresses(context: HandlerContext[Any]) -> list[str]:
+    return [*await list_administrator_addresses(context), *await list_support_staff_addresses(context)]
 
 
 def _publish_ticket_event(context: HandlerContext[Any], action: str, ticket: Ticket) -> None:

@@ -138,8 +138,8 @@ async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
 @follow_up_section(
     82,
     "Undeliverable email addresses",
-    "Call these users to get a working email address, or deactivate the account if the user has left. Your system "
-    "administrator has the full list and can resume delivery to an address.",
+    "Call these users to get a working email address, or deactivate the account if the user has left. We try each "
+    "address again from time to time, and remove it from this list when it works. Your system administrator has the full list.",
     # Each row links to this portal page, for the account in its ``reference``.
     page="admin_account",
     stays_done=True,

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, time, timedelta
 from functools import partial
 from math import ceil
@@ -10,11 +11,15 @@ from math import ceil
 from pydantic import JsonValue
 
 from handlers.context import Context
-from handlers.digest import DigestContext, Section, SectionRows, sections, store_section_rows
+from handlers.digest import DigestContext, Find, Section, SectionRows, sections, store_section_rows
 from handlers.operations import operator_alerts, status_snapshot
 from handlers.operations.alert_help import HELP
+from handlers.operations.operator_alerts import OperatorAlert
+from handlers.program.dates import is_business_day
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.rights.administrators import list_administrator_addresses
+from handlers.rights.conduct_cases import report_cases_without_reviewer
+from handlers.rights.staff import list_support_staff_addresses
 from handlers.sweeps import ChoreSweep, change, daily, every
 from messages.lists.today import TOP_ROWS
 from store.messaging import sealings
@@ -24,32 +29,56 @@ from store.operations.flow import Process
 
 @daily(DAILY_TIMES["administrators_digest"], is_for_staff=True)
 async def administrators_digest(context: Context) -> AsyncIterator[None]:
-    """Send the administrators' daily email, which lists pending tasks, overdue items and failures (rule 11)."""
+    """Send the administrators' daily email of tasks and failures, and the support staff's list of tickets (rules 11, 74)."""
     last_digest_on = await sweep_runs.find_previous_run_date(context.tx, "administrators_digest", context.today)
     digest = DigestContext(tx=context.tx, programme=context.programme, now=context.now, last_on=last_digest_on)
+    shared_rows: dict[Find, SectionRows] = {}
+    for section in sections():
+        if section.depends_on_reader:
+            continue
+        section_rows = shared_rows[section.find] = await section.find(digest)
+        # The portal shows the stored rows instead of repeating a slow query.
+        if section.is_slow or section.is_standing or section.recheck:
+            await change(context, partial(store_section_rows, section=section, section_rows=section_rows))
+        if section.is_for_support_staff:
+            await _email_support_staff(context, section_rows)
+    for write in digest.writes:
+        await change(context, write)
+    for administrator in await list_administrator_addresses(context):
+        if payload := await _build_digest(replace(digest, reader=administrator), shared_rows):
+            context.notify("administrators.digest", administrator, payload)
+    await report_cases_without_reviewer(context)
+    yield
+
+
+async def _build_digest(digest: DigestContext, shared_rows: Mapping[Find, SectionRows]) -> dict[str, JsonValue] | None:
+    """Return the template variables of one administrator's email, or None if nothing is pending."""
     email_sections: list[JsonValue] = []
     item_count = 0
     task_count = 0  # only the items that require an administrator to act
     for section in sorted(sections(), key=lambda section: not section.needs_you):  # Tasks come first.
-        # The result has the section's rows, and in ``number`` the count of its pending items.
-        section_rows = await section.find(digest)
-        # The portal shows the stored rows instead of repeating a slow query.
-        if section.is_slow or section.is_standing or section.recheck:
-            await change(context, partial(store_section_rows, section=section, section_rows=section_rows))
+        section_rows = await section.find(digest) if section.depends_on_reader else shared_rows[section.find]
         item_count += section_rows.number
         if section_rows.rows:
             email_sections.append(_build_email_section(section, section_rows))
             if section.needs_you:
                 task_count += section_rows.number
-    if item_count:
-        payload: dict[str, JsonValue] = {
-            "date": context.today.isoformat(),
-            "to_do": task_count,
-            "sections": email_sections,
-        }
-        for administrator in await list_administrator_addresses(context):
-            context.notify("administrators.digest", administrator, payload)
-    yield
+    if not item_count:
+        return None
+    return {"date": digest.today.isoformat(), "to_do": task_count, "sections": email_sections}
+
+
+async def _email_support_staff(context: Context, tickets: SectionRows) -> None:
+    """Send the support staff the tickets that await them, on the days when the help desk is open."""
+    if not tickets.entries or not is_business_day(context.today, context.policy):
+        return
+    payload: dict[str, JsonValue] = {
+        "date": context.today.isoformat(),
+        "count": tickets.number,
+        "tickets": [{"number": entry.reference, "status": entry.text} for entry in tickets.entries],
+    }
+    for address in await list_support_staff_addresses(context):
+        context.notify("ticket.awaiting", address, payload)
 
 
 def _build_email_section(section: Section, result: SectionRows) -> dict[str, JsonValue]:
@@ -141,15 +170,17 @@ async def operators_on_call(context: Context) -> AsyncIterator[None]:
         already_emailed = await alarms.list_emailed(context.tx)
         is_starting = not any(_is_settled_scheduler(process, context.now) for process in snapshot.status.processes)
         for name in sorted(firing - already_emailed):
-            reasons: list[JsonValue] = [
-                f"{alert.text}. {alert.detail}" for alert in urgent_alerts if alert.name == name
-            ]
+            reasons = _list_reasons(urgent_alerts, name)
             can_wait = is_starting and name in _SOLVED_BY_STARTING
             due_at = context.now + _STARTUP_GRACE if can_wait else None
             await change(context, partial(_begin_alarm, name=name, reasons=reasons, due_at=due_at))
         for name in sorted(already_emailed - firing):
-            await change(context, partial(_end_alarm, name=name))
+            await change(context, partial(_end_alarm, name=name, reasons=_list_reasons(snapshot.needs, name)))
     yield
+
+
+def _list_reasons(alerts: Sequence[OperatorAlert], name: str) -> list[JsonValue]:
+    return [f"{alert.text}. {alert.detail}" for alert in alerts if alert.name == name]
 
 
 def _is_settled_scheduler(process: Process, now: datetime) -> bool:
@@ -164,9 +195,10 @@ async def _begin_alarm(context: Context, name: str, reasons: list[JsonValue], du
         _email_operators(context, name, "now", reasons, due_at)
 
 
-async def _end_alarm(context: Context, name: str) -> None:
+async def _end_alarm(context: Context, name: str, reasons: list[JsonValue]) -> None:
+    """Tell the operators that an alert is resolved, or only no longer urgent if it still has reasons."""
     if await alarms.end(context.tx, name):
-        _email_operators(context, name, "over", [])
+        _email_operators(context, name, "over", reasons)
 
 
 def _email_operators(

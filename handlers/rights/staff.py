@@ -37,6 +37,15 @@ async def check_staff(context: Context, address: str, field: str) -> None:
         )
 
 
+async def list_support_staff_addresses(context: Context) -> list[str]:
+    """Return the support staff whom the settings name and who still have access, except those who are administrators too."""
+    return [
+        address
+        for address in context.programme.support_staff
+        if await classify_address(context, address) != "ended" and not await is_administrator(context, address)
+    ]
+
+
 async def check_programme_manager(context: Context, address: str, field: str) -> None:
     """Refuse the message unless the address is the program manager's. Without one, administrators act (rule 10)."""
     manager = context.programme.programme_manager

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Literal
 
+from messages.message import normalize_address
 from messages.ticket import Category, TicketOpened
 from store.contract import Conflict, Transaction, format_db_timestamp
 from store.fields import build_from_row, collect_parameters, read_one, run_with_attribute_parameters
@@ -97,24 +98,29 @@ async def store_step(tx: Transaction, after: Ticket, step: TicketStep) -> Ticket
     return after
 
 
-async def opened_since(tx: Transaction, since: datetime, until: datetime) -> Sequence[tuple[str, Category]]:
-    """Return number and category of the medium and low tickets that were opened in a period and are open."""
-    rows = await tx.rows("tickets.opened_since", since=format_db_timestamp(since), until=format_db_timestamp(until))
-    return [(row["number"], row["category"]) for row in rows]
-
-
 @dataclass(frozen=True, slots=True)
-class UrgentTicket:
-    """An open critical or high ticket without a response."""
+class UnansweredStep:
+    """The oldest step of an open ticket to which staff have not responded."""
 
     number: str
     category: Category
-    opened_at: datetime
+    act: Literal["opened", "reopened", "reply_received"]
+    acted_at: datetime
 
 
-async def list_urgent_unanswered(tx: Transaction) -> Sequence[UrgentTicket]:
-    """Return the critical tickets before the high ones, each oldest first."""
-    return [build_from_row(UrgentTicket, row) for row in await tx.rows("tickets.urgent_unanswered")]
+async def list_unanswered_steps(tx: Transaction) -> Sequence[UnansweredStep]:
+    """Return one step for each ticket that awaits a response."""
+    return [build_from_row(UnansweredStep, row) for row in await tx.rows("tickets.awaiting")]
+
+
+async def change_requester(tx: Transaction, old_email: str, new_email: str, *, ended_since: datetime) -> None:
+    """Move an address's open tickets, and those that were resolved or closed since a time, to another address."""
+    await tx.run(
+        "tickets.change_requester",
+        email_key=normalize_address(old_email),
+        new_email=new_email,
+        ended_since=format_db_timestamp(ended_since),
+    )
 
 
 async def get_subject(tx: Transaction, number: str) -> str | None:

@@ -25,6 +25,19 @@ SELECT number, category, opened_at FROM tickets
 WHERE state = 'open' AND category IN ('critical', 'high') AND answered_at IS NULL
 ORDER BY category, opened_at, no
 
+-- name: awaiting
+-- The open tickets that were opened, reopened or replied to since staff last wrote to the requester, with the first such step.
+SELECT t.number, t.category, h.act, h.acted_at
+FROM tickets t JOIN ticket_history h ON h.ticket_no = t.no AND h.revision = (
+    SELECT min(revision) FROM ticket_history
+    WHERE ticket_no = t.no AND act IN ('opened', 'reopened', 'reply_received') AND revision > (
+        SELECT coalesce(max(revision), -1) FROM ticket_history WHERE ticket_no = t.no AND act IN ('answered', 'resolved')))
+WHERE t.state = 'open'
+
+-- name: change_requester
+UPDATE tickets SET requester_email = :new_email
+WHERE lower(requester_email) = :email_key AND (state = 'open' OR ended_at >= :ended_since)
+
 -- name: move
 -- The next step of a ticket. Changes 0 rows if another step was stored first.
 UPDATE tickets SET category = :category, state = :state, period = :period, answered_at = :answered_at, ended_at = :ended_at,

@@ -54,8 +54,8 @@ async def test_urgent_tickets_are_the_first_task_until_they_are_answered(portal)
         )  # fmt: skip
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
     first_card = admin.main.all("section")[0]
-    assert first_card.text.startswith("Unanswered critical and high tickets (2)")
-    assert re.findall(r"A (\w+) matter", first_card.text) == ["critical", "high"]
+    assert first_card.text.startswith("Tickets awaiting the help desk (4)")
+    assert re.findall(r"A (\w+) matter", first_card.text) == ["critical", "high", "medium", "low"]
     await portal.does(TicketAnswered, ticket_id="critical", actor=ADMINISTRATOR, answer="We are on it.")
     assert re.findall(r"A (\w+) matter", (await admin.open("/admin/today")).text) == ["high", "medium", "low"]
 

@@ -122,7 +122,7 @@ async def _mails_leave(site):
         recipient for name, recipient in due if (name, recipient) not in overtaken
     }
     text = "\n".join(f"{mail['Subject']}\n{mail.get_body(('plain',)).get_content()}" for mail in mails)
-    assert not re.search(r"\bNone\b|No action needed today", text)
+    assert not re.search(r"\bNone\b|No new tasks today", text)
     assert "Action needed: 1 of 2 records rejected" in text
     for link_id, secret in site.told["links"].values():
         assert f"/{link_id}#{secret}" in text

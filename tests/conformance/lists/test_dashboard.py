@@ -21,7 +21,7 @@ from tests.helpers.records import NOW, bring, know_drugs, record
 from tests.unit.handlers.bench import Bench, example_programme
 
 ADMINISTRATOR = "a@example.org"
-UNSEARCHED, TICKETS, ADDRESSES = "reviews-missed", "overdue-tickets", "addresses-marked"
+UNSEARCHED, TICKETS, ADDRESSES = "reviews-missed", "tickets-awaiting-the-help-desk", "addresses-marked"
 PRESCRIBERS = [f"A{letter}1234563" for letter in "ABCDEFG"]
 
 
@@ -177,5 +177,7 @@ async def test_unanswered_critical_and_high_tickets_come_first(bench):
     for category in ("high", "medium", "critical"):
         await do(bench, opened(category, category))
     first = (await read_page(bench))["items"][0]
-    assert [row["text"] for row in first["rows"]] == ["critical priority, opened today", "high priority, opened today"]
+    assert [row["text"] for row in first["rows"]] == [
+        f"{category} priority, opened today" for category in ("critical", "high", "medium")
+    ]
     assert first["needs_you"]

@@ -192,8 +192,7 @@ SECTIONS: Mapping[str, Section] = {
     "New patient alerts": Section(_mark_as_done, Facts.posted_alerts),
     "Denied patient searches": Section(_mark_as_done, Facts.users_with_denied_searches),
     "Prescribers with no matching PMP search": Section(_mark_as_done, Facts.prescribers_who_did_not_search, _task_key),
-    "Unanswered critical and high tickets": Section(_resolve_ticket, Facts.unresolved_tickets, _ticket_id),
-    "Overdue tickets": Section(_resolve_ticket, Facts.unresolved_tickets, _ticket_id),
+    "Tickets awaiting the help desk": Section(_resolve_ticket, Facts.unresolved_tickets, _ticket_id),
     "Undeliverable email addresses": Section(_get_a_working_address, Facts.users_without_a_mailbox),
 }
 """By title. The ordinary month gives no cause for any other section."""

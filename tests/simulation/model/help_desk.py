@@ -42,6 +42,7 @@ class Ticket:
     category: str
     state: str = "open"
     is_answered: bool = False
+    has_new_reply: bool = False
     ended_at: datetime | None = None
     targets: list[Target] = field(default_factory=list)
 
@@ -55,13 +56,11 @@ class HelpDesk:
     cases: dict[str, str] = field(default_factory=dict)
 
     def opened(self, at: datetime, message: t.TicketOpened) -> str:
-        """Tell the requester; of a high ticket also the administrators, of a critical one the person on call (rule 74)."""
+        """Tell the requester (rule 74)."""
         if message.ticket_id in self.tickets:
             return "refused"
         ticket = self.tickets[message.ticket_id] = Ticket(message.requester_email, message.category)
         self.book.expect(at, "ticket.opened", ticket.email)
-        if message.category == "high":
-            self.book.expect_to_administrators(at, "ticket.opened_administrators")
         self._begin(at, ticket)
         return "done"
 
@@ -95,7 +94,7 @@ class HelpDesk:
     def _answered(self, at: datetime, ticket: Ticket) -> str:
         if ticket.state == "closed":
             return "refused"
-        ticket.is_answered = True
+        ticket.is_answered, ticket.has_new_reply = True, False
         self._end(at, ticket, what="response")
         self.book.expect(at, "ticket.answered", ticket.email)
         return "done"
@@ -118,6 +117,7 @@ class HelpDesk:
     def _back(self, at: datetime, ticket: Ticket, *, is_reply: bool) -> str:
         """Reopen within 14 days. A reply reopens a resolved ticket, but not a closed one (rule 75)."""
         if ticket.state == "open":
+            ticket.has_new_reply |= is_reply
             return "done" if is_reply else "refused"
         assert ticket.ended_at is not None
         is_over = local_day(at) > local_day(ticket.ended_at) + timedelta(days=14)
@@ -135,7 +135,10 @@ class HelpDesk:
             near, due = (_after(at, number, ticket.category) for number in (minutes * 8 // 10, minutes))
             ticket.targets.append(Target(what, ticket.category, near, due))
         if ticket.category == "critical":
-            self.book.expect(at, "ticket.critical", ON_CALL)
+            for person in (ON_CALL, *self.book.administrators()):
+                self.book.expect(at, "ticket.critical", person)
+        if ticket.category == "high":
+            self.book.expect_to_administrators(at, "ticket.opened_administrators")
 
     def _end(self, at: datetime, ticket: Ticket, *, what: str = "") -> None:
         for target in ticket.targets:

@@ -13,7 +13,7 @@ RULE_OF = {
     "Pending registrations": "rule 11", "Registrations past the target review date": "rule 11",
     "Registrations overdue for review": "rule 11", "Open complaints": "rule 25",
     "Users who may no longer be eligible": "rule 22", "Prescribers without an account": "rule 5",
-    "Overdue tickets": "rule 74", "Overdue submissions": "rule 42",
+    "Tickets awaiting the help desk": "rule 74", "Overdue submissions": "rule 42",
     "Overdue submissions from low-volume dispensers": "rule 42",
     "Submissions with uncorrected errors": "rule 47", "New patient alerts": "rule 28",
     "Denied patient searches": "rule 24",
@@ -45,9 +45,12 @@ def _help_desk(of: Parts, today: date) -> dict[str, int]:
     midnight = datetime(today.year, today.month, today.day, tzinfo=NEW_YORK)
     return {
         "Open complaints": sum(state != "closed" for state in of.desk.cases.values()),
-        "Overdue tickets": sum(
-            any(target.ended_at is None and target.due_at <= midnight for target in ticket.targets)
+        "Tickets awaiting the help desk": sum(
+            ticket.has_new_reply
+            or not ticket.is_answered
+            or any(target.ended_at is None and target.due_at <= midnight for target in ticket.targets)
             for ticket in of.desk.tickets.values()
+            if ticket.state == "open"
         ),
     }
 
@@ -68,7 +71,7 @@ def _records(of: Parts, today: date) -> dict[str, int]:
         "Overdue submissions": len(overdue) - len(small),
         "Overdue submissions from low-volume dispensers": len(small),
         "Submissions with uncorrected errors": len(late) + len(unreported),
-        "New patient alerts": sum(reviewing.posted_on[one] == today - DAY for one in reviewing.alerts),
+        "New patient alerts": sum(1 <= (today - reviewing.posted_on[one]).days <= 30 for one in reviewing.alerts),
         "Denied patient searches": len({(who, why) for day, who, why in reviewing.refusals if day == today - DAY}),
         "Prescribers with no matching PMP search": len(reviewing.missed(recent)),
     }

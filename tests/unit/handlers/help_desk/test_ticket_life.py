@@ -48,7 +48,7 @@ async def test_rule_74_the_requester_gets_a_mail_about_each_step(
     bench: Bench, before: tuple[Act, ...], act: Act, expected: list[str]
 ) -> None:
     """Not if the ticket is only assigned. There is an event about each step."""
-    await bench.send(opened())
+    await bench.send(opened(category="medium"))
     await _do(bench, *before, act)
     assert bench.sent == [(notice, BO) for notice in expected]
     assert [(one.name, one.facts["state"]) for one in bench.events] == [(f"ticket.{act}", (await _ticket(bench)).state)]
@@ -136,7 +136,7 @@ async def test_rule_74_the_person_on_call_gets_critical_tickets_at_any_hour(benc
             await bench.send(opened(category="critical"))
             await _do(bench, "resolved", "reopened")
     called = [recipient for notice, recipient in bench.sent if notice == "ticket.critical"]
-    assert called == ["b@example.org", "night@example.org"]
+    assert called == ["b@example.org", "night@example.org", "a@example.org"]
     facts = next(dict(mail.facts) for mail in bench.mails if mail.name == "ticket.critical")
     assert (facts["since_text"], facts["respond_by_text"]) == (
         "Sunday, June 14, 2026, 2:00 AM EDT",
@@ -148,7 +148,7 @@ async def test_rule_74_the_person_on_call_gets_critical_tickets_at_any_hour(benc
 async def test_rule_74_without_a_person_on_call_the_administrators_get_critical_tickets(bench: Bench) -> None:
     await bench.send(opened(category="critical"))
     assert bench.sent == [
-        ("ticket.critical", "a@example.org"), ("ticket.critical", "b@example.org"), ("ticket.opened", BO),
+        ("ticket.opened", BO), ("ticket.critical", "a@example.org"), ("ticket.critical", "b@example.org"),
     ]  # fmt: skip
 
 
