@@ -21,8 +21,9 @@ from handlers.digest import (
 from handlers.program.dates import format_count
 from messages.values.date_display import format_date
 from messages.values.sentences import join_with_and
-from store.accounts import credentials, delegates, last_uses, roster_reminders, suspensions
+from store.accounts import credentials, delegates, last_uses, name_changes, roster_reminders, suspensions
 from store.accounts.roster_reminders import DoneMarks, Reminded
+from store.contract import format_db_timestamp
 
 _make_entry = partial(DigestEntry, separator=":")  # A row then reads "reference: text".
 _ELIGIBILITY_TEXTS = {
@@ -89,11 +90,32 @@ async def unregistered_holders(context: DigestContext) -> list[DigestEntry]:
     ]
 
 
+@follow_up_section(
+    44,
+    "Name changes to confirm",
+    "Open each account, check the new name against the user’s photo ID, and confirm or correct it. Until then, "
+    "prescriptions are matched against the registered name.",
+    page="admin_account",
+    stays_done=True,
+)
+async def unconfirmed_names(context: DigestContext) -> list[DigestEntry]:
+    """Return the users who reported a new name in the last 30 days that no administrator has confirmed (rule 22)."""
+    changes = await name_changes.list_unconfirmed(context.tx, *context.while_listed)
+    return [
+        _make_entry(
+            f"reported a new name {context.ago(changed_at)}",
+            reference=account_id,
+            task=account_id,
+            newest=format_db_timestamp(changed_at),
+        )
+        for account_id, changed_at in changes.items()
+    ]
+
+
 @digest_section(
     43,
     "Profile changes made by users",
-    "If a user changed their name, open the account to see whether the new name needs your confirmation. Other changes "
-    "need review only if they affect access.",
+    "These changes need review only if they affect access.",
     page="admin_account",
     needs_you=False,
 )

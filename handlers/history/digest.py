@@ -21,6 +21,7 @@ from handlers.digest import (
     first_rows,
     follow_up_section,
 )
+from handlers.history.findings import Finding, add_open_findings
 from handlers.history.misses import Miss, find_guessing_hours, find_screening_days, read_miss
 from handlers.history.treating import TreatmentChecker, find_users_with_many_untreated_looks, has_many_looks
 from handlers.patients.names import name_words
@@ -29,7 +30,7 @@ from messages.history import Criteria
 from messages.values.search_descriptions import UNUSUAL_USE_DESCRIPTIONS
 from store.accounts import accounts
 from store.accounts.accounts import Account
-from store.contract import format_db_timestamp
+from store.contract import format_db_timestamp, parse_timestamp
 from store.history import requests
 from store.history.requests import Request
 from store.patients import proposals
@@ -108,13 +109,29 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
 @follow_up_section(
     52,
     "Unusual search activity",
-    "Contact these users to confirm the purpose of their searches.",
+    "Contact these users to confirm the purpose of their searches, and then mark each item as done.",
     page="admin_account",
     is_slow=has_many_looks,  # With too many requests to scan, the task list shows the rows of the last email.
     code_descriptions=UNUSUAL_USE_DESCRIPTIONS,  # The email shows these in place of the names of the patterns.
 )
 async def unusual_use(context: DigestContext) -> list[DigestEntry]:
-    """Return each user with an unusual pattern since the last email, the most frequent first (rule 115)."""
+    """Return each user with an unusual pattern in the last 30 days, the most frequent first (rule 115)."""
+    findings = await add_open_findings(context, await _find_new_patterns(context))
+    findings.sort(key=lambda finding: (-finding.occurrences, finding.user_id, finding.pattern))
+    return [
+        DigestEntry(
+            _describe_finding(context, finding),
+            reference=finding.user_id,
+            separator=":",
+            task=finding.task,
+            newest=finding.newest,
+        )
+        for finding in findings
+    ]
+
+
+async def _find_new_patterns(context: DigestContext) -> list[Finding]:
+    """Return the unusual patterns in the requests since the last email."""
     # This object checks whether a user treats a patient, and caches each user's identifiers.
     treating = TreatmentChecker(context)
     usage = await _scan_requests(context, treating)
@@ -128,36 +145,29 @@ async def unusual_use(context: DigestContext) -> list[DigestEntry]:
             for user_id, requested_at in request_times.items():
                 usage.pattern_times[user_id, "many users for one person"].append(requested_at)
 
-    # For each user and pattern: how often it occurred, and when it last did.
-    findings = {
-        key: (len(timestamps), format_db_timestamp(max(timestamps))) for key, timestamps in usage.pattern_times.items()
-    }
+    found_on = context.today.isoformat()
+    findings = [
+        Finding(user_id, pattern, len(times), format_db_timestamp(max(times)), found_on)
+        for (user_id, pattern), times in usage.pattern_times.items()
+    ]
     if usage.accounts:
         # These users get reports on patients whom they do not treat far more often than others in their role. Only those who
         # made a request since the last digest are listed.
         for user_id, count in await find_users_with_many_untreated_looks(context, treating):
             if user_id in usage.accounts:
-                # This pattern covers a whole period, so it has no time of its own.
-                findings[user_id, "no treatment"] = count, ""
-    most_frequent_first = sorted(findings.items(), key=lambda finding: (-finding[1][0], finding[0]))
-    # ``task`` identifies the follow-up, and a later ``newest`` time reopens one that was finished.
-    return [
-        DigestEntry(
-            _describe_pattern(pattern, count),
-            reference=user_id,
-            separator=":",
-            task=f"{user_id} {pattern}",
-            newest=newest,
-        )
-        for (user_id, pattern), (count, newest) in most_frequent_first
-    ]
+                findings.append(Finding(user_id, "no treatment", count, newest="", found_on=found_on))
+    return findings
 
 
-def _describe_pattern(pattern: str, count: int) -> str:
+def _describe_finding(context: DigestContext, finding: Finding) -> str:
     """Return a row's text. It begins with the pattern's name, which the email and the portal replace with a description."""
-    if pattern in ("guessing", "many unmatched people"):  # These patterns are counted by the hour and by the day.
-        return f"{pattern} ({format_count(count, 'occurrence')})"
-    return f"{pattern} ({format_count(count, 'search', 'searches')})"
+    if finding.pattern in ("guessing", "many unmatched people"):  # These are counted by the hour and by the day.
+        count = format_count(finding.occurrences, "occurrence")
+    else:
+        count = format_count(finding.occurrences, "search", "searches")
+    if finding.newest and finding.found_on < context.today.isoformat():
+        return f"{finding.pattern} ({count}, most recently {context.ago(parse_timestamp(finding.newest))})"
+    return f"{finding.pattern} ({count})"
 
 
 async def _scan_requests(context: DigestContext, treating: TreatmentChecker) -> _Usage:

@@ -284,7 +284,7 @@ async def test_rule_28_administrators_find_yesterdays_alerts_and_refused_queries
     for requester in ("OFF-1", "OFF-1", "NOBODY"):
         await clinic.send(ReviewRequested(requester=requester, patient=patient))
     today = NOW.date()
-    assert [await listed(clinic, day) for day in (today, today + 2 * DAY)] == [{}, {}]
+    assert [await listed(clinic, day) for day in (today, today + 31 * DAY)] == [{}, {}]
     assert await listed(clinic, today + DAY) == {
         "New": ["ALERT-1, posted by DR-1"],
         "Denied": ["OFF-1: training missing (2 attempts)", "NOBODY: account not active (1 attempt)"],
@@ -298,7 +298,7 @@ async def test_rule_28_an_alert_is_shown_also_when_the_next_days_digest_was_miss
     )
     await clinic.send(alert)
     notices = []
-    for day in (NOW.date(), NOW.date() + 3 * DAY, NOW.date() + 4 * DAY):
+    for day in (NOW.date(), NOW.date() + 33 * DAY, NOW.date() + 34 * DAY):
         mails = await clinic.sweep(day, "administrators_digest")
         notices.append(["ALERT-1" in str(mail.facts) for mail in mails])
         await clinic.change(f"INSERT INTO sweep_runs VALUES ('administrators_digest', '{day}', '{day}', 'one', 0)")

@@ -1,0 +1,63 @@
+"""Remember the unusual search activity that each daily email found, until it is marked as done or 30 days old (rule 115).
+
+The findings cannot be computed again later. Some patterns count the requests of one day, and a state has too many requests to
+read those of a month every morning.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from datetime import date, timedelta
+from functools import partial
+from typing import Final, NamedTuple
+
+from handlers.context import Context
+from handlers.digest import TASK_DAYS, DigestContext
+from store.operations import digest_sections, follow_ups
+
+_FOLLOW_UP: Final = "unusual-use"
+_PLACE: Final = -52
+"""The findings are stored beside the rows of their section, under a position that no section can have."""
+
+
+class Finding(NamedTuple):
+    """How often one daily email found a pattern in one user's searches."""
+
+    user_id: str
+    pattern: str
+    occurrences: int
+    newest: str
+    """The ISO time of the last occurrence. It is empty for a pattern that covers a whole period."""
+    found_on: str
+    """The ISO date of the email."""
+
+    @property
+    def task(self) -> str:
+        """Return the key of the follow-up."""
+        return f"{self.user_id} {self.pattern}"
+
+
+async def add_open_findings(context: DigestContext, new_findings: Sequence[Finding]) -> list[Finding]:
+    """Return the earlier and the new findings that are not done, added up for each user and pattern."""
+    findings = [*await _load_earlier(context), *new_findings]
+    done_through = await follow_ups.list_done(context.tx, _FOLLOW_UP, since=context.now - timedelta(days=TASK_DAYS))
+    open_findings = [one for one in findings if one.task not in done_through or done_through[one.task] < one.newest]
+    context.writes.append(partial(_store, findings=open_findings))
+    totals: dict[str, Finding] = {}
+    for finding in open_findings:
+        # The count of a pattern that covers a whole period includes the earlier ones already.
+        earlier_count = totals[finding.task].occurrences if finding.newest and finding.task in totals else 0
+        totals[finding.task] = finding._replace(occurrences=earlier_count + finding.occurrences)
+    return list(totals.values())
+
+
+async def _load_earlier(context: DigestContext) -> list[Finding]:
+    """Return the findings of earlier days, oldest first. The period since the last digest includes those of today's email."""
+    stored = await digest_sections.load(context.tx, _PLACE)
+    findings = [Finding(*fields) for fields in json.loads(stored[1])] if stored else []
+    return [one for one in findings if 0 < (context.today - date.fromisoformat(one.found_on)).days < TASK_DAYS]
+
+
+async def _store(context: Context, findings: Sequence[Finding]) -> None:
+    await digest_sections.save(context.tx, _PLACE, context.today, json.dumps(findings))
