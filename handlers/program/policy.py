@@ -78,6 +78,7 @@ Length = Annotated[int, Field(ge=1, le=3660)]
 """A number of days that cannot be 0. Pydantic would ignore such a bound on a field of the type ``Days``."""
 Positive = Annotated[int, Field(ge=1, le=1_000_000)]
 """A count, or a length in hours or less. The limit keeps every computed moment within the calendar."""
+_Date = Annotated[date, Field(ge=date(1970, 1, 1), le=date(2199, 12, 31))]
 
 
 class Policy(BaseModel):
@@ -189,7 +190,7 @@ class Policy(BaseModel):
         description="The number of attempts to process a failing message before it becomes a dead letter.",
     )
     state: str = Field("CT", description="The state whose holidays are not business days (rules 40 and 72).")
-    begins_on: Annotated[date, Field(ge=date(1970, 1, 1), le=date(2199, 12, 31))] | None = Field(
+    begins_on: _Date | None = Field(
         None,
         description=(
             "The cutover date from another system, such as 2027-03-01. Nothing before this date is considered late or "
@@ -284,6 +285,13 @@ class Policy(BaseModel):
         7,
         description="Days between two reminders of an overdue review (rule 55). Setting this, even to its default, "
         "replaces the weekly email with daily delivery.",
+    )
+    review_rule_begins_on: _Date | None = Field(
+        None,
+        description=(
+            "The date on which a stricter review rule took effect, such as 2027-07-01. No earlier prescription has a missed "
+            "review, and no review is due earlier (rules 51 and 55). A future date has no effect until it arrives."
+        ),
     )
     treatment_gap_days: Days = Field(30, description="Days without supply after which a treatment has ended (rule 54).")
     treatment_prolonged_days: Days = Field(
@@ -431,7 +439,7 @@ class Policy(BaseModel):
             raise ValueError("; ".join(errors))
         return value
 
-    @field_validator("begins_on", mode="before")
+    @field_validator("begins_on", "review_rule_begins_on", mode="before")
     @classmethod
     def _empty_is_no_day(cls, value: object) -> object:
         return None if value == "" else value
