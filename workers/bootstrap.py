@@ -14,6 +14,7 @@ from typing import Literal
 
 import structlog
 
+from handlers.program.roles_in_use import refuse_missing_roles
 from handlers.secrets.links import decrypt_links
 from messages.errors import Misconfigured
 from notifier.render import Renderer
@@ -111,13 +112,14 @@ async def run(
 
 
 async def _check_site_configuration(settings: Settings, processor: Processor, roles: Collection[Role]) -> None:
-    """Raise ``Misconfigured`` if the keys, the broker login, the database or the topology make it unsafe to start."""
+    """Raise ``Misconfigured`` if the keys, the broker login, the database, the roles file or the topology forbid a start."""
     url = settings.amqp_url.get_secret_value()
     await refuse_unusable_audit_key(processor.store, settings)
     if "worker" in roles or "relay" in roles:
         await refuse_wrong_login(url)
     if url:
         await refuse_unrecovered_backup(processor, url, settings.machine, settings.private_keys())
+    await processor.store.read(lambda tx: refuse_missing_roles(tx, processor.programme.roles))
     if "worker" in roles:
         if not processor.programme.publishers:
             raise Misconfigured("Nobody may send messages. Set PMP_PUBLISHERS to the broker users and their kinds.")

@@ -14,7 +14,8 @@ from urllib.parse import unquote, urlsplit
 from handlers.context import Programme
 from handlers.patients.keys import use_secret
 from handlers.program.publishers import Publishers
-from handlers.program.roles import load_roles
+from handlers.program.roles import MissingRole, load_roles
+from handlers.program.roles_in_use import refuse_missing_roles
 from handlers.secrets import Vault
 from messages.errors import Misconfigured, PmpError
 from notifier.address import DEFAULT_DISCLAIMER, Sender
@@ -29,7 +30,10 @@ from workers.broker.findings import Finding, finding, worst_first
 from workers.broker.management import Management, parse_vhost
 from workers.broker.topology import plan_topology
 from workers.settings import Settings
+from workers.settings.descriptions import describe_settings
+from workers.settings.sources import warn_of_unknown_variables
 from workers.settings.verified_tls import postgres_tls
+from workers.settings.warnings import list_ineffective_settings
 
 if TYPE_CHECKING:
     from notifier.render import Renderer
@@ -66,6 +70,28 @@ async def use_patient_secret(store: Store) -> None:
     if secret is None:
         secret = await store.write(patients.make_secret)
     use_secret(secret)
+
+
+async def examine_configuration(settings: Settings) -> list[Finding]:
+    """Return the findings of `pmp doctor` about the settings and the roles file."""
+    warnings = warn_of_unknown_variables(setting.name for setting in describe_settings(settings))
+    warnings += list_ineffective_settings(settings, now())
+    findings = [finding("settings.ineffective", "settings", warning=warning) for warning in warnings]
+    return [*await _examine_roles(settings), *findings]
+
+
+async def _examine_roles(settings: Settings) -> list[Finding]:
+    try:
+        roles = load_roles(settings.roles_file)
+    except Misconfigured as error:
+        return [finding("roles.invalid", "roles", error=error)]
+    try:
+        await _read_if_created(settings, lambda tx: refuse_missing_roles(tx, roles))
+    except MissingRole as error:
+        return [finding("roles.missing", "roles", error=error)]
+    except (PmpError, OSError) as error:
+        return [finding("roles.unseen", "roles", error=error)]
+    return []
 
 
 async def examine_broker(settings: Settings) -> list[Finding]:

@@ -12,12 +12,13 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from importlib import resources
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Final, Literal, get_args
 
 from pydantic import BaseModel, ConfigDict, ValidationError, field_validator
 
+from handlers.program.spelling import suggest_name
 from messages.errors import Malformed, Misconfigured
-from messages.files.documents import parse_toml
+from messages.files.documents import parse_pasted_toml
 from messages.registration import Applicant
 from messages.values.typed import normalize_identifier
 
@@ -26,6 +27,24 @@ Credential = Literal["csp", "dea", "license"]
 History = Literal["treating", "animals", "investigator", "examiner", "administrator", "cards", "none"]
 """Which kind of patient report a role may see (rules 94–101)."""
 _DASHES = re.compile(r"\s*[-‐‑‒–—―]\s*")
+_TABLES: Final = {
+    "profile": (dict, "Write each profile's values under a heading such as [profile.pharmacist]."),
+    "role": (str, 'Write each role under the heading [role], as in "School Nurse" = "pharmacist".'),
+}
+"""The tables of the file, each with the type of its entries and how to write them."""
+_TYPO_SIMILARITY: Final = 0.9
+"""This catches "Pharmacst", but lets a site add "Pharmacist II"."""
+
+
+class MissingRole(Misconfigured):
+    """The roles file lacks roles that are in use. The arguments are their names."""
+
+    def __str__(self) -> str:
+        names = ", ".join(f'"{name}"' for name in self.args)
+        return (
+            f"The roles file (PMP_ROLES_FILE) lacks a role that is in use: {names}. "
+            "If you renamed a role, restore the old name under [role], beside the new one."
+        )
 
 
 class Role(BaseModel):
@@ -51,7 +70,8 @@ class Role(BaseModel):
     @classmethod
     def _are_fields_of_the_form(cls, fields: tuple[str, ...]) -> tuple[str, ...]:
         if unknown := set(fields) - set(Applicant.model_fields):
-            raise ValueError(f"the form has no field {', '.join(sorted(unknown))}")
+            suggestion = suggest_name(min(unknown), Applicant.model_fields)
+            raise ValueError(f"the form has no field {', '.join(sorted(unknown))}.{suggestion}")
         return fields
 
     @property
@@ -107,12 +127,22 @@ class Roles:
         """Return the role of an account or registration.
 
         Raises:
-            Misconfigured: the site's file does not contain a role that is in use.
+            MissingRole: the site's file does not contain it.
         """
         role = self.find(name)
         if role is None:
-            raise Misconfigured("A role that is in use is no longer in the role table (PMP_ROLES_FILE).")
+            raise MissingRole(name)
         return role
+
+    def named_or_removed(self, name: str) -> Role:
+        """Return the role of an account that may be closed, whose role the site may have removed since.
+
+        A removed role has no rights. It needs every credential, so that removing it lifts no sanction.
+        """
+        credentials = frozenset(get_args(Credential))
+        return self.find(name) or Role(
+            name=name, profile="", group="Other", fields=(), credentials=credentials, queries="no"
+        )
 
 
 def _normalize_name(name: str) -> str:
@@ -123,7 +153,7 @@ def _normalize_name(name: str) -> str:
 @cache
 def standard_roles() -> Roles:
     """Return the standard roles."""
-    return _build_roles(tomllib.loads(resources.files("handlers.program").joinpath("roles.toml").read_text("utf-8")))
+    return _build_roles(_read_standard_table())
 
 
 def load_roles(file: Path | None) -> Roles:
@@ -132,29 +162,84 @@ def load_roles(file: Path | None) -> Roles:
     Raises:
         Misconfigured: the file cannot be read, or an entry is wrong.
     """
+    return standard_roles() if file is None else _build_roles(_apply_overrides(_read_overrides(file)))
+
+
+def list_role_warnings(file: Path | None) -> list[str]:
+    """Return a sentence for each name in a site's file that has no effect, or that looks like a misspelled standard role.
+
+    Raises:
+        Misconfigured: the file cannot be read.
+    """
     if file is None:
-        return standard_roles()
-    standard = tomllib.loads(resources.files("handlers.program").joinpath("roles.toml").read_text("utf-8"))
+        return []
+    overrides = _read_overrides(file)
+    warnings = [
+        f"{name} in the roles file is ignored, because the file has only the tables [role] and [profile.NAME]."
+        + suggest_name(name, _TABLES)
+        for name in overrides
+        if name not in _TABLES
+    ]
+    used_profiles = set(_apply_overrides(overrides)["role"].values())
+    warnings += [
+        f"[profile.{name}] in the roles file has no effect, because no role uses it.{suggest_name(name, used_profiles)}"
+        for name in overrides["profile"]
+        if name not in used_profiles
+    ]
+    standard_names = [role.name for role in standard_roles()]
+    for name in overrides["role"]:
+        suggestion = suggest_name(name, standard_names, similarity_min=_TYPO_SIMILARITY)
+        if suggestion and standard_roles().find(name) is None:
+            warnings.append(f'"{name}" in the roles file adds a role, and changes no standard one.{suggestion}')
+    return warnings
+
+
+def _read_standard_table() -> dict[str, Any]:
+    return tomllib.loads(resources.files("handlers.program").joinpath("roles.toml").read_text("utf-8"))
+
+
+def _read_overrides(file: Path) -> dict[str, Any]:
+    """Return the content of a site's file, which then has both tables in the right form."""
     try:
-        overrides = parse_toml(file.read_bytes())
+        overrides = {"profile": {}, "role": {}, **parse_pasted_toml(file.read_bytes())}
     except OSError as error:
         raise Misconfigured(f"The role table cannot be read: {error.strerror}.") from None
     except Malformed as error:
         raise Misconfigured(f"The role table cannot be read. {error.text}") from None
-    profiles = dict(standard["profile"])
-    for name, profile in overrides.get("profile", {}).items():
-        profiles[name] = {**profiles.get(name, {}), **profile}
-    return _build_roles({"profile": profiles, "role": {**standard["role"], **overrides.get("role", {})}})
+    for table, (entry_type, form) in _TABLES.items():
+        if not isinstance(overrides[table], dict):
+            raise Misconfigured(f"The role table is invalid at {table}. {form}")
+        for name, entry in overrides[table].items():
+            if not isinstance(entry, entry_type):
+                raise Misconfigured(f"The role table is invalid at {table}.{name}. {form}")
+    return overrides
+
+
+def _apply_overrides(overrides: Mapping[str, Any]) -> dict[str, Any]:
+    table = _read_standard_table()
+    for name, values in overrides["profile"].items():
+        table["profile"].setdefault(name, {}).update(values)
+    table["role"].update(overrides["role"])
+    return table
 
 
 def _build_roles(table: Mapping[str, Any]) -> Roles:
-    roles_by_name = {}
-    for name, profile in table["role"].items():
-        if profile not in table["profile"]:
-            raise Misconfigured(f"The role {name} has a profile that is not defined in the role table.")
-        try:
-            roles_by_name[name] = Role(name=name, profile=profile, **table["profile"][profile])
-        except ValidationError as error:
-            location = ".".join(str(segment) for segment in error.errors()[0]["loc"])
-            raise Misconfigured(f"The profile {profile} in the role table is invalid at {location}.") from None
-    return Roles(roles_by_name)
+    return Roles({name: _build_role(name, profile, table["profile"]) for name, profile in table["role"].items()})
+
+
+def _build_role(name: str, profile: str, profiles: Mapping[str, Mapping[str, Any]]) -> Role:
+    if profile not in profiles:
+        suggestion = suggest_name(profile, profiles)
+        raise Misconfigured(f"The role {name} has a profile that is not defined in the role table.{suggestion}")
+    invalid_at = f"The profile {profile} in the role table is invalid at"
+    known_keys = Role.model_fields.keys() - {"name", "profile"}
+    for key in profiles[profile]:
+        if key not in known_keys:
+            raise Misconfigured(f"{invalid_at} {key}: there is no such key.{suggest_name(key, known_keys)}")
+    try:
+        return Role(name=name, profile=profile, **profiles[profile])
+    except ValidationError as error:
+        detail = error.errors()[0]
+        location = ".".join(str(segment) for segment in detail["loc"])
+        cause = detail["msg"].removeprefix("Value error, ").replace("Input should", "it must")
+        raise Misconfigured(f"{invalid_at} {location}: {cause}{'' if cause.endswith(('.', '?')) else '.'}") from None

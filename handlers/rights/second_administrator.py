@@ -38,7 +38,7 @@ async def _find_possible_controllers(context: Context, address: str, seen: froze
         registration = await registrations.get(context.tx, account_id)
         assert registration is not None, "every account began as a registration"
         controllers.add(normalize_address(registration.email))  # it stays the same when the account's address changes
-        is_admin = context.programme.roles.named(registration.role).is_admin
+        is_admin = context.programme.roles.named_or_removed(registration.role).is_admin
         if is_admin and not is_address_listed(address, context.programme.administrators):
             deciders = await registrations.list_deciders(context.tx, account_id)
             controllers_per_decider = [

@@ -339,4 +339,4 @@ async def load_account_role(context: AnyContext, account_id: str, *, field: str)
     account = await accounts.get(context.tx, account_id)
     if account is None:
         raise RowRefused(field, "does not match any account. Import the accounts first")
-    return context.programme.roles.named(account.role)
+    return context.programme.roles.named_or_removed(account.role)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import re
 import tomllib
+from contextlib import suppress
+from itertools import pairwise
 from typing import Any, Final
 
 from messages.errors import Malformed
@@ -22,6 +24,7 @@ _JSON_CAUSES: Final = {
     "Extra data": "there is extra data after the end of the document",
 }
 _TOML_LOCATION: Final = re.compile(r"\((at line \d+, column \d+|at end of document)\)$")
+_TOML_HEADING: Final = re.compile(r"^[ \t]*\[[\w.-]+\]", re.MULTILINE)
 
 
 def convert_json_to_utf8(raw: bytes) -> bytes:
@@ -79,4 +82,34 @@ def parse_toml(raw: bytes) -> dict[str, Any]:
         return tomllib.loads(decode_file(raw))
     except (ValueError, RecursionError) as error:
         location = _TOML_LOCATION.search(str(error))  # The rest of the text may contain a value.
+        if location and str(error).startswith("Cannot overwrite"):
+            raise Malformed(f"The file is not valid TOML: {location[1]}, a name is set a second time.") from None
         raise Malformed(f"The file is not valid TOML: {location[1] if location else 'a value is too large'}.") from None
+
+
+def parse_pasted_toml(raw: bytes) -> dict[str, Any]:
+    """Return the content of a TOML file in which a table may be continued under a second heading.
+
+    TOML forbids that, but it is what happens when someone pastes an example into a file that has the table already.
+
+    Raises:
+        Malformed: it is not TOML, or a name has two different values.
+    """
+    with suppress(Malformed):
+        return parse_toml(raw)
+    text = decode_file(raw)
+    starts = [heading.start() for heading in _TOML_HEADING.finditer(text)]
+    document: dict[str, Any] = {}
+    for start, end in pairwise([0, *starts, len(text)]):
+        earlier_lines = "\n" * text.count("\n", 0, start)  # An error then has its line number in the whole file.
+        _merge_table(document, parse_toml((earlier_lines + text[start:end]).encode()), prefix="")
+    return document
+
+
+def _merge_table(table: dict[str, Any], additions: dict[str, Any], *, prefix: str) -> None:
+    for name, value in additions.items():
+        earlier_value = table.setdefault(name, value)
+        if isinstance(earlier_value, dict) and isinstance(value, dict):
+            _merge_table(earlier_value, value, prefix=f"{prefix}{name}.")
+        elif earlier_value != value:
+            raise Malformed(f"{prefix}{name} is set twice, with different values. Remove one of them.")

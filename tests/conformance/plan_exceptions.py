@@ -185,6 +185,7 @@ WHOLE_TABLES = {
     "outbox.hold_mails:outbox treatments.counts:clinical_alerts treatments.counts:missed_reviews "
     "treatments.counts:patient_records treatments.counts:treatments",
     "only a legacy function runs it": "treatments.drop_unfounded:treatments",
+    "once when a process starts": "roles_in_use.all:accounts",
     "a daily job counts the state's supervisors": "roster_reminders.count_rosters:delegate_links",
     "only tests run it": "inbox.counts:inbox",
 }

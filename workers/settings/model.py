@@ -23,7 +23,8 @@ from messages.message import Group
 from notifier.styles import PROGRAMME_NAME
 from store.contract import is_postgres
 from store.operations.audit import AuditKeys
-from workers.settings.sources import Variables, describe_error, read_file, settings_file
+from workers.settings.names import explain_error
+from workers.settings.sources import Variables, read_file, settings_file
 from workers.settings.verified_tls import refuse_unverified, refuse_unverified_address
 from workers.settings.web import WebSettings
 
@@ -424,7 +425,8 @@ def load_settings(**given: Any) -> Settings:
     try:
         return Settings(**given)
     except ValidationError as error:
-        messages = [describe_error(detail) for detail in error.errors(include_input=False, include_url=False)]
+        details = error.errors(include_input=False, include_url=False)
+        messages = [explain_error(detail, Settings) for detail in details]
         raise Misconfigured("The following settings are invalid:\n  " + "\n  ".join(messages)) from None
     except ValueError as error:
         raise Misconfigured(f"The settings cannot be read: {type(error).__name__}.") from None

@@ -3,9 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
+from datetime import UTC, datetime
 from urllib.parse import urlsplit
 
+from handlers.program.roles import list_role_warnings
+from messages.errors import Misconfigured
 from workers.settings.model import Settings
+from workers.settings.names import warn_of_ignored_names
+from workers.settings.sources import read_file, settings_file
 
 _EXAMPLE_DOMAINS = ("example.org", "example.com", "example.net")  # RFC 2606: addresses for examples
 
@@ -14,7 +20,26 @@ IF_KEY_LOST = "If no copy exists, follow the instructions for a lost key in docs
 
 def list_warnings(settings: Settings) -> list[str]:
     """Return a sentence for each warning. It names the setting and no secret."""
-    return [*_audit_warnings(settings), *_address_warnings(settings), *_inbox_warnings(settings)]
+    return [
+        *list_ineffective_settings(settings, datetime.now(UTC)),
+        *_audit_warnings(settings),
+        *_address_warnings(settings),
+        *_inbox_warnings(settings),
+    ]
+
+
+def list_ineffective_settings(settings: Settings, now: datetime) -> list[str]:
+    """Return a sentence for each entry of the settings file or the roles file that has no effect."""
+    warnings = list(warn_of_ignored_names(read_file(settings_file()), Settings))
+    with suppress(Misconfigured):  # A wrong roles file is an error wherever the roles are needed.
+        warnings += list_role_warnings(settings.roles_file)
+    rule_begins_on = settings.programme.review_rule_begins_on
+    if rule_begins_on is not None and rule_begins_on > settings.programme.local_date(now):
+        warnings.append(
+            "programme.review_rule_begins_on is in the future, so it has no effect yet. The review settings already apply "
+            "to all prescriptions. Change them on the day when the new rule takes effect."
+        )
+    return warnings
 
 
 def _audit_warnings(settings: Settings) -> Iterator[str]:

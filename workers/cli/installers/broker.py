@@ -13,10 +13,11 @@ from cyclopts import App, Parameter
 
 from handlers.program.dates import format_count
 from handlers.program.publishers import Publishers, added_kinds
+from messages.errors import PmpError
 from messages.message import kinds as all_kinds
 from workers.broker import declare as declaring
 from workers.broker.definitions import VHOST, build_permissions, list_permission_warnings, without_temporary_queues
-from workers.broker.findings import remedy
+from workers.broker.findings import remedy, worst_first
 from workers.broker.management import Management, parse_vhost
 from workers.broker.routing import list_journal_only_bindings
 from workers.broker.topology import Plan, plan_topology
@@ -26,7 +27,7 @@ from workers.cli.installers.login_sync import sync
 from workers.cli.installers.publishers import add, load_added_publishers, password, remove, require_management_api
 from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
 from workers.command_support.terminal import print_notice
-from workers.factory import build_management_client, build_renderer, examine_broker
+from workers.factory import build_management_client, build_renderer, examine_broker, examine_configuration
 
 topology_app = App(
     name="topology", help="Show or create the queues, exchanges and policies that are required in RabbitMQ."
@@ -42,14 +43,20 @@ publishers_app.command(sync)
 
 
 async def doctor(*, json: AsJson = False) -> int:
-    """Check the RabbitMQ configuration and the senders' logins, and list any problems in order of severity.
+    """Check the settings, the roles, RabbitMQ and the senders' logins, and list any problems in order of severity.
 
     Exit code 1: a problem must be corrected. Exit code 78: one of this site's email templates is invalid.
     """
     settings = load_site_settings()
     build_renderer(settings).check()  # This raises an error if an email template is invalid.
-    require_broker_url(settings)  # This raises an error if no broker is set.
-    findings = await examine_broker(settings)
+    findings = await examine_configuration(settings)
+    try:
+        require_broker_url(settings)  # This raises an error if no broker is set.
+        findings = worst_first([*findings, *await examine_broker(settings)])
+    except PmpError:
+        for finding in findings:  # A site that does not start may have no broker either.
+            print_notice(finding.sentence)
+        raise
     problems = [finding for finding in findings if finding.severity != "good"]
     if json:
         print_json(findings)

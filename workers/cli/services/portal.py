@@ -10,10 +10,12 @@ from cyclopts import Parameter
 from workers.cli.app import load_environment_settings, require_broker_url
 from workers.cli.output import print_json
 from workers.command_support.terminal import print_notice
+from workers.factory import now
 from workers.infrastructure.process import run as run_to_end
 from workers.infrastructure.process import tune_interpreter
 from workers.local.site_file import with_running_site_settings
 from workers.portal.routing import sent_kinds
+from workers.settings.warnings import list_ineffective_settings
 from workers.startup.portal_role import run_portal
 
 
@@ -33,6 +35,8 @@ def portal(
         return
     settings = with_running_site_settings(load_environment_settings(level=logging.INFO), is_portal=True)
     require_broker_url(settings)  # This raises an error if no broker is set.
+    for warning in list_ineffective_settings(settings, now()):
+        print_notice(f"warning: {warning}")
 
     def on_ready() -> None:
         tune_interpreter()

@@ -18,10 +18,12 @@ from workers import factory
 from workers.cli.app import AsJson, load_site_settings, require_broker_url
 from workers.cli.output import print_json, print_line
 from workers.command_support.terminal import print_notice
+from workers.factory import now
 from workers.infrastructure.process import run as run_to_end
 from workers.infrastructure.process import tune_interpreter
 from workers.local.sftp import require_sftp
 from workers.settings import Settings
+from workers.settings.warnings import list_ineffective_settings
 from workers.sftp.spool import list_entries
 
 
@@ -42,6 +44,8 @@ def sftp(
         return
     require_sftp()  # This raises an error if the optional SFTP library is not installed.
     require_broker_url(settings)  # This raises an error if no broker is set.
+    for warning in list_ineffective_settings(settings, now()):
+        print_notice(f"warning: {warning}")
     from workers.startup.sftp_role import run_sftp  # noqa: PLC0415 - it needs that library
 
     def on_ready(fingerprints: Sequence[str]) -> None:
