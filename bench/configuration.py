@@ -9,7 +9,7 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
-_EXAMPLE_THRESHOLD = re.compile(r"^# (?=programme\.alert_\w+ = )", re.MULTILINE)
+_EXAMPLE_THRESHOLD = re.compile(r"^# (?=(?:programme\.)?alert_\w+ = )", re.MULTILINE)
 _AUDIT_KEY = base64.b64encode(bytes(range(32, 64))).decode()
 
 
