@@ -16,7 +16,8 @@ The name of the function is the name of the sweep. Its docstring appears in ``do
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime, time, timedelta
 from functools import cache
@@ -24,6 +25,7 @@ from types import MappingProxyType
 
 from handlers.context import Context
 from handlers.registry import feature_modules
+from messages.errors import StoreUnusable, Transient
 from store.messaging.outbox import OutgoingMessage
 
 SweepFunction = Callable[[Context], AsyncIterator[None]]
@@ -41,6 +43,24 @@ class ReadingContext(Context):
     """The context of a sweep that the scheduler runs. Its changes wait for a write transaction."""
 
     changes: list[Change] = field(default_factory=list)
+    error: Exception | None = None
+    """Why the first person was skipped, if any. The run fails with it after all other work."""
+
+
+def can_skip(error: Exception) -> bool:
+    """Return whether an error may come from one person's data, and not from the database or another server."""
+    return not isinstance(error, Transient | StoreUnusable)
+
+
+@contextmanager
+def skipping_failure(context: Context) -> Iterator[None]:
+    """Enclose what a sweep reads and decides about one person, so that an error there does not stop the others."""
+    try:
+        yield
+    except Exception as error:
+        if not (isinstance(context, ReadingContext) and can_skip(error)):
+            raise
+        context.error = context.error or error
 
 
 async def change(context: Context, write: Change) -> None:

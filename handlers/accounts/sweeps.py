@@ -28,7 +28,7 @@ from handlers.accounts.validity import (
 from handlers.context import Context
 from handlers.program.expiration_limits import is_implausible
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
-from handlers.sweeps import ChoreSweep, change, daily, every
+from handlers.sweeps import ChoreSweep, change, daily, every, skipping_failure
 from store.accounts import accounts, credentials, entry_links, license_holds, logins, reset_links, sessions, suspensions
 from store.accounts.credentials import UNDATED, CredentialHolder, HeldCredential, Kind
 from store.operations import sweep_runs
@@ -69,22 +69,24 @@ async def credential_expiry(context: Context) -> AsyncIterator[None]:
     for lapses_on in sorted({*expiry_dates, *map(compute_day_after, expiry_dates)}):
         async for holders in credentials.iter_holders_lapsing(context.tx, lapses_on):
             for holder in holders:
-                expires_on = compute_expiration_date(lapses_on, holder.source)
-                # A role's ``credentials`` are the kinds that it needs, such as a DEA registration or a state license.
-                is_required = holder.kind in context.programme.roles.named(holder.role).credentials
-                if is_required and expires_on in expiry_dates:
-                    _warn_of_expiry(context, holder, expires_on)
+                with skipping_failure(context):
+                    expires_on = compute_expiration_date(lapses_on, holder.source)
+                    # A role's ``credentials`` are the kinds that it needs, such as a DEA registration or a state license.
+                    is_required = holder.kind in context.programme.roles.named(holder.role).credentials
+                    if is_required and expires_on in expiry_dates:
+                        _warn_of_expiry(context, holder, expires_on)
             yield
     # This also finds credentials that expired during a downtime, or before the account was opened.
     listed_expirations = []
     async for lapsed in credentials.lapsed_without_suspension(context.tx, context.today):
         for credential in lapsed:
-            if assess_validity(context, credential) != "lapsed":
-                continue
-            if not holds.is_listed_expiration(context, credential):
-                await change(context, partial(_suspend_unless_renewed, lapsed=credential))
-            elif await holds.is_required(context, credential):
-                listed_expirations.append(credential)
+            with skipping_failure(context):
+                if assess_validity(context, credential) != "lapsed":
+                    continue
+                if not holds.is_listed_expiration(context, credential):
+                    await change(context, partial(_suspend_unless_renewed, lapsed=credential))
+                elif await holds.is_required(context, credential):
+                    listed_expirations.append(credential)
         yield
     async for _ in _suspend_or_hold(context, listed_expirations):
         yield
@@ -101,8 +103,9 @@ async def _end_unneeded_suspensions(context: Context) -> AsyncIterator[None]:
         for suspension in page:
             account = await accounts.get(context.tx, suspension.account_id)
             assert account is not None  # accounts are never deleted
-            if kind := list_unneeded_causes(context, account).get(suspension.cause):
-                await change(context, partial(_end_if_unneeded, account_id=account.account_id, kind=kind))
+            with skipping_failure(context):
+                if kind := list_unneeded_causes(context, account).get(suspension.cause):
+                    await change(context, partial(_end_if_unneeded, account_id=account.account_id, kind=kind))
         yield
 
 

@@ -265,7 +265,13 @@ def _check_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> It
     if not late:
         return
     text = f"The scheduled job {late[0]} is overdue" if len(late) == 1 else f"{len(late)} scheduled jobs are overdue"
-    if any("scheduler" in process.roles for process in list_running_processes(status)):
+    running_roles = {role for process in list_running_processes(status) for role in process.roles}
+    if "scheduler" in running_roles and "worker" not in running_roles:
+        detail = (
+            "No worker is running, and jobs that enforce deadlines wait for the unprocessed messages. Start a worker."
+        )
+        yield OperatorAlert("sweep_missed", "now", text, detail, "pmp worker")
+    elif "scheduler" in running_roles:
         detail = f"A scheduler is running. Check its log for errors in {', '.join(late[:3])}."
         yield OperatorAlert("sweep_missed", "now", text, detail, f"pmp sweep {late[0]}")
     else:

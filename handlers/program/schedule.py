@@ -39,3 +39,23 @@ INTERVAL_MINUTES: Final[Mapping[str, int]] = {
     "quarter_figures": 15,
 }
 """The minutes between two runs of each of the other jobs."""
+
+JOBS_AWAITING_WORKERS: Final = frozenset({"credential_expiry", "delegate_roster", "review_due", "ticket_targets"})
+"""The jobs that wait while no worker runs, because the renewal, confirmation, review or answer may be in RabbitMQ."""
+
+PER_PERSON_JOBS: Final = frozenset(
+    {
+        "authorisation_failures",
+        "clinical_alerts",
+        "credential_expiry",
+        "delegate_roster",
+        "history_expiry",
+        "license_lists",
+        "overdue_dispensers",
+        "registration_ageing",
+        "suspensions_ended",
+        "ticket_targets",
+        "unregistered_prescribers",
+    }
+)
+"""The jobs whose changes are independent of each other, so that the scheduler can skip one that fails."""

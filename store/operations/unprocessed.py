@@ -105,3 +105,10 @@ async def is_caught_up(tx: Transaction, cutoff: datetime, now: datetime | None =
     if now and any(is_from_future(watermark, now) for watermark in watermarks):
         return False
     return all(watermark >= cutoff for watermark in watermarks)
+
+
+async def are_workers_down(tx: Transaction, since: datetime) -> bool:
+    """Return whether no worker has emptied any queue since this time. A backlog or a paused queue is no outage."""
+    (row,) = await tx.rows("backlog.newest_mark")
+    emptied_at = parse_optional_timestamp(row["read_to"])
+    return emptied_at is not None and emptied_at < since

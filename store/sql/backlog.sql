@@ -114,5 +114,8 @@ SELECT (SELECT min(received_at) FROM backlog) AS received_at, (SELECT min(read_t
      WHERE EXISTS (SELECT 1 FROM queue_marks m WHERE m.queue = p.part AND m.is_held = 1)
         OR EXISTS (SELECT 1 FROM backlog b WHERE b.queue = p.part)) AS held
 
+-- name: newest_mark
+SELECT max(read_to) AS read_to FROM queue_marks WHERE is_held = 0
+
 -- name: marks
 SELECT queue, read_to FROM queue_marks

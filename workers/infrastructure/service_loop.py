@@ -52,7 +52,8 @@ class FailureTracker:
         now = self.clock()
         pause_seconds = _backoff_seconds(count, first=1.0, limit=_PAUSE_SECONDS_MAX)
         self._paused_until[part] = now + timedelta(seconds=pause_seconds)
-        text = f"{type(error).__name__} at {frames[-1]}"
+        # Only the text of a configuration error is known to be free of personal data.
+        text = str(error) if isinstance(error, Misconfigured) else f"{type(error).__name__} at {frames[-1]}"
         with suppress(Exception):  # The store itself may have failed. Then only the log has the failure.
             await self.store.write(lambda tx: failure_table.record(tx, part, text, now))
         return pause_seconds

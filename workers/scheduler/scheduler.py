@@ -26,8 +26,9 @@ from typing import assert_never
 import structlog
 
 from handlers.context import Context, Programme
+from handlers.program.schedule import JOBS_AWAITING_WORKERS
 from handlers.sweeps import AnySweep, Chore, ChoreSweep, IntervalSweep, Sweep, run_in_pages, sweeps
-from messages.errors import Misconfigured, StoreTooSlow, Transient
+from messages.errors import StoreTooSlow, StoreUnusable, Transient
 from store.contract import Store, Transaction, format_db_timestamp
 from store.engines.long_reads import long_reads
 from store.messaging import outbox
@@ -35,6 +36,7 @@ from store.operations import audit, failures, sweep_progress, sweep_runs, unproc
 from store.operations.audit import AuditEntry
 from store.operations.recording import Recording, email_changes
 from workers.infrastructure.service_loop import FailureTracker, run_together, run_until_stopped
+from workers.scheduler.isolation import CompletedElsewhere, StepWriter
 from workers.scheduler.progress import ProgressStore
 from workers.scheduler.steps import Step, plan_steps
 
@@ -43,14 +45,12 @@ log = structlog.get_logger("pmp.scheduler")
 _CLOCK_SKEW_MAX = timedelta(minutes=10)
 """A stored run that lies further in the future was made by a machine with a wrong clock, and does not count."""
 _POLL_SECONDS = 20.0
+_OUTAGE_AFTER = timedelta(minutes=3)
+"""Workers store every minute that they have emptied a queue, so this much silence is an outage."""
 
 
 class _DryRunEnded(Exception):
     """Ends a dry run, so that the store rolls back."""
-
-
-class _CompletedElsewhere(Exception):
-    """Another machine has completed the run, so the store rolls this step back."""
 
 
 @dataclass(slots=True)
@@ -105,12 +105,16 @@ class Scheduler:
         """Run every due sweep that has not run yet, or ``only`` some of them, one at a time. Return their names.
 
         Daily sweeps run in the order of their scheduled times. So after a late start, each finds the same state as usual.
-        With ``waits_for_reports``, a sweep about missing submissions waits until the received ones are processed.
+        With ``waits_for_reports``, a sweep about missing submissions waits until the received ones are processed,
+        and those in ``JOBS_AWAITING_WORKERS`` wait during an outage.
         """
         interval_sweeps, daily_sweeps = _split_by_schedule(sweeps().values() if only is None else only)
         completed = []
         for interval_sweep in interval_sweeps:
-            if await self._try_sweep(interval_sweep, partial(self._run_current_interval, interval_sweep)):
+            # A job that waits still uses up its slot, so that it is not reported as overdue. Its next run finds all that is due.
+            is_waiting = waits_for_reports and await self._must_wait_for_workers(interval_sweep, self.clock())
+            current = replace(interval_sweep, notices=_do_nothing) if is_waiting else interval_sweep
+            if await self._try_sweep(current, partial(self._run_current_interval, current)):
                 completed.append(interval_sweep.name)
         local_now = self.clock().astimezone(self.programme.policy.zone)
         for sweep in sorted(daily_sweeps, key=lambda sweep: sweep.at):
@@ -119,7 +123,7 @@ class Scheduler:
             # The previous sweep may have been cut off, and this one may rely on its results.
             if stopping is not None and stopping.is_set():
                 break
-            if waits_for_reports and await self._must_wait_for_submissions(sweep, local_now):
+            if waits_for_reports and await self._must_wait_for_messages(sweep, local_now):
                 continue
             if await self._try_sweep(sweep, partial(self.run_sweep, sweep, local_now.date(), stopping)):
                 completed.append(sweep.name)
@@ -166,14 +170,23 @@ class Scheduler:
                 run_transaction = self.store.write if step.changes else self.store.read
                 with suppress(_DryRunEnded):
                     await run_transaction(partial(count_and_roll_back, step=step))
+                if step.error is not None:
+                    raise step.error
         return counts
 
-    async def _must_wait_for_submissions(self, sweep: Sweep | ChoreSweep, local_now: datetime) -> bool:
-        """Return whether the sweep could blame a pharmacy for a submission that waits in our own queues (rule 42)."""
-        if not (isinstance(sweep, Sweep) and sweep.waits_for_reports):
-            return False
+    async def _must_wait_for_messages(self, sweep: Sweep | ChoreSweep, local_now: datetime) -> bool:
+        """Return whether a daily sweep could blame someone whose message waits in our own queues (rule 42)."""
         due_at = datetime.combine(local_now.date(), sweep.at, tzinfo=local_now.tzinfo)
-        return not await self.store.read(lambda tx: unprocessed.is_caught_up(tx, due_at, self.clock()))
+        if isinstance(sweep, Sweep) and sweep.waits_for_reports:
+            return not await self.store.read(lambda tx: unprocessed.is_caught_up(tx, due_at, self.clock()))
+        return await self._must_wait_for_workers(sweep, due_at)
+
+    async def _must_wait_for_workers(self, sweep: AnySweep, due_at: datetime) -> bool:
+        """Return whether the sweep waits for an outage that began before it was due."""
+        if sweep.name not in JOBS_AWAITING_WORKERS:
+            return False
+        since = min(due_at, self.clock() - _OUTAGE_AFTER)
+        return await self.store.read(lambda tx: unprocessed.are_workers_down(tx, since))
 
     async def _try_sweep(self, sweep: AnySweep, run: Callable[[], Awaitable[int | None]]) -> bool:
         """Run a sweep unless it is paused, and return whether it ran. A failing sweep backs off, so that the others can run."""
@@ -207,17 +220,24 @@ class Scheduler:
             # Such a sweep covers the days since its last complete run, so interrupted runs are finished first.
             interrupted_days = await self.store.read(lambda tx: sweep_runs.list_interrupted_dates(tx, sweep.name, on))
             for day in interrupted_days:
-                await self._run_for_day(sweep, day, stopping)
+                await self._run_for_day(sweep, day, stopping, is_retried=False)
                 if stopping.is_set():
                     return None
         return await self._run_for_day(sweep, on, stopping)
 
-    async def _run_for_day(self, sweep: Sweep, on: date, stopping: asyncio.Event) -> int | None:
+    async def _run_for_day(
+        self, sweep: Sweep, on: date, stopping: asyncio.Event, *, is_retried: bool = True
+    ) -> int | None:
         """Write all steps of a daily run. Return its number of notifications, or None if it was not completed here."""
         store = ProgressStore(self.store, sweep.name, self.clock)
-        with suppress(_CompletedElsewhere):
+
+        async def write_step(step: Step) -> int:
+            return await store.write(partial(self._write_daily_step, sweep=sweep, on=on, step=step))
+
+        writer = StepWriter(sweep.name, write_step, is_retried)
+        with suppress(CompletedElsewhere):
             async for step in self._plan_steps(store, sweep, on, self.clock()):
-                total = await store.write(partial(self._write_daily_step, sweep=sweep, on=on, step=step))
+                total = await writer.write(step)
                 if step.is_last:
                     return total
                 if stopping.is_set():
@@ -233,7 +253,7 @@ class Scheduler:
         else:
             is_open = not await sweep_runs.has_run(tx, sweep.name, on)
         if not is_open:
-            raise _CompletedElsewhere
+            raise CompletedElsewhere
         count = await self._write_step(tx, sweep, on, step)
         total = await sweep_runs.add_step(tx, sweep.name, on, notices=count)
         if step.is_last:
@@ -257,7 +277,7 @@ class Scheduler:
                     "sweeps.claim_slot", **run_parameters, ran_at=format_db_timestamp(self.clock()), ran_by=self.machine
                 )
                 if not is_claimed:
-                    raise _CompletedElsewhere
+                    raise CompletedElsewhere
             count = earlier_count + await self._write_step(tx, sweep, today, step)
             if step.is_last:
                 await tx.run("sweeps.finish_slot", sweep=sweep.name, slot=slot, notices=count)
@@ -268,10 +288,17 @@ class Scheduler:
             return None
         store = ProgressStore(self.store, sweep.name, self.clock)
         total = 0
+
+        async def write_step(step: Step) -> int:
+            nonlocal total
+            total = await store.write(partial(write_interval_step, step=step, earlier_count=total))
+            return total
+
+        writer = StepWriter(sweep.name, write_step)
         try:
             async for step in self._plan_steps(store, sweep, today, now):
-                total = await store.write(partial(write_interval_step, step=step, earlier_count=total))
-        except _CompletedElsewhere:
+                await writer.write(step)
+        except CompletedElsewhere:
             return None
         if total:
             log.info("sweep_ran", sweep=sweep.name, on=slot, notices=total)
@@ -388,8 +415,12 @@ def _is_slow(sweep: AnySweep) -> bool:
 
 
 def _affects_all_sweeps(error: Exception) -> bool:
-    """Return whether the other sweeps would meet this error, too. A slow statement belongs to its own sweep."""
-    return isinstance(error, Transient | Misconfigured) and not isinstance(error, StoreTooSlow)
+    """Return whether the other sweeps would meet this error, too. A slow statement or a missing role belongs to its sweep."""
+    return isinstance(error, Transient | StoreUnusable) and not isinstance(error, StoreTooSlow)
+
+
+async def _do_nothing(_: Context) -> AsyncIterator[None]:
+    yield
 
 
 def _name_component(sweep: AnySweep) -> str:

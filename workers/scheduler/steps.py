@@ -30,6 +30,8 @@ class Step:
     is_last: bool = False
     server: str | None = None
     """The database server on which the sweep began to read. None if the step does its own reading."""
+    error: Exception | None = None
+    """In the last step, why the sweep skipped someone while it was reading."""
 
     async def apply(self, context: Context) -> AsyncIterator[None]:
         """Make the changes and send the messages. This is a generator, so that it can stand in for a sweep's function."""
@@ -68,7 +70,7 @@ async def plan_steps(
     except NeedsWriter:  # The sweep tried to write to its read-only transaction.
         yield Step(now, changes=[_wrap_as_single_change(sweep)], is_last=True)
     else:
-        yield Step(context.now, keyed + unkeyed, context.changes, is_last=True, server=server)
+        yield Step(context.now, keyed + unkeyed, context.changes, is_last=True, server=server, error=context.error)
 
 
 def _wrap_as_single_change(sweep: Sweep | IntervalSweep) -> Change:
