@@ -87,7 +87,9 @@ class Policy(BaseModel):
     model_config = ConfigDict(frozen=True)
 
     time_zone: str = Field("America/New_York", description="The program's time zone, which determines calendar dates.")
-    password_days: Length = Field(90, description="Days until a password expires (rule 32).")
+    password_days: Length = Field(
+        90, description="Days until a password expires (rule 32). Existing passwords keep their expiration dates."
+    )
     password_warning_days: Days = Field(
         9, description="How many days before a password expires the daily warnings begin (rule 33)."
     )

@@ -23,7 +23,9 @@ _JSON_CAUSES: Final = {
     "Invalid \\": "a backslash must be doubled",
     "Extra data": "there is extra data after the end of the document",
 }
-_TOML_LOCATION: Final = re.compile(r"\((at line \d+, column \d+|at end of document)\)$")
+_TOML_LOCATION: Final = re.compile(r"\((at line (?P<line>\d+), column (?P<column>\d+)|at end of document)\)$")
+_PASTED_CHARACTERS: Final = tuple("\u00a0“”‘’")
+"""Web pages and word processors put these in place of spaces and straight quotation marks."""
 _TOML_HEADING: Final = re.compile(r"^[ \t]*\[[\w.-]+\]", re.MULTILINE)
 
 
@@ -78,13 +80,24 @@ def parse_toml(raw: bytes) -> dict[str, Any]:
     Raises:
         Malformed: it is not TOML.
     """
+    text = decode_file(raw)
     try:
-        return tomllib.loads(decode_file(raw))
+        return tomllib.loads(text)
     except (ValueError, RecursionError) as error:
         location = _TOML_LOCATION.search(str(error))  # The rest of the text may contain a value.
-        if location and str(error).startswith("Cannot overwrite"):
-            raise Malformed(f"The file is not valid TOML: {location[1]}, a name is set a second time.") from None
-        raise Malformed(f"The file is not valid TOML: {location[1] if location else 'a value is too large'}.") from None
+        detail = location[1] + _explain_toml_error(str(error), text, location) if location else "a value is too large"
+        raise Malformed(f"The file is not valid TOML: {detail}.") from None
+
+
+def _explain_toml_error(error: str, text: str, location: re.Match[str]) -> str:
+    """Return a clause that names a cause which is hard to see in the line, or nothing."""
+    if error.startswith("Cannot overwrite"):
+        return ", a name is set a second time"
+    if location["line"] is None:
+        return ""
+    line = text.split("\n")[int(location["line"]) - 1]
+    rest = line[int(location["column"]) - 1 :]
+    return ", replace the no-break space or curly quotation mark" if rest.startswith(_PASTED_CHARACTERS) else ""
 
 
 def parse_pasted_toml(raw: bytes) -> dict[str, Any]:

@@ -21,7 +21,7 @@ LATER = datetime(2100, 1, 1, tzinfo=UTC)  # No example's date is in the future t
 MANUAL = "\n".join(page.read_text() for page in sorted((ROOT / "docs").rglob("*.md")))
 BLOCKS = re.findall(r"^```toml\n(.*?)^```", MANUAL, re.DOTALL | re.MULTILINE)
 LINES = sorted(set(re.findall(r"`([a-z_]+(?:\.[a-z_]+)* = [^`]+)`", MANUAL)))
-ALREADY_SET = {"administrators", "store", "sealing_keys"}
+ALREADY_SET = {"administrators", "amqp_url", "management_url", "store", "sealing_keys"}
 """The installed file has these. The manual says to change their values."""
 FILES_BY_TABLE = {"portal_ehrs": "portal.toml", "sftp_clients": "sftp.toml"}
 
@@ -68,10 +68,12 @@ def check(tmp_path, monkeypatch):
     return check_file
 
 
-@pytest.mark.parametrize("example", _select([*BLOCKS, *LINES], Settings.model_fields.keys() - ALREADY_SET))
+@pytest.mark.parametrize("example", _select([*BLOCKS, *LINES], Settings.model_fields))
 def test_an_example_works_above_the_first_heading(check, example):
     example = _fill_in(example)
     installed = _read_installed(FILES_BY_TABLE.get(_first_name(example), "pmp.toml"))
+    for name in ALREADY_SET & tomllib.loads(example).keys():
+        installed = re.sub(rf"^{name} = .*", "", installed, flags=re.MULTILINE)
 
     check(_paste_above_first_heading(example, installed), example)
 
@@ -84,13 +86,6 @@ def test_an_example_with_a_heading_also_works_at_the_end(check, example):
 @pytest.mark.parametrize("line", _select(LINES, Policy.model_fields))
 def test_a_program_setting_works_at_the_end(check, line):
     check(_read_installed("pmp.toml") + line, f"[programme]\n{line}")
-
-
-@pytest.mark.parametrize("line", _select(LINES, ALREADY_SET))
-def test_a_new_value_works_in_place_of_the_installed_one(check, line):
-    line = _fill_in(line)
-
-    check(re.sub(rf"^{_first_name(line)} = .*", line, _read_installed("pmp.toml"), flags=re.MULTILINE), line)
 
 
 def test_the_examples_in_the_file_itself_work(check):

@@ -86,6 +86,7 @@ def test_an_ignored_name_gets_a_warning(pmp, examine, settings, roles, wrong, ad
         ("[publishers]\npassword_days = 180", None, "under the heading [programme]"),
         ("[programme]\nreview_days = 30\n[programme]\nreview_days = 60", None, "programme.review_days is set twice"),
         ("[programme]\nreview_days = 30\nreview_days = 60\n", None, "line 3, column 17, a name is set a second time"),
+        ('smtp_port = 25\nsmtp_host =\u00a0"mail"', None, "line 2, column 12, replace the no-break space"),
         ("[programme]\n[programme]\nreview_days 60", None, "line 3"),
         ("", "[profile.registry]\nagency_lst = true", "agency_list?"),
         ("", '[profile.registry]\nname = "x"', "no such key"),
