@@ -102,6 +102,9 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
     """Make an account active again. It stays suspended if it lacks a credential (rules 20, 21)."""
     message = context.message
     account, state = await _load_for_decision(context, "reinstated")
+    if context.programme.roles.find(account.role) is None:
+        text = f'This account\'s role, "{account.role}", no longer exists. Ask your system administrator to restore it.'
+        raise Refuse("not_possible", text, field="account_id")
     is_suspended = account.state == "suspended"
     causes = await suspensions.list_causes(context.tx, account.account_id)
     if is_suspended and {"administrator", *list_unneeded_causes(context, account)}.isdisjoint(causes):

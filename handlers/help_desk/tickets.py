@@ -83,7 +83,7 @@ async def answer_ticket(context: HandlerContext[TicketAnswered]) -> Done:
     ticket = await _load_for_step(context, "answered")
     ticket = replace(ticket, answered_at=ticket.answered_at or context.now)
     ticket = await _store_step(context, ticket, "answered", context.message.answer)
-    await ticket_targets.end(context.tx, ticket, "answered", context.now, target="response")
+    await ticket_targets.end(context.tx, ticket, "answered", _get_acted_at(context), target="response")
     _notify_requester("ticket.answered", context, ticket)
     return DONE
 
@@ -96,7 +96,7 @@ async def recategorize_ticket(context: HandlerContext[TicketRecategorised]) -> D
     previous = ticket.category
     if previous == message.category:
         raise Refuse("same_category", "This ticket is already in that category.", field="category")
-    await ticket_targets.end(context.tx, ticket, "recategorised", context.now)
+    await ticket_targets.end(context.tx, ticket, "recategorised", _get_acted_at(context))
     ticket = replace(ticket, category=message.category, period=ticket.period + 1)
     ticket = await _store_step(context, ticket, "recategorised", message.reason)
     names = {"category": category_name(ticket.category), "previous": category_name(previous)}
@@ -132,7 +132,7 @@ async def resolve_ticket(context: HandlerContext[TicketResolved]) -> Done:
     ticket = await _load_for_step(context, "resolved")
     ticket = replace(ticket, answered_at=ticket.answered_at or context.now, ended_at=context.now)
     ticket = await _store_step(context, ticket, "resolved", context.message.resolution)
-    await ticket_targets.end(context.tx, ticket, "resolved", context.now)
+    await ticket_targets.end(context.tx, ticket, "resolved", _get_acted_at(context))
     _notify_requester(
         "ticket.resolved",
         context,
@@ -297,3 +297,8 @@ def _notify_requester(email_type: str, context: HandlerContext[Any], ticket: Tic
         occasion=f"{ticket.number}:{ticket.revision}",  # ``revision`` is the number of steps so far.
         due_at=context.now + time_to_next_batch,
     )
+
+
+def _get_acted_at(context: HandlerContext[Any]) -> datetime:
+    """Return when the staff member acted. A message that waited in RabbitMQ or for a retry misses no target by that."""
+    return min(context.envelope.sent_at or context.received_at, context.received_at)

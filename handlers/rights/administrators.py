@@ -48,7 +48,9 @@ async def classify_address(context: Context, address: str) -> AddressStatus:
     accounts = await addresses.list_accounts(context.tx, address)
     if not accounts:
         return "nothing"
-    admin_accounts = [account for account in accounts if context.programme.roles.named(account.role).is_admin]
+    admin_accounts = [
+        account for account in accounts if context.programme.roles.named_or_removed(account.role).is_admin
+    ]
     if any(account.state == "active" and account.is_present for account in admin_accounts):
         return "admin_account"
     current_account = next((account for account in accounts if account.is_present), accounts[0])
