@@ -21,6 +21,7 @@ from store.accounts import access_emails, credentials
 from store.accounts.accounts import Account
 from store.accounts.credentials import HeldCredential
 from store.accounts.suspensions import Cause
+from store.switching.invitations import Invitee
 
 STILL_SUSPENDED: Final = "still suspended"
 """This is part of the deduplication key of an email that says that one cause has ended and another remains."""
@@ -54,18 +55,18 @@ async def notify_of_access(
     variables: dict[str, JsonValue] = {"name": account.name}
     if others:
         variables["other_causes"] = [_describe(obstacle) for obstacle in others]
-    occasion = ""
-    if began is None:
+    update_key = ""
+    if ended is not None:
         variables["update"] = reason
-        occasion = f"{account.account_id}:{ended}:{STILL_SUSPENDED}:{context.occasion}"
+        update_key = f"{account.account_id}:{ended}:{STILL_SUSPENDED}:{context.occasion}"
     if main.credential is not None:
-        _notify_lapsed(context, main.credential, account.email, variables, occasion)
+        _notify_lapsed(context, main.credential, account.email, variables, update_key)
         return
-    variables["reason"] = reason if began else REASON_TEXTS["other"]
+    variables["reason"] = REASON_TEXTS["other"] if ended else reason
     ends_on = main.until_on.isoformat() if main.until_on else None
     # The template promises access on the day ``until``, which holds only if nothing else is in the way.
     variables |= {"until": None, "ends_on": ends_on} if others else {"until": ends_on}
-    context.notify("account.suspended", account.email, variables, occasion=occasion)
+    context.notify("account.suspended", account.email, variables, occasion=update_key)
 
 
 async def _list_obstacles(context: Context, account: Account, end_dates: dict[Cause, date | None]) -> list[_Obstacle]:
@@ -99,8 +100,11 @@ def _describe(obstacle: _Obstacle) -> str:
 
 
 def _notify_lapsed(
-    context: Context, credential: HeldCredential, address: str, variables: dict[str, JsonValue], occasion: str
+    context: Context, credential: HeldCredential, address: str, variables: dict[str, JsonValue], update_key: str
 ) -> None:
+    occasion = f"{credential.account_id}:{credential.kind}:{context.occasion}"
+    if update_key:
+        occasion = update_key
     context.notify(
         "credential.lapsed",
         address,
@@ -113,7 +117,7 @@ def _notify_lapsed(
             "listed_on": describe_license_list(credential).get("listed_on"),
             "sanction": credential.status if credential.status in SANCTIONS else None,
         },
-        occasion=occasion or f"{credential.account_id}:{credential.kind}:{context.occasion}",
+        occasion=occasion,
     )
 
 
@@ -127,12 +131,12 @@ def _notify_reinstated(context: Context, account: Account, reason: str | None) -
         variables["next_step"] = "reset_password"
     context.notify("account.reinstated", account.email, variables, occasion=f"{account.account_id}:{context.occasion}")
     if not account.password_hash:  # An imported user gets no invitation while the account is suspended.
-        notify_invited(context, account.account_id, account.email, account.name)
+        notify_invited(context, account)
 
 
-def notify_invited(context: Context, account_id: str, address: str, name: str) -> None:
+def notify_invited(context: Context, user: Account | Invitee) -> None:
     """Tell an imported user how to set a password. Each account gets this email once, even if its address changes."""
     # The email names the day on which this system takes over, if that is still to come.
     begins_on = context.policy.first_day.isoformat() if context.today < context.policy.first_day else None
-    variables = {"name": name, "begins_on": begins_on}
-    context.notify("account.invited", address, variables, occasion=account_id, is_per_address=False)
+    variables = {"name": f"{user.first_name} {user.last_name}", "begins_on": begins_on}
+    context.notify("account.invited", user.email, variables, occasion=user.account_id, is_per_address=False)

@@ -268,7 +268,9 @@ async def _announce_high(
         "opened_at_text": format_local_datetime(context.now, context.policy),
         **deadline_texts,
     }
-    occasion = ticket.number if event == "opened" else f"{ticket.number}:{ticket.period}"
+    occasion = ticket.number
+    if event != "opened":
+        occasion = f"{ticket.number}:{ticket.period}"
     for recipient in await _list_help_desk_addresses(context):
         context.notify("ticket.opened_administrators", recipient, template_vars, occasion=occasion)
 

@@ -82,5 +82,5 @@ async def send_invitation(context: Context, invitee: Invitee) -> bool:
     )
     if not await invitations.mark_invited(context.tx, invitee.account_id, context.today):
         return False
-    notify_invited(context, invitee.account_id, invitee.email, f"{invitee.first_name} {invitee.last_name}")
+    notify_invited(context, invitee)
     return True

@@ -84,8 +84,10 @@ def page_of(link):
 
 def links_in(mail):
     seen = build_preview(mail)
-    links = set(re.findall(re.escape(URL) + r"/\S+", seen.text))
-    assert links == set(re.findall(f'href="({re.escape(URL)}/[^"]+)"', seen.html))
+    text_links = set(re.findall(re.escape(URL) + r"/\S+", seen.text))
+    links = set(re.findall(f'href="({re.escape(URL)}/[^"]+)"', seen.html))
+    is_digest = b"X-PMP-Notice: administrators.digest" in mail.content  # Only its HTML part links each row.
+    assert text_links <= links if is_digest else text_links == links
     return links
 
 

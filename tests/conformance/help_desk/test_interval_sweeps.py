@@ -42,4 +42,5 @@ async def test_six_schedulers_on_two_machines_send_each_mail_once(store: Store, 
         )
         assert sum(name in names for names in ran if isinstance(names, list)) == 1
     rows = await store.read(lambda tx: outbox.list_messages(tx, limit=1000))
-    assert sorted(row["name"] for row in rows) == ["ticket.target_missed"] * 80 + ["ticket.target_warning"] * 80
+    expected = ["administrators.digest"] * 2 + ["ticket.target_missed"] * 80 + ["ticket.target_warning"] * 80
+    assert sorted(row["name"] for row in rows) == expected
