@@ -52,7 +52,7 @@ async def test_a_temporary_suspension_promises_no_access_while_a_credential_has_
     assert "June 19" in read(site) and "DEA registration" in read(site)
     assert not list_promises(site)
     await site.next_morning(days=4, job="suspensions_ended")
-    assert "still suspended: renew your DEA registration" in read(site)
+    assert "Still suspended: renew your DEA registration" in read(site)
     await site.do(status("dea", "active"))
     assert list_promises(site) == ["can now sign in"]
 
@@ -72,7 +72,7 @@ async def test_two_credentials_that_expire_together_must_both_be_renewed(site):
     await site.next_morning(days=2, job="credential_expiry")
     assert site.to(USER) and not list_promises(site)
     await site.do(status("csp", "active"))
-    assert "still suspended: renew your DEA registration" in read(site)
+    assert "Still suspended: renew your DEA registration" in read(site)
     assert list_promises(site) == ["will be reinstated"]
 
 
