@@ -11,7 +11,9 @@ from types import MappingProxyType
 from messages.errors import Misconfigured
 from messages.message import Message, collect_declared, kinds
 
-SWEEP_EVENTS = frozenset({"account.reinstated", "account.suspended", "conduct.reported", "registration.expired"})
+SWEEP_EVENTS = frozenset(
+    {"account.reinstated", "account.suspended", "conduct.reported", "delegate.unlinked", "registration.expired"}
+)
 """The events that scheduled jobs publish. These jobs have no message model that could declare them."""
 
 

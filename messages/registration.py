@@ -220,6 +220,7 @@ class RegistrationInformationSupplied(FromApplicant):
         "nothing_wanted",
         "number_in_use",
         "supervisor_unknown",
+        "too_many_requests",
     )
     events = publishes("registration.information_supplied")
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final, Literal
 
-from handlers.context import AnyContext, HandlerContext
+from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
 from handlers.rights.users import check_delegate, check_supervisor
@@ -40,6 +40,21 @@ async def load_supervisors(context: AnyContext, addresses: tuple[str, ...]) -> l
         first = refusals[0]
         raise Refuse(first.code, first.text, field=first.field, faults=faults)
     return list(supervisors_by_id.values())
+
+
+def can_respond(context: Context, supervisor: Account) -> bool:
+    """Return whether a supervisor can decide a request today (rule 7)."""
+    return supervisor.state == "active" and context.programme.roles.named(supervisor.role).delegates
+
+
+async def list_awaited_supervisors(context: Context, delegate_id: str) -> list[str]:
+    """Return the names of the supervisors who were asked, have not decided, and still can."""
+    names = []
+    for link in await delegates.list_supervisors(context.tx, delegate_id):
+        supervisor = await accounts.get(context.tx, link.supervisor_id) if link.state == "asked" else None
+        if supervisor is not None and can_respond(context, supervisor):
+            names.append(supervisor.name)
+    return names
 
 
 def notify_delegate(

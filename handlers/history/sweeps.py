@@ -1,4 +1,4 @@
-"""Expire approved law enforcement requests whose reports were never retrieved (rule 97)."""
+"""Follow up on law enforcement requests: close, remind and expire (rules 96, 97)."""
 
 from __future__ import annotations
 
@@ -6,18 +6,60 @@ from collections.abc import AsyncIterator
 from functools import partial
 
 from handlers.context import Context
+from handlers.history.reminders import explain_lost_purpose, find_reminder_day, is_report_retrievable
+from handlers.program.dates import format_local_datetime
 from handlers.program.schedule import DAILY_TIMES
 from handlers.sweeps import change, daily
+from store.accounts import accounts
 from store.history import requests
+from store.history.requests import Request
 
 
 @daily(DAILY_TIMES["history_expiry"])
 async def history_expiry(context: Context) -> AsyncIterator[None]:
-    """Expire approved law enforcement requests whose reports were not retrieved in time."""
+    """Remind investigators of approved reports, expire those not retrieved in time, and close requests whose case is closed."""
     async for page in requests.uncollected(context.tx, today=context.today):
         for no in page:
             await change(context, partial(_expire, no=no))
         yield
+    async for request_ids in requests.iter_approved(context.tx):
+        for request_id in request_ids:
+            await _remind_if_due(context, request_id)
+        yield
+    async for pending in requests.page_pending(context.tx):
+        for request in pending:
+            if await explain_lost_purpose(context.tx, request, context.today):
+                await change(context, partial(_close_if_pointless, request=request))
+        yield
+
+
+async def _remind_if_due(context: Context, request_id: str) -> None:
+    request = await requests.get(context.tx, request_id)
+    assert request is not None, "requests are never deleted"
+    reminder_on = find_reminder_day(request, context.today, context.policy)
+    if reminder_on is None or not await is_report_retrievable(context.tx, request_id, context.today):
+        return
+    investigator = await accounts.get(context.tx, request.requester_id)
+    assert investigator is not None
+    assert request.collect_until is not None
+    context.notify(
+        "history.decided",
+        investigator.email,
+        {
+            "name": investigator.name,
+            "request_id": request_id,
+            "asked_at_text": format_local_datetime(request.asked_at, context.policy),
+            "last_day": request.collect_until.isoformat(),
+        },
+        occasion=f"{request_id}:{reminder_on.isoformat()}",
+        is_per_address=False,
+        due_at=context.reminders_due_at,
+    )
+
+
+async def _close_if_pointless(context: Context, request: Request) -> None:
+    if reason := await explain_lost_purpose(context.tx, request, context.today):
+        await requests.close_pending(context.tx, request.request_id, reason=reason, now=context.now)
 
 
 async def _expire(context: Context, no: int) -> None:

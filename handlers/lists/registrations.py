@@ -11,13 +11,11 @@ from handlers.lists.reading import oldest_first, row_to_model
 from handlers.registration.form import find_form_warnings, hash_form
 from handlers.registration.states import (
     PENDING_STATES,
-    STEP_VERDICTS,
     Pending,
     Requirement,
-    compute_registration_expiry,
     list_unmet_requirements,
 )
-from handlers.registration.transitions import get_requested_role, load_progress
+from handlers.registration.transitions import get_requested_role, load_progress, load_registration_expiry
 from messages.list import AskedSupervisor, ListedDocument, ListedRegistration, ListRequested, Question
 from messages.lists.registrations import Need
 from store.accounts import delegates
@@ -78,7 +76,6 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
             other_agencies = progress.listed_by or None
         if is_for_administrator:
             warnings = [warning async for warning in find_form_warnings(context, application)]
-    can_expire = STEP_VERDICTS["time_is_up"][application.state] == "possible"
 
     # Fields that are not passed here come from the columns of ``row``. ``missing`` has only the texts of ``needs``.
     return row_to_model(
@@ -93,7 +90,7 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
         listed_by=other_agencies,
         trained=await agencies.is_trained(tx, registration_id) if role.training else None,
         decided_by=row["decided_by"] if is_for_administrator else None,
-        expires_on=compute_registration_expiry(application.state_since, context.policy) if can_expire else None,
+        expires_on=await load_registration_expiry(context, application),
         supervisors=await _list_supervisors(tx, registration_id),
         documents=await _list_documents(tx, registration_id, is_for_administrator=is_for_administrator),
         questions=await _list_questions(tx, registration_id),

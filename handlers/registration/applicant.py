@@ -10,6 +10,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
+from typing import Final
 
 from handlers.accounts.delegates import load_supervisors
 from handlers.accounts.entry_links import hash_token
@@ -20,8 +21,16 @@ from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.roles import Role
 from handlers.registration import notices
 from handlers.registration.form import check_consent, find_fields_with_used_numbers, validate_form
-from handlers.registration.states import RegistrationProgress, compute_pending_state
-from handlers.registration.transitions import close_registration, get_requested_role, load_for_step, save_registration
+from handlers.registration.states import WAITS_ON_PROGRAMME, RegistrationProgress, compute_pending_state
+from handlers.registration.transitions import (
+    close_registration,
+    get_requested_role,
+    load_for_step,
+    name_registration_wait,
+    record_announced_expiry,
+    save_registration,
+)
+from handlers.registration.waits import record_announcement
 from handlers.registry import ReplyPolicy, handles
 from handlers.rights.users import check_address_free, check_supervisor
 from handlers.secrets.links import new_link
@@ -38,8 +47,12 @@ from messages.registration import (
 )
 from messages.values.sentences import join_with_and
 from store.accounts import delegates
+from store.accounts.accounts import Account
 from store.registration import documents, registrations
 from store.registration.registrations import Registration
+
+_REQUESTS_MAX: Final = 3
+"""How often an applicant can ask one supervisor. A refusal can be a mistake, but a third one is not."""
 
 
 def hash_password(message: RegistrationSubmitted, context: PrepareContext) -> str:
@@ -80,6 +93,7 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
         # This link is the relationship between a delegate and a supervisor. It stays pending until the supervisor decides.
         await delegates.request_link(context.tx, registration_id, supervisor.account_id, now=context.now)
     notices.send_registration_received(context, role, link)
+    await record_announcement(context, name_registration_wait(registration_id), context.now)
     context.publish("registration.received", {"registration_id": registration_id, "role": role.name})
     # ``brings`` wakes the messages about this registration that arrived before it existed.
     return Done(brings=(f"registration_id:{registration_id}",))
@@ -204,6 +218,9 @@ async def _compare_with_accounts(context: AnyContext, registration: Registration
         notices.send_question(context, saved, question)
     if unknown_supervisors:
         notices.send_supervisors_unknown(context, saved, unknown_supervisors)
+    if question or unknown_supervisors:
+        is_stranded = bool(unknown_supervisors) and not await delegates.list_supervisors(tx, registration_id)
+        await record_announced_expiry(context, saved, is_stranded=is_stranded)
     return saved
 
 
@@ -259,6 +276,7 @@ async def store_information(context: HandlerContext[RegistrationInformationSuppl
     if message.supervisors and registration.is_unproven:
         raise Refuse("not_ready", "Please verify your email address first (rule 127).", field="supervisors")
     supervisors = await load_supervisors(context, message.supervisors)
+    await _check_request_limit(context, registration.registration_id, supervisors)
     was_asked = await registrations.has_open_question(context.tx, registration.registration_id)
     if not was_asked and _identity_values(form) != _identity_values(registration.applicant):
         # The applicant changed their identity unprompted, so the documents must be reviewed again.
@@ -266,13 +284,33 @@ async def store_information(context: HandlerContext[RegistrationInformationSuppl
     if step != "supervisors_named":
         await registrations.answer_questions(context.tx, registration.registration_id, message.answer, now=context.now)
     earlier_links = await delegates.list_supervisors(context.tx, registration.registration_id)
-    for supervisor in supervisors:
-        await delegates.request_link(context.tx, registration.registration_id, supervisor.account_id, now=context.now)
+    registration = await _request_links(context, registration, supervisors)
     saved = await save_registration(context, replace(registration, applicant=form))
     already_asked = {link.supervisor_id for link in earlier_links if link.is_open}
     await _ask_supervisors(context, saved, already_asked=already_asked)
     context.publish("registration.information_supplied", {"registration_id": registration.registration_id})
     return DONE
+
+
+async def _check_request_limit(context: AnyContext, registration_id: str, supervisors: Collection[Account]) -> None:
+    """Refuse to ask a supervisor whom this applicant has asked too often (rule 7)."""
+    for supervisor in supervisors:
+        if await delegates.count_past_requests(context.tx, registration_id, supervisor.account_id) >= _REQUESTS_MAX:
+            text = f"You can ask the same supervisor no more than {_REQUESTS_MAX} times. Please add a different one (rule 7)."
+            raise Refuse("too_many_requests", text, field="supervisors")
+
+
+async def _request_links(
+    context: AnyContext, registration: Registration, supervisors: Collection[Account]
+) -> Registration:
+    """Store a request to each supervisor. A new one restarts the days until the returned registration expires (rule 12)."""
+    has_new_link = False
+    for supervisor in supervisors:
+        ids = registration.registration_id, supervisor.account_id
+        has_new_link |= await delegates.request_link(context.tx, *ids, now=context.now)
+    if has_new_link and registration.verified_at is not None and registration.state not in WAITS_ON_PROGRAMME:
+        return replace(registration, state_since=context.now)
+    return registration
 
 
 def _classify_information(message: RegistrationInformationSupplied) -> str:
@@ -307,3 +345,5 @@ async def _ask_supervisors(
     links = await delegates.list_supervisors(context.tx, registration.registration_id)
     new_links = [link for link in links if link.state == "asked" and link.supervisor_id not in already_asked]
     notices.send_supervisor_requests(context, registration, new_links)
+    if new_links and registration.state != "documents":  # Only then has the applicant been emailed too.
+        await record_announced_expiry(context, registration)

@@ -17,11 +17,13 @@ from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration import notices
 from handlers.registration.change_requests import notify_missing_requirements
 from handlers.registration.form import check_numbers, hash_form
+from handlers.registration.supervisors import update_applicant
 from handlers.registration.transitions import (
     check_ready,
     close_registration,
     get_requested_role,
     load_for_step,
+    record_announced_expiry,
     save_registration,
 )
 from handlers.registry import handles
@@ -45,10 +47,7 @@ async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided
         text = "This supervisor has no pending request from the applicant, or has already responded (rule 7)."
         raise Refuse("nothing_asked", text, field="supervisor")
     if registration.state != "approved":
-        has_supervisor = any(link.is_open for link in await delegates.list_supervisors(context.tx, registration_id))
-        saved = await save_registration(context, registration, has_new_request=not has_supervisor)
-        if not has_supervisor:
-            notices.send_supervisors_refused(context, saved, message.reason)
+        await update_applicant(context, registration, message.reason)
     elif (account := await accounts.get(context.tx, registration_id)) is not None:
         notify_delegate(context, account, supervisor, decision=decision, reason=message.reason)
     context.publish(
@@ -157,5 +156,6 @@ async def _ask_question(
     )
     saved = await save_registration(context, registration, has_new_request=True)
     notices.send_question(context, saved, question)
+    await record_announced_expiry(context, saved)
     context.publish("registration.information_wanted", {"registration_id": registration.registration_id})
     return DONE

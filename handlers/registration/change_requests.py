@@ -5,19 +5,28 @@ Such a change request needs an administrator's approval, and goes through the sa
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from datetime import date, datetime
 from typing import Final
 
+from pydantic import JsonValue
+
 from handlers.accounts.change_requests import describe_request, end_request, store_pending_request
-from handlers.accounts.delegates import load_supervisors
+from handlers.accounts.delegates import list_awaited_supervisors, load_supervisors
 from handlers.accounts.suspensions import record_account_change
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration.amending import copy_with_only_values, load_approved_registration, validate_form_values
 from handlers.registration.applicant import check_named_supervisors, require_role
 from handlers.registration.form import validate_form
-from handlers.registration.states import WAITS_ON_PROGRAMME, Requirement, list_unmet_requirements
+from handlers.registration.states import (
+    WAITS_ON_PROGRAMME,
+    Requirement,
+    compute_registration_expiry,
+    list_unmet_requirements,
+)
 from handlers.registration.transitions import load_progress
+from handlers.registration.waits import load_expiry, record_announcement
 from handlers.registry import handles
 from handlers.rights.second_administrator import are_independent
 from handlers.rights.subjects import is_same_person
@@ -29,6 +38,7 @@ from messages.values.typed import normalize_identifier
 from store.accounts import change_requests, delegates
 from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
+from store.registration import waits
 from store.registration.registrations import Registration
 from store.reviews import reviews
 
@@ -230,17 +240,87 @@ async def may_approve(context: Context, administrator: str, request: ChangeReque
     return request.started_by is None or await are_independent(context, request.started_by, administrator)
 
 
+@dataclass(frozen=True, slots=True)
+class MissingItems:
+    """What a request for a new role needs from its user, a supervisor or an agency."""
+
+    texts: list[str]
+    supervisor_names: list[str] | None
+    """The supervisors who can still approve, or None if no approval is outstanding."""
+
+    @property
+    def is_stranded(self) -> bool:
+        """Return whether an approval is outstanding that nobody can give."""
+        return self.supervisor_names == []
+
+
+async def load_missing_items(context: Context, account: Account, request: ChangeRequest) -> MissingItems:
+    """Return what a request for a new role waits for, apart from administrators."""
+    unmet = await list_request_requirements(context, account, request)
+    texts = [requirement.text for requirement in unmet if requirement.state not in WAITS_ON_PROGRAMME]
+    needs_approval = any(requirement.state == "supervisor" for requirement in unmet)
+    return MissingItems(texts, await list_awaited_supervisors(context, account.account_id) if needs_approval else None)
+
+
 async def notify_missing_requirements(context: Context, account_id: str) -> None:
-    """Email the user what the request for a new role waits for, if anything."""
+    """Email the user what the request for a new role waits for, if anything. The days until its expiration begin again."""
     account = await lock_account(context, account_id)
-    for request in await change_requests.list_open(context.tx, account_id):
-        if request.what != "role":
-            continue
-        missing_texts = await list_requirements_for_user(context, account, request)
-        if missing_texts:
-            template_vars = {
-                "name": account.name,
-                "change": describe_request(request),
-                "missing": "\n".join(missing_texts),
-            }
-            context.notify("account.change_incomplete", account.email, template_vars)
+    request = await _find_role_request(context, account_id)
+    if request is None:
+        return
+    missing = await load_missing_items(context, account, request)
+    if missing.texts:
+        send_missing_items(context, account, request, missing, compute_registration_expiry(context.now, context.policy))
+        await record_announcement(context, name_role_wait(request), context.now, is_stranded=missing.is_stranded)
+
+
+def send_missing_items(
+    context: Context,
+    account: Account,
+    request: ChangeRequest,
+    missing: MissingItems,
+    expires_on: date,
+    *,
+    reminder_key: str = "",
+) -> None:
+    """Email the user what is missing, and until when. A reminder has its own deduplication key."""
+    template_vars: dict[str, JsonValue] = {
+        "name": account.name,
+        "change": describe_request(request),
+        "missing": "\n".join(missing.texts),
+        "expires_on": expires_on.isoformat(),
+    }
+    if missing.supervisor_names is not None:
+        template_vars["supervisors"] = [*missing.supervisor_names]
+    context.notify(
+        "account.change_incomplete",
+        account.email,
+        template_vars,
+        occasion=reminder_key,
+        is_per_address=not reminder_key,
+    )
+
+
+async def _find_role_request(context: Context, account_id: str) -> ChangeRequest | None:
+    """Return an account's open request for a new role. There is at most one, because a new one replaces it."""
+    requests = await change_requests.list_open(context.tx, account_id)
+    return next((request for request in requests if request.what == "role"), None)
+
+
+def name_role_wait(request: ChangeRequest) -> str:
+    """Return the key of a role change's wait."""
+    return f"role {request.change_id}"
+
+
+async def load_role_wait_start(context: Context, request: ChangeRequest) -> datetime:
+    """Return the time from which the days until a role change's expiration count."""
+    record = await waits.get(context.tx, name_role_wait(request))
+    return record.since if record else request.asked_at
+
+
+async def load_role_change_expiry(context: Context, account_id: str) -> date | None:
+    """Return the day on which an account's role change expires if it stays incomplete, or None if it has none."""
+    request = await _find_role_request(context, account_id)
+    if request is None:
+        return None
+    return await load_expiry(context, name_role_wait(request), await load_role_wait_start(context, request))

@@ -6,13 +6,22 @@ from collections.abc import AsyncIterator, Sequence
 from functools import partial
 
 from handlers.accounts.numbers import load_account_numbers
-from handlers.digest import DigestContext, DigestEntry, SectionRows, collect_rows, digest_section, first_rows
+from handlers.digest import (
+    DigestContext,
+    DigestEntry,
+    SectionRows,
+    collect_rows,
+    digest_section,
+    first_rows,
+    follow_up_section,
+)
 from handlers.registration.change_requests import list_requirements_for_user, may_approve
 from handlers.registration.states import Lateness, classify_lateness
 from messages.values.date_display import format_date
 from messages.values.role_titles import role_title
 from store.accounts import accounts, change_requests, numbers
-from store.registration import agencies, registrations
+from store.accounts.change_requests import ChangeRequest
+from store.registration import agencies, registrations, trainings
 from store.registration.registrations import WaitingRegistration
 
 _WAITING_SUFFIXES = {"administrator": "", "authorisation": ", awaiting the program manager's authorization"}
@@ -23,6 +32,8 @@ _CHANGE_LABELS = {
     "address": "email address change",
     "numbers": "license or ID number correction",
 }
+_TRAINING_DAYS = 7
+"""A user who calls promptly has had the training or its appointment by then."""
 
 
 async def _list_waiting_registrations(how_late: Lateness, context: DigestContext) -> SectionRows:
@@ -54,7 +65,10 @@ async def _filter_by_lateness(
         yield matches
 
 
-_DECISION_INSTRUCTIONS = "Approve or reject each registration, or request the missing information."
+_DECISION_INSTRUCTIONS = (
+    "Approve or reject each registration, or request the missing information. "
+    "If one awaits the program manager's authorization, ask the manager for it."
+)
 _registration_section = partial(digest_section, to_do=_DECISION_INSTRUCTIONS, page="admin_registration")
 _registration_section(10, "Registrations overdue for review")(partial(_list_waiting_registrations, "overdue"))
 _registration_section(11, "Registrations past the target review date")(partial(_list_waiting_registrations, "late"))
@@ -69,12 +83,45 @@ async def waiting_changes(context: DigestContext) -> SectionRows:
         for request in page:
             if context.reader and not await may_approve(context, context.reader, request):
                 continue
-            account = await accounts.get(context.tx, request.account_id)
-            # A request is left out while its user still has to do something, such as send a document.
-            if account is not None and not await list_requirements_for_user(context, account, request):
-                text = f"{_CHANGE_LABELS[request.what]} requested {context.ago(request.asked_at)}"
+            if text := await _describe_waiting_change(context, request):
                 rows.append(DigestEntry(text, reference=request.account_id, separator=":"))
     return first_rows(rows[::-1])  # the query returns the newest first
+
+
+async def _describe_waiting_change(context: DigestContext, request: ChangeRequest) -> str | None:
+    """Return a request's row, or None while its user still has to do something, such as send a document."""
+    text = f"{_CHANGE_LABELS[request.what]} requested {context.ago(request.asked_at)}"
+    if request.what == "address" and request.confirmed_at is None:
+        is_link_expired = not request.has_open_link(context.now)
+        return f"{text}; its link expired unused, so reject it or start it again" if is_link_expired else None
+    account = await accounts.get(context.tx, request.account_id)
+    return None if account is None or await list_requirements_for_user(context, account, request) else text
+
+
+@follow_up_section(
+    35,
+    "Users awaiting training",
+    "These users have limited access until their in-person training. Contact each one to schedule it, and mark the task as "
+    "done. After the training, record it on the user's account.",
+    page="admin_account",
+)
+async def untrained_users(context: DigestContext) -> list[DigestEntry]:
+    """Return the active users who still lack their role's training a week after their approval, oldest first (rule 8)."""
+    untrained = []
+    for role in context.programme.roles:
+        if role.training:
+            untrained += [account async for page in trainings.iter_untrained(context.tx, role.name) for account in page]
+    untrained.sort(key=lambda account: account.approved_at)
+    return [
+        DigestEntry(
+            f"approved {context.ago(account.approved_at)}",
+            reference=account.account_id,
+            separator=":",
+            task=account.account_id,
+        )
+        for account in untrained
+        if (context.today - context.policy.local_date(account.approved_at)).days >= _TRAINING_DAYS
+    ]
 
 
 @digest_section(

@@ -19,6 +19,7 @@ from handlers.accounts.numbers import NUMBER_LABELS, check_numbers_unused
 from handlers.context import Context
 from handlers.outcomes import Refuse
 from handlers.program.roles import Role
+from handlers.registration.earlier_applications import find_earlier_warnings
 from handlers.registration.license_check import find_license_warnings
 from messages.errors import FieldFault
 from messages.lists.registrations import FormWarning, WarningCode
@@ -169,12 +170,22 @@ async def check_consent(context: Context, consent: Consent) -> None:
 
 
 async def find_form_warnings(context: Context, registration: Registration) -> AsyncIterator[FormWarning]:
-    """Yield what an administrator must know: impossible values, differences from the license list, and others' numbers."""
+    """Yield what an administrator must know: impossible values, differences from the license list, and other records."""
     form = registration.applicant
     for name, text in find_impossible_values(form, context.today):
         yield FormWarning(field=name, code="not_valid", text=f"This value {text}.")
     async for warning in find_license_warnings(context, form):
         yield warning
+    linked_ids = set()
+    async for warning in _find_number_warnings(context, registration):
+        linked_ids.add(warning.other_id)
+        yield warning
+    async for warning in find_earlier_warnings(context, registration, already_linked=linked_ids):
+        yield warning
+
+
+async def _find_number_warnings(context: Context, registration: Registration) -> AsyncIterator[FormWarning]:
+    form = registration.applicant
     # ``identity.is_same`` tells whether another holder appears to be this same person.
     identity = PersonDetails(name=registration.name, email=registration.email, born_on=form.date_of_birth)
     for name, number in numbers.list_personal_numbers(form).items():

@@ -15,6 +15,7 @@ from handlers.context import AnyContext, HandlerContext
 from handlers.program.dates import format_local_datetime
 from handlers.program.roles import Role
 from handlers.registration.states import (
+    WAITS_ON_PROGRAMME,
     RegistrationProgress,
     compute_registration_expiry,
     list_applicant_tasks,
@@ -53,6 +54,7 @@ def send_registration_received(context: HandlerContext[RegistrationSubmitted, st
             "role": role.name,
             "reference": message.registration_id,
             "next_steps": next_steps,
+            "expires_on": compute_registration_expiry(context.now, context.policy).isoformat(),
         },
         occasion=message.registration_id,
     )
@@ -94,19 +96,22 @@ def send_documents_request(
 
 def send_supervisor_requests(context: AnyContext, registration: Registration, links: Sequence[SupervisorLink]) -> None:
     """Ask each supervisor for approval. Tell the applicant, unless the email about missing documents does so (rule 7)."""
+    template_vars = _deadline_variables(context, registration)
+    if registration.state in WAITS_ON_PROGRAMME:
+        del template_vars["expires_on"]
     for link in links:
         context.notify(
             "registration.supervisor_asked",
             link.email,
-            {"name": link.name, "delegate_name": registration.name, "reference": registration.registration_id},
-            occasion=registration.registration_id,
+            template_vars | {"name": link.name, "delegate_name": registration.name},
+            occasion=_revision_key(registration),
         )
     if links and registration.state != "documents":  # In that state, the registration waits for documents.
         supervisors: list[JsonValue] = [link.name for link in links]
         context.notify(
             "registration.waits_for_supervisor",
             registration.email,
-            {"name": registration.name, "reference": registration.registration_id, "supervisors": supervisors},
+            template_vars | {"name": registration.name, "supervisors": supervisors},
             occasion=_revision_key(registration),
         )
 

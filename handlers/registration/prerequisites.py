@@ -60,7 +60,7 @@ async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) 
     elif get_requested_role(context, registration).training:  # the role has limited access until the training
         # An account has the same ID as its registration.
         account = await accounts.get(context.tx, registration_id)
-        if account is not None:
+        if account is not None and account.state == "active":
             notices.send_full_access(context, account)
     context.publish("approval.training_completed", {"registration_id": registration_id})
     return DONE

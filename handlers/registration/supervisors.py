@@ -12,12 +12,13 @@ from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done
 from handlers.registration import notices
 from handlers.registration.states import PENDING_STATES
-from handlers.registration.transitions import save_registration
+from handlers.registration.transitions import record_announced_expiry, save_registration
 from handlers.registry import handles
 from messages.delegate import DelegateDecided, DelegateUnlinked
 from store.accounts import delegates
 from store.accounts.delegates import OpenLink
 from store.registration import registrations
+from store.registration.registrations import Registration
 
 
 @handles(DelegateDecided)
@@ -43,8 +44,14 @@ async def update_applicants(context: AnyContext, links: Iterable[OpenLink], reas
     for link in links:
         registration = await registrations.get(context.tx, link.delegate_id)
         if registration is not None and registration.state in PENDING_STATES:
-            current_links = await delegates.list_supervisors(context.tx, link.delegate_id)
-            has_supervisor = any(current_link.is_open for current_link in current_links)
-            saved = await save_registration(context, registration, has_new_request=not has_supervisor)
-            if not has_supervisor:
-                notices.send_supervisors_refused(context, saved, reason)
+            await update_applicant(context, registration, reason)
+
+
+async def update_applicant(context: AnyContext, registration: Registration, reason: str | None) -> None:
+    """Store a registration's state after one of its links has changed. Email the applicant if no supervisor is left."""
+    links = await delegates.list_supervisors(context.tx, registration.registration_id)
+    has_supervisor = any(link.is_open for link in links)
+    saved = await save_registration(context, registration, has_new_request=not has_supervisor)
+    if not has_supervisor:
+        notices.send_supervisors_refused(context, saved, reason)
+        await record_announced_expiry(context, saved, is_stranded=saved.verified_at is not None)

@@ -7,20 +7,17 @@ from dataclasses import replace
 from datetime import datetime, time, timedelta
 from functools import partial
 
-from pydantic import JsonValue
-
 from handlers.context import Context
 from handlers.program.schedule import DAILY_TIMES
-from handlers.registration.states import (
-    PENDING_STATES,
-    STEP_VERDICTS,
-    compute_pending_state,
-    compute_registration_expiry,
-    list_applicant_tasks,
-)
+from handlers.registration.link_waits import end_if_delegate_left, has_delegate_left, load_link_wait
+from handlers.registration.registration_waits import load_registration_wait
+from handlers.registration.role_waits import load_role_wait, restart_role_wait
+from handlers.registration.states import PENDING_STATES, compute_pending_state
 from handlers.registration.transitions import load_progress
+from handlers.registration.waits import DailyReview, follow_up
+from handlers.secrets.held_messages import load_held_registrations
 from handlers.sweeps import change, daily
-from store.accounts import credentials, delegates
+from store.accounts import change_requests, credentials, delegates
 from store.accounts.credentials import UnregisteredHolder
 from store.registration import registrations
 from store.registration.registrations import Registration
@@ -29,86 +26,77 @@ _INVITATIONS_MAX = 3
 """After these, a prescriber without an account is only on the administrators' list."""
 
 
-@daily(DAILY_TIMES["registration_ageing"])
+@daily(DAILY_TIMES["registration_ageing"], waits_for_reports=True)
 async def registration_ageing(context: Context) -> AsyncIterator[None]:
-    """Remind applicants of missing items, and expire registrations that are still incomplete after 30 days (rule 12)."""
-    policy = context.policy
+    """Send reminders about incomplete registrations, role changes and delegate requests, and expire old ones (rule 12)."""
     # A daily job starts with the clock at midnight. Its changes are dated at the scheduled time instead.
-    context.now = datetime.combine(context.today, time(5), tzinfo=policy.zone)
-    # These registrations await the program's staff. They do not expire, so only their state is brought up to date.
+    context.now = datetime.combine(context.today, time(5), tzinfo=context.policy.zone)
+    review = DailyReview(context, await load_held_registrations(context.tx, context.programme.vault))
+    # Links come last, so that no supervisor is reminded of an application that expires today.
+    for review_all in (_review_registrations, _review_role_changes, _review_links):
+        async for _ in review_all(context, review):
+            yield
+
+
+async def _review_registrations(context: Context, review: DailyReview) -> AsyncIterator[None]:
+    # Outside changes affect the state of every open registration. For example, a supervisor may have left (rule 7).
     async for awaiting_staff in registrations.waiting_on_programme(context.tx):
         for registration in awaiting_staff:
-            await change(context, partial(_load_or_refresh, registration_id=registration.registration_id))
+            await _review_registration(context, review, registration.registration_id)
         yield
-    # The cutoff ``tomorrow`` selects every registration that awaits its applicant, and not only the old ones, because outside
-    # changes affect their state. For example, a supervisor may be active again (rule 7).
-    tomorrow = policy.day_begins(context.today + timedelta(days=1))
+    tomorrow = context.policy.day_begins(context.today + timedelta(days=1))
     async for page in registrations.waiting_on_applicants(context.tx, before=tomorrow):
         for registration_id in page:
-            await change(context, partial(_remind_or_expire, registration_id=registration_id))
+            await _review_registration(context, review, registration_id)
         yield
 
 
-async def _load_or_refresh(context: Context, registration_id: str) -> Registration | None:
-    """Return an open registration. If its state is out of date, store the new state and return None."""
+async def _review_registration(context: Context, review: DailyReview, registration_id: str) -> None:
+    load = partial(load_registration_wait, registration_id=registration_id)
+    if await _load_with_new_state(context, registration_id) is None:
+        await review.review(load)
+    else:
+        await change(context, partial(_refresh_state, registration_id=registration_id))
+        await change(context, partial(follow_up, load=load, held=review.held))
+
+
+async def _load_with_new_state(context: Context, registration_id: str) -> Registration | None:
+    """Return an open registration with the state that its facts give, or None if the stored state is still right."""
     registration = await registrations.get(context.tx, registration_id)
     if registration is None or registration.state not in PENDING_STATES:
         return None
     role = context.programme.roles.named(registration.role)
     state = compute_pending_state(await load_progress(context.tx, registration), role)
-    if state == registration.state:
-        return registration
-    await registrations.save(context.tx, replace(registration, state=state, state_since=context.now))
-    return None
+    return None if state == registration.state else replace(registration, state=state, state_since=context.now)
 
 
-async def _remind_or_expire(context: Context, registration_id: str) -> None:
-    registration = await _load_or_refresh(context, registration_id)
-    if registration is None or STEP_VERDICTS["time_is_up"][registration.state] != "possible":
-        return
-    policy = context.policy
-    # Nobody is reminded before the cutover from the previous system (``first_day``), so that time does not count.
-    since = max(policy.local_date(registration.state_since), policy.first_day)
-    days_waiting = (context.today - since).days
-    role = context.programme.roles.named(registration.role)
-    missing_texts = list_applicant_tasks(await load_progress(context.tx, registration), role)
-    if days_waiting >= policy.registration_expiry_days:
-        missing = "".join(f"\n- {text}" for text in missing_texts)
-        reason = f"The following items were still outstanding after {policy.registration_expiry_days} days:{missing}"
-        await _expire(context, registration, reason)
-        return
-    reached_days = [reminder_day for reminder_day in policy.registration_reminder_days if reminder_day <= days_waiting]
-    if reached_days:
-        _remind(context, registration, missing_texts, number=max(reached_days))
+async def _refresh_state(context: Context, registration_id: str) -> None:
+    if refreshed := await _load_with_new_state(context, registration_id):
+        await registrations.save(context.tx, refreshed)
 
 
-async def _expire(context: Context, registration: Registration, reason: str) -> None:
-    registration_id = registration.registration_id
-    if not await registrations.decide(context.tx, registration, "expired", now=context.now, by="sweep", reason=reason):
-        return  # the registration changed while the sweep ran
-    await delegates.end_all(context.tx, registration_id, now=context.now)
-    template_vars = {"name": registration.verified_name, "reference": registration_id, "why": reason}
-    context.notify(
-        "registration.expired", registration.email, template_vars, occasion=registration_id, is_per_address=False
-    )
-    context.publish("registration.expired", {"registration_id": registration_id})
+async def _review_role_changes(context: Context, review: DailyReview) -> AsyncIterator[None]:
+    async for page in change_requests.iter_open(context.tx):
+        for request in page:
+            if request.what != "role":
+                continue
+            load = partial(load_role_wait, change_id=request.change_id)
+            if await load(context) is None:
+                await change(context, partial(restart_role_wait, request=request))
+            else:
+                await review.review(load)
+        yield
 
 
-def _remind(context: Context, registration: Registration, missing_texts: list[str], *, number: int) -> None:
-    """Send the reminder that is due after ``number`` days of waiting. The deduplication key makes sure that it is sent once."""
-    missing: list[JsonValue] = [*missing_texts]
-    context.notify(
-        "registration.reminder",
-        registration.email,
-        {
-            "name": registration.verified_name,
-            "reference": registration.registration_id,
-            "missing": missing,
-            "expires_on": compute_registration_expiry(registration.state_since, context.policy).isoformat(),
-        },
-        occasion=f"{registration.registration_id}:{registration.state_since.isoformat()}:{number}",
-        is_per_address=False,
-    )
+async def _review_links(context: Context, review: DailyReview) -> AsyncIterator[None]:
+    async for page in delegates.iter_requests(context.tx):
+        for request in page:
+            if await has_delegate_left(context, request):
+                await change(context, partial(end_if_delegate_left, request=request))
+            else:
+                ids = {"delegate_id": request.delegate_id, "supervisor_id": request.supervisor_id}
+                await review.review(partial(load_link_wait, **ids))
+        yield
 
 
 @daily(DAILY_TIMES["unregistered_prescribers"])

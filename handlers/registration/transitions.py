@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from datetime import date
 from types import MappingProxyType
 
-from handlers.context import AnyContext
+from handlers.context import AnyContext, Context
 from handlers.outcomes import Defer, Refuse
 from handlers.program.roles import Role
 from handlers.registration import notices
@@ -23,6 +24,7 @@ from handlers.registration.states import (
     compute_pending_state,
     list_unmet_requirements,
 )
+from handlers.registration.waits import load_expiry, record_announcement
 from store.accounts import change_requests, delegates, sessions
 from store.contract import Conflict, Transaction
 from store.registration import agencies, documents, registrations
@@ -122,7 +124,27 @@ async def save_registration(
         # The email also names the supervisors who were asked for approval and have not decided yet.
         pending_links = [link for link in links if link.state == "asked"]
         notices.send_documents_request(context, saved, progress, role, pending_links)
+        await record_announced_expiry(context, saved)
     return saved
+
+
+def name_registration_wait(registration_id: str) -> str:
+    """Return the key of a registration's wait."""
+    return f"registration {registration_id}"
+
+
+async def record_announced_expiry(context: Context, registration: Registration, *, is_stranded: bool = False) -> None:
+    """Store that the applicant was just emailed the expiration date, if the registration can expire (rule 12)."""
+    if registration.state not in WAITS_ON_PROGRAMME:
+        key = name_registration_wait(registration.registration_id)
+        await record_announcement(context, key, registration.state_since, is_stranded=is_stranded)
+
+
+async def load_registration_expiry(context: Context, registration: Registration) -> date | None:
+    """Return the day on which a registration expires if its state stays the same, or None if it cannot expire (rule 12)."""
+    if STEP_VERDICTS["time_is_up"][registration.state] != "possible":
+        return None
+    return await load_expiry(context, name_registration_wait(registration.registration_id), registration.state_since)
 
 
 async def close_registration(

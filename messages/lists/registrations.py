@@ -22,7 +22,8 @@ class FormWarning(Shown):
 
     ``other_id`` is the account or registration that has or had the same identifier. ``open_account`` blocks the approval,
     and ``closed_account`` requires ``numbers_confirmed``. ``not_valid`` is an impossible value, or one that differs from the
-    state's license list (rule 6).
+    state's license list (rule 6). The applicant's own revoked or suspended account has ``own_closed_account``, and a rejected
+    registration has ``open_registration``, even without a common number.
     """
 
     field: str

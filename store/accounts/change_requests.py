@@ -18,7 +18,7 @@ from store.fields import build_from_row, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
 # A request is "replaced" when a newer request or change of the same type supersedes it.
-Ended = Literal["approved", "rejected", "withdrawn", "replaced"]
+Ended = Literal["approved", "rejected", "withdrawn", "replaced", "expired"]
 _PAST_ALL_ROWS: Final = 1 << 62
 """Higher than any row number, so that paging backward starts at the newest request."""
 

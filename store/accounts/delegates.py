@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Literal
 
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
-from store.fields import build_from_row, full_name
+from store.fields import build_from_row, full_name, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
 
@@ -43,6 +43,15 @@ class OpenLink:
 
 
 @dataclass(frozen=True, slots=True)
+class LinkRequest:
+    """A link that the supervisor has yet to decide."""
+
+    delegate_id: str
+    supervisor_id: str
+    asked_at: datetime
+
+
+@dataclass(frozen=True, slots=True)
 class RosterEntry:
     """One delegate on a supervisor's list."""
 
@@ -68,6 +77,30 @@ async def request_link(tx: Transaction, delegate_id: str, supervisor_id: str, *,
     """Ask a supervisor for a link. Return False if there is already a request or an approved link."""
     ids = {"delegate_id": delegate_id, "supervisor_id": supervisor_id}
     return await tx.run("delegates.ask", **ids, asked_at=format_db_timestamp(now)) == 1
+
+
+async def count_past_requests(tx: Transaction, delegate_id: str, supervisor_id: str) -> int:
+    """Return how often a delegate has asked a supervisor, or 0 if their link is requested or approved now."""
+    row = await tx.row("delegates.past_requests", delegate_id=delegate_id, supervisor_id=supervisor_id)
+    return 0 if row is None else int(row["request_count"])
+
+
+async def get_request(tx: Transaction, delegate_id: str, supervisor_id: str) -> LinkRequest | None:
+    """Return the undecided request of a delegate to a supervisor, or None."""
+    row = await tx.row("delegates.request", delegate_id=delegate_id, supervisor_id=supervisor_id)
+    return None if row is None else build_from_row(LinkRequest, row)
+
+
+async def iter_requests(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequence[LinkRequest]]:
+    """Yield all undecided requests, page by page."""
+    after = {"after_no": SortColumn("no", starts_after=0)}
+    async for rows in paged(tx, "delegates.requests", page=page, after=after):
+        yield [build_from_row(LinkRequest, row) for row in rows]
+
+
+async def end_request(tx: Transaction, request: LinkRequest, *, now: datetime, reason: str | None) -> bool:
+    """End a request without a decision. Return False if it has changed since it was read."""
+    return await run_with_attribute_parameters(tx, "delegates.end_request", request, ended_at=now, reason=reason) == 1
 
 
 async def decide(

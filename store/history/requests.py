@@ -226,6 +226,17 @@ async def uncollected(tx: Transaction, *, today: date, page: int = 1000) -> Asyn
         yield [row["no"] for row in rows]
 
 
+async def iter_approved(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[str]]:
+    """Yield the IDs of the approved requests whose reports have not been retrieved, page by page."""
+    async for rows in paged(tx, "history.approved", page=page, after={"after": SortColumn("no", starts_after=0)}):
+        yield [row["request_id"] for row in rows]
+
+
+async def close_pending(tx: Transaction, request_id: str, *, reason: str, now: datetime) -> None:
+    """Deny a request without an administrator, unless one has decided it."""
+    await tx.run("history.close_pending", request_id=request_id, reason=reason, decided_at=format_db_timestamp(now))
+
+
 async def expire_one(tx: Transaction, no: int, *, today: date) -> None:
     """Expire the request with this row number, if it is still approved and its last day has passed."""
     await tx.run("history.expire_one", no=no, today=today.isoformat())

@@ -3,8 +3,27 @@
 INSERT INTO delegate_links (delegate_id, supervisor_id, state, asked_at)
 VALUES (:delegate_id, :supervisor_id, 'asked', :asked_at)
 ON CONFLICT (delegate_id, supervisor_id) DO UPDATE
-SET state = 'asked', asked_at = excluded.asked_at, decided_at = NULL, reason = NULL
+SET state = 'asked', asked_at = excluded.asked_at, decided_at = NULL, reason = NULL,
+    request_count = delegate_links.request_count + 1
 WHERE delegate_links.state IN ('refused', 'ended')
+
+-- name: past_requests
+SELECT request_count FROM delegate_links
+WHERE delegate_id = :delegate_id AND supervisor_id = :supervisor_id AND state || '' IN ('refused', 'ended')
+
+-- name: request
+SELECT delegate_id, supervisor_id, asked_at FROM delegate_links
+WHERE delegate_id = :delegate_id AND supervisor_id = :supervisor_id AND state || '' = 'asked'
+
+-- name: requests
+-- Rule 23: The requests that no supervisor has decided, oldest first, page by page.
+SELECT no, delegate_id, supervisor_id, asked_at FROM delegate_links
+WHERE state = 'asked' AND no > :after_no ORDER BY no LIMIT :most
+
+-- name: end_request
+-- Changes 0 rows if the request was decided or repeated since it was read.
+UPDATE delegate_links SET state = 'ended', decided_at = :ended_at, reason = :reason
+WHERE delegate_id = :delegate_id AND supervisor_id = :supervisor_id AND state || '' = 'asked' AND asked_at = :asked_at
 
 -- name: decide
 -- Only the first decision about a request counts.

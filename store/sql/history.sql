@@ -99,6 +99,16 @@ FROM history_requests WHERE asked_at >= :from_at AND asked_at < :to_at ORDER BY 
 SELECT no FROM history_requests
 WHERE state IN ('received', 'approved') AND state = 'approved' AND no > :after AND collect_until < :today ORDER BY no LIMIT :most
 
+-- name: approved
+-- Rule 97: The approved requests whose reports have not been retrieved, page by page.
+SELECT no, request_id FROM history_requests
+WHERE state IN ('received', 'approved') AND state = 'approved' AND no > :after ORDER BY no LIMIT :most
+
+-- name: close_pending
+-- Rule 96: A request ends without an administrator's decision.
+UPDATE history_requests SET state = 'denied', decided_at = :decided_at, decision_reason = :reason
+WHERE request_id = :request_id AND state = 'received'
+
 -- name: expire_one
 UPDATE history_requests SET state = 'expired' WHERE no = :no AND state = 'approved' AND collect_until < :today
 

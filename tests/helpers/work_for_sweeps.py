@@ -136,6 +136,9 @@ async def _applicants(filler: _Filler, number: int) -> None:
         "registrations", number, registration_id="'R' || i", email=address, email_key=address, role="'Physician (MD/DO)'",
         state="'email_verification'", applicant="""'{"first_name":"Robin","last_name":"Alder"}'""", state_since=_at(-40),
     )  # fmt: skip
+    await filler.add(
+        "waits", number, wait_key="'registration R' || i", since=_at(-40), expires_on=_on(-10), is_announced="1"
+    )
 
 
 async def _reports(filler: _Filler, pharmacies: int) -> None:

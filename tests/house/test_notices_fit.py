@@ -115,6 +115,12 @@ async def _delegates(bench: Bench) -> None:
     another = RegistrationInformationSupplied(registration_id="REG-2", supervisors=(alex,))
     assert isinstance(await bench.send(another), Done)
     assert await bench.sweep(bench.today + timedelta(days=180), "delegate_roster")
+    for message in (
+        DelegateLinked(delegate="robin@example.org", supervisor=alex, by="delegate"),
+        suspension("ALEX"),
+    ):
+        assert isinstance(await bench.send(message), Done)
+    assert await bench.sweep(bench.today + timedelta(days=1), "registration_ageing")
 
 
 async def _passwords(bench: Bench) -> None:

@@ -1,4 +1,4 @@
-"""Make sure that a reminder is still true when it is sent (rules 12, 21, 23, 33, 35, 47 and 55).
+"""Make sure that a reminder is still true when it is sent (rules 12, 21, 23, 33, 35, 47, 55 and 97).
 
 A reminder waits in the outbox until 6:30 AM, and for as long as the mail server is unavailable. Just before each attempt, it is
 compared with the database, and then updated or discarded. Its deduplication key says whom it concerns, so reminders that an
@@ -23,8 +23,9 @@ from functools import lru_cache
 from pydantic import JsonValue
 
 from handlers.accounts import reminders as account_reminders
+from handlers.history.reminders import is_report_retrievable
 from handlers.program.policy import Policy
-from handlers.registration.reminders import is_registration_waiting
+from handlers.registration.reminders import is_change_open, is_link_requested, is_registration_waiting
 from handlers.reviews.reminders import refresh_review_reminder
 from store.contract import Transaction
 from store.messaging import outbox
@@ -33,15 +34,20 @@ from workers.relay import access_emails
 
 _ACCOUNT_AND_DAY = re.compile(r"[\w.]+:(?P<owner>.+):(?P<position>\d{4}-\d\d-\d\d)")
 _KEY_PATTERNS = {
+    "account.change_incomplete": _ACCOUNT_AND_DAY,
     "account.password_expired": _ACCOUNT_AND_DAY,
     "account.password_expiring": _ACCOUNT_AND_DAY,
     "credential.expiring": re.compile(r"[\w.]+:(?P<owner>.+):(?P<kind>\w+):(?P<position>\d{4}-\d\d-\d\d)"),
+    "delegate.link_asked": _ACCOUNT_AND_DAY,
+    "delegate.link_pending": _ACCOUNT_AND_DAY,
     "delegate.roster_due": _ACCOUNT_AND_DAY,
+    "history.decided": _ACCOUNT_AND_DAY,
     "registration.reminder": re.compile(r"[\w.]+:(?P<owner>.+):(?P<since>\d{4}-\d\d-\d\dT.+):(?P<position>\d+)"),
+    "registration.supervisor_asked": _ACCOUNT_AND_DAY,
     "review.due_digest": _ACCOUNT_AND_DAY,
     "submission.error_reminder": re.compile(r"[\w.]+:(?P<position>\d{4}-\d\d-\d\d):(?P<owner>.+)"),
 }
-"""The key of each type of reminder. ``owner`` is an account, a registration or an address. ``position`` orders the series.
+"""The key of each type of reminder. ``owner`` is an account, a request or an address. ``position`` orders the series.
 
 The position is a date, except for a registration, where it is the number of days waited since the time ``since``.
 """
@@ -185,6 +191,12 @@ async def _load_current_facts(
             is_true = await account_reminders.is_roster_unconfirmed(tx, owner, today, policy)
         case "registration.reminder":
             is_true = await is_registration_waiting(tx, owner, key["since"])
+        case "registration.supervisor_asked" | "delegate.link_asked" | "delegate.link_pending":
+            is_true = await is_link_requested(tx, owner)
+        case "account.change_incomplete":
+            is_true = await is_change_open(tx, owner)
+        case "history.decided":
+            is_true = await is_report_retrievable(tx, owner, today)
         case _:
             raise ValueError(f"{reminder.name} is not a type of reminder.")
     return facts if is_true else None

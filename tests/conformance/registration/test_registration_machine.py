@@ -198,6 +198,7 @@ async def test_thirty_days_in_every_state(store: Store, state: str) -> None:
     await _supervisors(bench)
     walk = Walk(bench, "REG-1")
     await walk.bring(state)
+    await bench.sweep(bench.today + timedelta(days=7), "registration_ageing")  # The reminder gives the date.
     await bench.sweep(bench.today + timedelta(days=30), "registration_ageing")
     assert (await walk.known()).state == ("expired" if STEP_VERDICTS["time_is_up"][state] == "possible" else state)
 

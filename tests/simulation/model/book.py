@@ -8,6 +8,7 @@ from datetime import date, datetime, timedelta
 
 from messages.registration import Applicant
 from tests.simulation.model.calendar import local_day
+from tests.simulation.model.waits import Wait
 
 Telling = tuple[date, str, str]
 """A notice that must exist: the local day, its name, its recipient."""
@@ -47,7 +48,8 @@ class Registration:
     is_verified: bool = False
     is_asked: bool = False
     is_authorised: bool = False
-    reminded: set[tuple[date, int]] = field(default_factory=set)
+    wait: Wait | None = None
+    """None until the first morning after ``since``, unless the applicant was told that no supervisor is left."""
 
 
 @dataclass(slots=True)
@@ -87,6 +89,9 @@ class Book:
     """Delegate and supervisor → asked | approved | refused | ended (rule 23)."""
     linked_on: dict[tuple[str, str], date] = field(default_factory=dict)
     """Delegate and supervisor → the day on which the link was approved last."""
+    requests: dict[tuple[str, str], Wait] = field(default_factory=dict)
+    """Delegate and supervisor → the wait of the latest request, once the supervisor has been asked."""
+    times_asked: Counter[tuple[str, str]] = field(default_factory=Counter)
     _once: set[str] = field(default_factory=set)
 
     def expect(self, at: datetime, notice: str, to: str, *, once: str = "") -> None:
@@ -97,6 +102,19 @@ class Book:
                 return
             self._once.add(occasion)
         self.notices[(local_day(at), notice, to)] += 1
+
+    def ask(self, at: datetime, place: tuple[str, str]) -> None:
+        """Begin the wait for a supervisor's decision."""
+        self.requests[place] = Wait(local_day(at), is_announced=False)
+        self.times_asked[place] += 1
+
+    def supervisors_of(self, delegate: str, *states: str) -> list[str]:
+        """Return the active supervisors whose link with a delegate is in one of these states."""
+        return [
+            other
+            for (one, other), link in self.links.items()
+            if one == delegate and link in states and self.accounts[other].state == "active"
+        ]
 
     def expect_to_administrators(self, at: datetime, notice: str) -> None:
         for one in self.administrators():

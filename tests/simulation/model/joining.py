@@ -21,6 +21,7 @@ from tests.simulation.model.book import (
     is_strong,
 )
 from tests.simulation.model.calendar import local_day
+from tests.simulation.model.waits import Wait
 from tests.simulation.sent import SentMessage
 
 PAPERS = ("identity_form", "photo_id")
@@ -117,11 +118,15 @@ class Joining:
             return "refused"
         if not all(map(self.book.may_supervise, message.supervisors)):
             return "refused"
-        one.is_asked = one.is_asked and not is_answer
         found = [account.account_id for other in message.supervisors if (account := self.book.by_address(other))]
         fresh = [other for other in found if self.book.links.get((one.registration_id, other)) not in _STANDING]
+        if any(self.book.times_asked[(one.registration_id, other)] >= 3 for other in fresh):
+            return "refused"
+        one.is_asked = one.is_asked and not is_answer
         for other in fresh:
             self.book.links[(one.registration_id, other)] = "asked"
+        if fresh and one.is_verified and one.state not in OURS:
+            one.since, one.wait = local_day(sent.at), None
         self._go_on(sent.at, one)
         if one.is_verified:
             self._ask(sent.at, one, fresh)
@@ -156,6 +161,7 @@ class Joining:
         self._go_on(sent.at, one, asked=not is_any_left)
         if not is_any_left:
             self.book.expect(sent.at, "registration.supervisors_refused", one.email)
+            one.wait = Wait(one.since, is_stranded=one.is_verified)
         return "done"
 
     def listed(self, sent: SentMessage, message: p.ApprovalAgencyListReceived) -> str:
@@ -224,19 +230,18 @@ class Joining:
                 continue
             state = self._standing(one)
             if state != one.state:
-                one.state, one.since = state, local_day(at)
-                continue
-            days = (local_day(at) - one.since).days
+                one.state, one.since, one.wait = state, local_day(at), None
             if one.state in OURS:
                 continue
-            if days >= 30:
+            has_supervisor = bool(self.book.supervisors_of(one.registration_id, *_STANDING))
+            is_stranded = one.role in DELEGATES and one.is_verified and not has_supervisor
+            one.wait = one.wait or Wait(one.since)
+            step = one.wait.step(local_day(at), is_stranded=is_stranded)
+            if step == "expire":
                 self.book.expect(at, "registration.expired", one.email)
                 self._end(one, "expired")
-            elif days >= 7:
-                number = 14 if days >= 14 else 7
-                if (one.since, number) not in one.reminded:
-                    one.reminded.add((one.since, number))
-                    self.book.expect(at, "registration.reminder", one.email)
+            elif step == "remind":
+                self.book.expect(at, "registration.reminder", one.email)
 
     def _end(self, one: Registration, state: str) -> str:
         one.state = state
@@ -254,6 +259,7 @@ class Joining:
     def _ask(self, at: datetime, one: Registration, supervisors: Sequence[str]) -> None:
         asked = [other for other in supervisors if self.book.links[(one.registration_id, other)] == "asked"]
         for other in asked:
+            self.book.ask(at, (one.registration_id, other))
             self.book.expect(at, "registration.supervisor_asked", self.book.accounts[other].email)
         if asked and one.state != "documents":
             self.book.expect(at, "registration.waits_for_supervisor", one.email)
@@ -262,7 +268,7 @@ class Joining:
         state = self._standing(one)
         is_new = state != one.state
         if is_new or (asked and state not in OURS):
-            one.since = local_day(at)
+            one.since, one.wait = local_day(at), None
         one.state = state
         if state == "documents" and (is_new or asked):
             self.book.expect(at, "registration.documents_wanted", one.email)

@@ -33,6 +33,7 @@ class Links:
         if link in ("asked", "approved"):
             return "refused"
         self.book.links[place] = "asked"
+        self.book.ask(sent.at, place)
         self.book.expect(sent.at, "delegate.link_asked", message.supervisor)
         return "done"
 
@@ -69,6 +70,31 @@ class Links:
             return "refused"
         self.confirmed_on[supervisor.account_id] = local_day(sent.at)
         return "done"
+
+    def requests(self, at: datetime) -> None:
+        """Remind supervisors of the requests that they have not decided, and end those of approved delegates (rule 12)."""
+        for place, wait in self.book.requests.items():
+            if self.book.links[place] != "asked":
+                continue
+            delegate, supervisor = self.book.accounts.get(place[0]), self.book.accounts[place[1]]
+            is_stranded = supervisor.state != "active"
+            if delegate is None:
+                is_needed = not self.book.supervisors_of(place[0], "approved")
+                if (
+                    is_needed
+                    and wait.step(local_day(at), is_stranded=is_stranded, can_expire=False)
+                    and not is_stranded
+                ):
+                    self.book.expect(at, "registration.supervisor_asked", supervisor.email)
+            elif not delegate.is_open:
+                self.book.links[place] = "ended"
+            elif (step := wait.step(local_day(at), is_stranded=is_stranded)) == "expire":
+                self.book.links[place] = "ended"
+                self.book.expect(at, "delegate.link_decided", delegate.email)
+            elif step and is_stranded:
+                self.book.expect(at, "delegate.link_pending", delegate.email)
+            elif step:
+                self.book.expect(at, "delegate.link_asked", supervisor.email)
 
     def rosters(self, at: datetime) -> None:
         """Ask for a confirmation after 180 days, and twice more, 30 days apart. The cast is too small to be spread."""

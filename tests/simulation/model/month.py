@@ -101,6 +101,7 @@ class Month:
             (time(0, 5), self.parts.suspensions.suspensions_end),
             (time(0, 15), self.parts.suspensions.credentials),
             (time(5, 0), self.parts.joining.morning),
+            (time(5, 0), self.parts.links.requests),
             (time(5, 30), self.parts.links.rosters),
             (time(6, 0), self.parts.access.passwords),
             (time(6), self._reviews),

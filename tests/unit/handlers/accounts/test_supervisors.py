@@ -172,7 +172,8 @@ async def test_rule_7_an_approval_counts_while_the_supervisor_is_active(bench: B
     await bench.send(supervisor_decides(SAM))
     await bench.change(f"UPDATE accounts SET state = '{state}' WHERE account_id = 'SAM'")
     assert _code(await bench.send(decision())) == "not_ready"
-    assert await bench.sweep(bench.today, "registration_ageing") == []
+    await bench.sweep(bench.today, "registration_ageing")
+    assert bench.sent == [("registration.reminder", "robin@example.org")]
     assert await _state(bench) == "supervisor"
     await bench.change("UPDATE accounts SET state = 'active' WHERE account_id = 'SAM'")
     assert await bench.send(decision()) == DONE

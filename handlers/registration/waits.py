@@ -1,0 +1,165 @@
+"""Remind whoever has the next step, and expire what nobody completes (rule 12).
+
+Registrations, requests for a delegate link and role changes all wait for a user. Each describes its present state as a
+``Wait``, and this module decides once a day what is due. For example, a wait that begins on January 5 has reminders on
+January 12 and 19, which give February 4 as the date, and it expires on February 4.
+
+A wait expires only after an email has given a date, and never before the latest date that was given. So neither a changed
+setting, nor a downtime, nor an upgrade ends one without notice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from datetime import date, datetime, timedelta
+from functools import partial
+from typing import Final
+
+from handlers.context import Context
+from handlers.program.policy import Policy
+from handlers.registration.states import compute_registration_expiry
+from handlers.secrets.held_messages import POSTPONEMENT_MAX, HeldMessages
+from handlers.sweeps import change
+from store.registration import waits
+from store.registration.waits import WaitRecord
+
+_NOTICE: Final = timedelta(days=7)
+"""The least time that an unscheduled reminder leaves its reader. It includes every day of the working week."""
+_REMINDERS_MAX: Final = 3
+_CATCH_UPS_PER_DAY: Final = 50
+"""An earlier release may have left years of unanswered requests. This spreads a thousand of them over three weeks."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reminder:
+    """A reminder that is due today."""
+
+    number: int
+    """Its day in the schedule, or the days waited if it is unscheduled."""
+    expires_on: date
+    is_punctual: bool = False
+    """Whether today is its day in the schedule."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Expiration:
+    expires_on: date
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wait:
+    """Something that waits for a user now."""
+
+    key: str
+    """Identifies the registration, link request or role change."""
+    since: datetime
+    """When the wait began. A new time begins a new wait, with its own reminders."""
+    requester_id: str
+    requester_email: str
+    reminder_days: Sequence[int]
+    is_stranded: bool
+    """Whether it needs a supervisor's approval, and none of those who were asked can respond. Each change is emailed."""
+    remind: Callable[[Context, Reminder], Awaitable[None]]
+    expire: Callable[[Context], Awaitable[None]] | None
+    """None if the wait ends only with another one, as an applicant's link request does with the registration."""
+
+
+LoadWait = Callable[[Context], Awaitable[Wait | None]]
+"""Returns the present wait of one registration, link request or role change, or None if it waits for no user."""
+
+
+def list_reminder_days(policy: Policy) -> list[int]:
+    """Return the schedule for supervisors and role changes. It is that of applicants, but has at most three reminders."""
+    return sorted(set(policy.registration_reminder_days))[:_REMINDERS_MAX]
+
+
+async def load_expiry(context: Context, key: str, since: datetime) -> date:
+    """Return the day on which a wait expires, unless its state changes."""
+    return _compute_expiry(since, await waits.get(context.tx, key), context.policy)
+
+
+def _compute_expiry(since: datetime, stored: WaitRecord | None, policy: Policy) -> date:
+    expires_on = compute_registration_expiry(since, policy)
+    return max(expires_on, stored.expires_on) if stored and stored.expires_on else expires_on
+
+
+async def record_announcement(context: Context, key: str, since: datetime, *, is_stranded: bool = False) -> None:
+    """Store that a handler has emailed the expiration date of a wait that begins now."""
+    expires_on = compute_registration_expiry(since, context.policy)
+    await waits.put(context.tx, key, WaitRecord(since, expires_on, is_announced=True, is_stranded=is_stranded))
+
+
+@dataclass(slots=True)
+class DailyReview:
+    """One run of the daily job over all waits. It reads each, and makes a change only for those that have something due."""
+
+    context: Context
+    held: HeldMessages
+    _catch_up_count: int = 0
+
+    async def review(self, load: LoadWait) -> None:
+        """Queue what is due for one wait."""
+        wait = await load(self.context)
+        if wait is None:
+            return
+        stored = await waits.get(self.context.tx, wait.key)
+        action = _choose_action(wait, stored, self.context.today, self.context.policy)
+        if action is None:
+            return
+        if stored is None and isinstance(action, Reminder) and not action.is_punctual:
+            self._catch_up_count += 1
+            if self._catch_up_count > _CATCH_UPS_PER_DAY:
+                return
+        await change(self.context, partial(follow_up, load=load, held=self.held))
+
+
+async def follow_up(context: Context, load: LoadWait, held: HeldMessages) -> None:
+    """Send the reminder of a wait or expire it, if that is due."""
+    wait = await load(context)
+    if wait is None:
+        return
+    action = _choose_action(wait, await waits.get(context.tx, wait.key), context.today, context.policy)
+    if isinstance(action, Reminder):
+        await wait.remind(context, action)
+        can_expire = wait.expire is not None
+        record = WaitRecord(
+            since=wait.since,
+            expires_on=action.expires_on if can_expire else None,
+            is_announced=can_expire,
+            is_stranded=wait.is_stranded,
+            reminded_on=context.today,
+        )
+        await waits.put(context.tx, wait.key, record)
+    elif action and wait.expire and not _is_postponed(context, wait, action.expires_on, held):
+        await wait.expire(context)
+
+
+def _choose_action(wait: Wait, stored: WaitRecord | None, today: date, policy: Policy) -> Reminder | _Expiration | None:
+    """Return what is due today."""
+    if today < policy.first_day:  # No reminder is sent before the site goes live, so that time does not count.
+        return None
+    record = stored if stored and stored.since == wait.since else WaitRecord(wait.since)
+    began_on = max(policy.local_date(wait.since), policy.first_day)
+    days_waiting = (today - began_on).days
+    expires_on = _compute_expiry(wait.since, stored, policy)
+    unscheduled = Reminder(days_waiting, max(expires_on, today + _NOTICE))
+    if wait.is_stranded != record.is_stranded:
+        return unscheduled
+    if wait.expire and today >= expires_on:
+        return _Expiration(expires_on) if record.is_announced else unscheduled
+
+    number = max((day for day in wait.reminder_days if day <= days_waiting), default=None)
+    if number is None or (record.reminded_on and record.reminded_on >= began_on + timedelta(days=number)):
+        return None
+    is_punctual = number == days_waiting
+    has_enough_notice = is_punctual or record.is_announced or unscheduled.expires_on == expires_on
+    return Reminder(number, expires_on, is_punctual) if has_enough_notice else unscheduled
+
+
+def _is_postponed(context: Context, wait: Wait, expires_on: date, held: HeldMessages) -> bool:
+    """Return whether a message about the requester arrived in time, and we have yet to process it."""
+    if context.today >= expires_on + POSTPONEMENT_MAX:
+        return False
+    received_times = held.of_registration(wait.requester_id, wait.requester_email)
+    return any(context.policy.local_date(received_at) <= expires_on for received_at in received_times)

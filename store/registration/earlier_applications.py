@@ -1,0 +1,46 @@
+"""Find the accounts and rejected registrations that may be an applicant's earlier ones (rule 6)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from messages.message import normalize_address
+from messages.registration import Applicant
+from store.contract import Transaction
+from store.fields import build_from_row, full_name
+
+
+@dataclass(frozen=True, slots=True)
+class EarlierApplication:
+    """An account in any state, or a rejected registration."""
+
+    registration_id: str
+    state: str
+    """The state of the account, or ``rejected``."""
+    name: str
+    email: str
+    form: Applicant
+    form_email: str
+    """The address with which the person registered. ``name`` and ``email`` are the current values."""
+
+
+async def list_candidates(tx: Transaction, email: str, form: Applicant) -> list[EarlierApplication]:
+    """Return those that have this email address, or the form's date of birth or badge number, oldest first."""
+    rows = await tx.rows(
+        "earlier_applications.candidates",
+        email_key=normalize_address(email),
+        born_on=form.date_of_birth.isoformat() if form.date_of_birth else None,
+        badge_number=form.badge_number,
+    )
+    return [
+        build_from_row(
+            EarlierApplication, row, name=full_name(row), form=Applicant.model_validate_json(row["applicant"])
+        )
+        for row in rows
+    ]
+
+
+async def has_unlifted_sanction(tx: Transaction, account_id: str) -> bool:
+    """Return whether an administrator has suspended or revoked an account, and that was not lifted afterward."""
+    row = await tx.row("earlier_applications.last_sanction", account_id=account_id)
+    return row is not None and row["what"] in ("suspended", "revoked")

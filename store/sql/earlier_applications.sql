@@ -1,0 +1,29 @@
+-- name: candidates sqlite
+-- Rule 6: The accounts and rejected registrations with an email address, date of birth or badge number, oldest first.
+SELECT r.registration_id, coalesce(a.state, r.state) AS state, r.email AS form_email, coalesce(a.email, r.email) AS email,
+    coalesce(a.first_name, r.first_name) AS first_name, coalesce(a.last_name, r.last_name) AS last_name, r.applicant
+FROM registrations AS r LEFT JOIN accounts AS a ON a.account_id = r.registration_id
+WHERE (r.state || '' = 'rejected' OR a.no IS NOT NULL) AND r.registration_id IN (
+    SELECT registration_id FROM registrations WHERE email_key = :email_key
+    UNION SELECT account_id FROM accounts WHERE email_key = :email_key
+    UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS TEXT) ->> 'date_of_birth' = :born_on
+    UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS TEXT) ->> 'badge_number' = :badge_number)
+ORDER BY r.no
+
+-- name: candidates postgres
+SELECT r.registration_id, coalesce(a.state, r.state) AS state, r.email AS form_email, coalesce(a.email, r.email) AS email,
+    coalesce(a.first_name, r.first_name) AS first_name, coalesce(a.last_name, r.last_name) AS last_name, r.applicant
+FROM registrations AS r LEFT JOIN accounts AS a ON a.account_id = r.registration_id
+WHERE (r.state || '' = 'rejected' OR a.no IS NOT NULL) AND r.registration_id IN (
+    SELECT registration_id FROM registrations WHERE email_key = :email_key
+    UNION SELECT account_id FROM accounts WHERE email_key = :email_key
+    UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS jsonb) ->> 'date_of_birth' = :born_on
+    UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS jsonb) ->> 'badge_number' = :badge_number)
+ORDER BY r.no
+
+-- name: last_sanction
+-- Rule 20: The latest entry in an account's history that began or ended an administrator's suspension or revocation.
+SELECT what FROM account_history
+WHERE account_id = :account_id AND what IN ('suspended', 'revoked', 'reinstated', 'suspension_ended')
+    AND ground NOT LIKE 'credential:%'
+ORDER BY no DESC LIMIT 1

@@ -1,0 +1,6 @@
+-- name: outstanding
+-- Rule 8: The active accounts of a role that have no training, page by page.
+SELECT no, account_id, approved_at FROM accounts
+WHERE state = 'active' AND role = :role AND no > :after_no
+    AND (SELECT 1 FROM trainings WHERE registration_id = accounts.account_id) IS NULL
+ORDER BY no LIMIT :most

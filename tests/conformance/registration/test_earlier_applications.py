@@ -1,0 +1,100 @@
+"""An administrator sees an applicant's earlier revocation, suspension or rejection (rule 6)."""
+
+from __future__ import annotations
+
+from datetime import date
+
+import pytest
+
+from handlers.context import Context
+from handlers.outcomes import Done
+from handlers.registration.form import find_form_warnings
+from messages.account import AccountDeactivated, AccountReinstated, AccountRevoked
+from messages.approval import ApprovalAdministratorDecided
+from store.registration import registrations
+from tests.helpers.account_life import suspension
+from tests.unit.handlers.bench import FORM, Bench, decision, example_programme
+
+ABOUT = {"account_id": "REG-1", "administrator": "a@example.org"}
+REVOKED = AccountRevoked(**ABOUT, ground="policy_breach")
+DEACTIVATED = AccountDeactivated(**ABOUT, ground="on_request")
+NEW_ADDRESS = "new@example.org"
+
+
+@pytest.fixture
+def bench(store):
+    return Bench(store, example_programme())
+
+
+async def accept(bench, *messages):
+    for message in messages:
+        assert isinstance(await bench.send(message), Done)
+
+
+async def apply_again(bench, **given):
+    """Register again, and return the warnings."""
+    await bench.register("REG-2", **given)
+
+    async def find(tx):
+        context = Context(tx=tx, programme=bench.programme, now=bench.now)
+        return [warning async for warning in find_form_warnings(context, await registrations.get(tx, "REG-2"))]
+
+    return await bench.store.read(find)
+
+
+@pytest.mark.parametrize("role", ["Pharmacist", "Local"])
+@pytest.mark.parametrize(
+    ("history", "word"),
+    [
+        ([REVOKED], "revoked"),
+        ([suspension()], "suspended"),
+        ([suspension(), DEACTIVATED], "suspended and then deactivated"),
+        ([DEACTIVATED], None),
+        ([REVOKED, AccountReinstated(**ABOUT), DEACTIVATED], None),
+        ([], None),
+    ],
+)
+async def test_a_sanctioned_account_is_shown_despite_a_new_address(bench, role, history, word):
+    await bench.open_account(role=role)
+    await accept(bench, *history)
+    warnings = await apply_again(bench, email=NEW_ADDRESS, role=role)
+    assert [(warning.other_id, warning.code) for warning in warnings] == [("REG-1", "own_closed_account")] * bool(word)
+    assert all(f"The {word} account" in warning.text for warning in warnings)
+
+
+@pytest.mark.parametrize(
+    ("changed", "is_shown"),
+    [
+        ({}, True),
+        ({"last_name": "Married", "license_number": "PCT.9"}, True),
+        ({"last_name": "Married", "email": NEW_ADDRESS, "license_number": FORM.license_number}, True),
+        ({"last_name": "Twin", "email": NEW_ADDRESS, "license_number": "PCT.9"}, False),
+        ({"first_name": "Kim", "date_of_birth": date(1990, 2, 2), "license_number": "PCT.9"}, False),
+        ({"first_name": "Kim", "date_of_birth": date(1990, 2, 2), "email": NEW_ADDRESS}, False),
+    ],
+)
+async def test_only_the_same_person_is_shown(bench, changed, is_shown):
+    await bench.open_account()
+    await accept(bench, REVOKED)
+    assert len(await apply_again(bench, **changed)) == is_shown
+
+
+async def test_a_rejection_is_shown_blocks_nothing_and_is_not_told_to_the_applicant(bench):
+    await bench.register()
+    rejection = ApprovalAdministratorDecided(
+        registration_id="REG-1", decision="reject", administrator="a@example.org", reason="Forged."
+    )
+    await accept(bench, bench.email_verified(), rejection)
+    (warning,) = await apply_again(bench)
+    assert (warning.other_id, warning.code) == ("REG-1", "open_registration")
+    assert "rejected registration" in warning.text
+    assert bench.sent == [("registration.received", "robin@example.org")]
+    await bench.complete("REG-2")
+    await accept(bench, decision("REG-2"))
+
+
+async def test_an_account_that_a_number_reveals_is_not_shown_twice(bench):
+    await bench.open_account(role="Dentist")
+    await accept(bench, REVOKED)
+    warnings = await apply_again(bench, role="Dentist", dea_number=FORM.dea_number)
+    assert [warning.field for warning in warnings] == ["dea_number"]
