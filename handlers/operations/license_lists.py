@@ -24,8 +24,8 @@ _OVERDUE_AFTER: Final = timedelta(days=30)
 """How long an account may stay active without a confirmed renewal before a person must check it."""
 _AGE_MAX_AFTER_EXPIRATION: Final = timedelta(days=8)
 """A weekly load of the previous day's list confirms each expiration by itself, and must raise no alert."""
-_AGE_MAX_BEFORE_EXPIRATION: Final = timedelta(days=35)
-"""Before an expiration, the list only decides who is warned, so a monthly load is enough."""
+_STALE_AFTER: Final = timedelta(days=35)
+"""Until registrations expire, a monthly load is enough, and it may be a few days late."""
 _LEAD_DAYS: Final = 15
 """The time to load a list before the users get their first warning."""
 _ABSENT_ACCOUNTS_MIN: Final = 10
@@ -64,14 +64,23 @@ async def find_alert(tx: Transaction, policy: Policy, roles: Roles, today: date)
     newest = await license_lists.get_newest(tx)
     if newest is None:
         return None
-    return await _check_suspended(tx, newest, today) or await _check_expiring(tx, policy, roles, newest, today)
+    alert = await _check_suspended(tx, newest, today) or await _check_expiring(tx, policy, roles, newest, today)
+    return alert or _check_age(newest, today)
+
+
+def _check_age(newest: LicenseList, today: date) -> OperatorAlert | None:
+    """Return an alert if the dated lists have stopped coming."""
+    if newest.listed_on is None or today - newest.listed_on < _STALE_AFTER:
+        return None
+    text = f"A new license list is needed because the newest one is dated {format_date(newest.listed_on)}"
+    return _build_alert("licenses_stale", text, "Later revocations have not reached the accounts.", stage="old")
 
 
 async def _check_expiring(
     tx: Transaction, policy: Policy, roles: Roles, newest: LicenseList, today: date
 ) -> OperatorAlert | None:
     """Return an alert if users will soon be warned on the basis of an old list."""
-    listed_before = today - _AGE_MAX_BEFORE_EXPIRATION
+    listed_before = today - _STALE_AFTER
     if (newest.listed_on or date.min) >= listed_before:
         return None
     horizon = today + timedelta(days=max(policy.credential_warning_days, default=0) + _LEAD_DAYS)

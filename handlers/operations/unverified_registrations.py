@@ -17,7 +17,7 @@ from messages.credential import IN_RENEWAL
 from messages.values.date_display import format_date
 from store.accounts import license_holds, license_lists
 from store.accounts.credentials import UNDATED
-from store.accounts.license_lists import AccountRegistration, AwaitingFilter
+from store.accounts.license_lists import AccountRegistration, AwaitingFilter, LicenseList
 from store.contract import Transaction
 from store.operations import follow_ups
 
@@ -52,10 +52,9 @@ async def find_accounts(
     if newest is None:
         return []
     today = policy.local_date(now)
-    since = today - ABSENT_AFTER
-    has_recent_list = (newest.listed_on or date.min) >= since
+    since = _choose_absence_start(newest, policy, today)
     if among is None:
-        registrations = await license_lists.list_doubtful(tx, unreported_since=since if has_recent_list else None)
+        registrations = await license_lists.list_doubtful(tx, unreported_since=since)
     else:
         registrations = await license_lists.list_for_accounts(tx, among)
     if not registrations:
@@ -71,11 +70,22 @@ async def find_accounts(
             continue
         if registration.hold == "held" and are_few_held:
             found.append(UnverifiedAccount(account_id, "inactive or expired on a license list that may be wrong"))
-        elif has_recent_list and (absence := _describe_absence(registration, policy, since)):
+        elif since and (absence := _describe_absence(registration, policy, since)):
             found.append(UnverifiedAccount(account_id, absence, is_absent=True))
         elif (began_on := _find_renewal_start(registration)) and began_on <= today - _RENEWAL_MAX:
             found.append(UnverifiedAccount(account_id, f"in renewal since {format_date(began_on)}"))
     return found
+
+
+def _choose_absence_start(newest: LicenseList, policy: Policy, today: date) -> date | None:
+    """Return the day since which a registration must have been reported, or None if the lists cannot show an absence.
+
+    When the lists stop, the accounts that the last one lacks remain tasks, unless the site needs no further lists.
+    """
+    since = today - ABSENT_AFTER
+    if newest.listed_on is None or (policy.renewals_by_message and newest.listed_on < since):
+        return None
+    return min(since, newest.listed_on)
 
 
 def _is_overdue(registration: AccountRegistration, overdue: AwaitingFilter | None) -> bool:

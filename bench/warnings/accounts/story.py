@@ -23,11 +23,12 @@ BUSY_DAYS = range(GO_LIVE + 715, GO_LIVE + 720)
 """Everyone who still works uses the system on one of these days. They stand for the use on the days that are skipped."""
 EXPIRATION_DAY = (date(2029, 2, 28) - TODAY).days
 LAST_DAY = EXPIRATION_DAY + 3
+_PASSWORD_PEAK_DAYS = range(GO_LIVE + 87, GO_LIVE + 92)
+"""The peak of the password warnings. It begins before the first expiration, so that none piles up on skipped days."""
 FULL_DAYS = frozenset(
     (
         *range(IMPORT_DAY, GO_LIVE + 1),  # The first invitations.
-        # The peak of the wave of password warnings. It begins before the first expiration, so that none piles up on skipped days.
-        *range(GO_LIVE + 87, GO_LIVE + 92),
+        *_PASSWORD_PEAK_DAYS,
         *range(EXPIRATION_DAY, LAST_DAY + 1),
     )
 )
@@ -83,6 +84,7 @@ def write_story(users: Sequence[User], quota: int, chance: Random) -> Story:
     _import_state(story)
     _invite_users(story)
     _add_routine(story.script)
+    _import_licenses(story, _PASSWORD_PEAK_DAYS[0] - 1, shows_renewals=False)  # It stands for the weekly lists.
     _add_ticket_backlog(story)
     _add_new_terms(story)
     _add_busy_days(story, chance)

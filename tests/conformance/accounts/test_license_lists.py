@@ -109,7 +109,7 @@ async def test_a_registration_in_renewal_is_valid_until_a_list_says_otherwise(be
 
 
 async def test_a_message_suspends_on_its_date_without_a_list(bench):
-    await load(bench, -100)
+    await load(bench, -30)
     await bench.send(csp("kim", expires_on=EXPIRES))
     assert (await alerts_on(bench, -1), await state_on(bench, -1), await state_on(bench, 0)) == (
         [],
@@ -146,8 +146,8 @@ async def test_a_warning_gives_the_date_of_the_newest_list(bench):
 
 async def test_the_alert_comes_before_the_warnings_grows_urgent_and_ends(bench):
     await load(bench, -100, names=("kim", "lee", "rph"))
-    assert (await alerts_on(bench, -45), await listed(bench, NEW_LIST_NEEDED)) == ([], [])
-    for offset in (-44, 1, 30):
+    assert (await alerts_on(bench, -66), await listed(bench, NEW_LIST_NEEDED)) == ([], [])
+    for offset in (-65, -44, 1, 30):
         assert await alerts_on(bench, offset) == [("licenses_stale", "today")]
         assert (len(await listed(bench, NEW_LIST_NEEDED)), await listed(bench, UNCONFIRMED)) == (1, [])
     assert await alerts_on(bench, 31) == [("licenses_unconfirmed", "now")]

@@ -50,11 +50,28 @@ async def test_accounts_that_are_new_need_no_registration_or_have_a_recent_messa
     ]
 
 
-async def test_a_site_without_a_recent_list_has_neither_tasks_nor_the_alert(bench):
+async def test_when_the_lists_stop_an_alert_fires_and_the_absent_accounts_stay_tasks(bench):
     assert (await alerts_on(bench, 0), await listed(bench, TO_VERIFY)) == ([], [])
+    await load_list(bench, licenses(NAMES[1:], 0), on=0)
+    assert (await alerts_on(bench, 34), await listed(bench, TO_VERIFY)) == ([], ["D00: on no license list"])
+    for offset in (35, 400):
+        assert await alerts_on(bench, offset) == [("licenses_stale", "today")]
+        assert await listed(bench, TO_VERIFY) == ["D00: on no license list"]
+    await load_list(bench, licenses(NAMES, 400), on=400)
+    assert (await alerts_on(bench, 400), await listed(bench, TO_VERIFY)) == ([], [])
+
+
+async def test_an_undated_list_causes_neither_tasks_nor_an_alert(bench):
+    await load_list(bench, licenses(NAMES[:1], None), on=0)
+    assert (await alerts_on(bench, 100), await listed(bench, TO_VERIFY)) == ([], [])
+
+
+async def test_a_site_that_gets_renewals_as_messages_may_stop_loading_lists(store):
+    bench = await open_state(store, NAMES, renewals_by_message=True)
     await load_list(bench, licenses(NAMES[:1], 0), on=0)
     assert await alerts_on(bench, 30) == [("licenses_missing", "today")]
-    assert (await alerts_on(bench, 31), await listed(bench, TO_VERIFY)) == ([], [])
+    for offset in (31, 100):
+        assert (await alerts_on(bench, offset), await listed(bench, TO_VERIFY)) == ([], [])
 
 
 async def test_the_alert_needs_many_open_tasks_and_a_check_lasts_30_days(bench):

@@ -18,7 +18,16 @@ from messages.import_ import INVITATIONS_MAX, SEQ_MAX, ImportInvitations, Planne
 from messages.sheets import tables
 from messages.sheets.cells import DateParser
 from messages.sheets.sheet import Sheet
-from workers.cli.app import AsJson, ReasonOption, TimeoutOption, WrongUse, load_site_settings, require_broker_url
+from workers.cli.app import (
+    EXIT_FAILURE,
+    EXIT_OK,
+    AsJson,
+    ReasonOption,
+    TimeoutOption,
+    WrongUse,
+    load_site_settings,
+    require_broker_url,
+)
 from workers.cli.importing.run import Options, build_start_message, run_import
 from workers.cli.output import print_json, print_line
 from workers.client import Publisher
@@ -91,11 +100,14 @@ async def licenses(
         column_map = replace(column_map, defaults={**column_map.defaults, "as_of": list_time.isoformat()})
     reader = SheetReader(tables.LICENSES, column_map, settings.programme.zone)
     undated_count = 0
+    files_with_rows: set[Path] = set()
 
     def read_batches(file: Path) -> Iterator[ReadBatch]:
         nonlocal undated_count
         for batch in mark_continued(reader.batches(file), is_last_file=file == files[-1]):
             undated_count += batch.empty["as_of"]
+            if batch.origins or batch.refused:
+                files_with_rows.add(file)
             yield batch
 
     exit_code = await run_import(
@@ -112,6 +124,9 @@ async def licenses(
             f"warning: The list is undated in {format_count(undated_count, 'row')}. An undated row suspends nobody for an "
             "expiration date, and replaces no dated status. Use --as-of to give the date of the list."
         )
+    if exit_code == EXIT_OK and (empty_files := [str(file) for file in files if file not in files_with_rows]):
+        print_notice(f"The license list is incomplete, because there are no rows in {', '.join(empty_files)}.")
+        return EXIT_FAILURE
     return exit_code
 
 

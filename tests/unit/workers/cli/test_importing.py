@@ -184,8 +184,11 @@ async def test_a_list_that_suspends_too_many_waits_for_a_later_list_or_a_confirm
     assert (await load(confirm_suspensions=12))[:2] == (0, 12)
     empty = state.folder / "empty.csv"
     empty.write_text("csp_number,name,status,expires_on\n")
-    assert "No rows were found" in (await load(empty, as_of="2023-03-05"))[-1]
     assert "No rows were found" not in notices
+    exit_code, _, notices = await load(empty, as_of="2023-03-05")
+    assert (exit_code, "No rows were found" in notices) == (1, True)
+    exit_code, _, notices = await load(empty, current, as_of="2023-03-06")
+    assert (exit_code, f"no rows in {empty}." in notices) == (1, True)
 
 
 async def test_each_bad_account_is_refused_alone_with_its_column(state):
