@@ -227,8 +227,8 @@ class DispenserSenderDecided(AboutDispenser):
 class DispenserSenderContactSet(_RegistryChange):
     """Sets the fallback email address for a data submitter's file status reports (rule 47).
 
-    ``sender`` is the submitter's RabbitMQ user name. The fallback address receives file status reports that have no other
-    recipient. Omit ``contact_email`` to remove the address.
+    ``sender`` is the submitter's RabbitMQ user name. The fallback address receives those parts of a file status report that
+    have no other recipient. Omit ``contact_email`` to remove the address.
     """
 
     about = "sender"

@@ -117,20 +117,22 @@ async def iter_overdue_dispensers(
     processed_before = await find_unprocessed_day(tx, today, policy) if checks_backlog else today
     async for page in iter_incomplete_dispensers(tx, today, policy):
         results = (check_overdue(dispenser, today, policy, processed_before=processed_before) for dispenser in page)
-        yield await _mark_zero_reporters(tx, [result for result in results if result is not None], page)
+        yield await _estimate_unknown_volumes(tx, [result for result in results if result is not None], page)
 
 
-async def _mark_zero_reporters(
+async def _estimate_unknown_volumes(
     tx: Transaction, overdue: Sequence[Overdue], histories: Sequence[OverdueDispenser]
 ) -> Sequence[Overdue]:
-    """Distinguish the dispensers that last sent only zero reports from those that have never reported."""
+    """Give a volume to the dispensers that last sent only zero reports, and to those that have only imported fills."""
     unknown = {one.dispenser for one in overdue if one.daily_fills is None}
     if not unknown:
         return overdue
     compared = timedelta(weeks=reported_days.WEEKS_COMPARED)
     first_days = {one.dispenser: one.covered_to - compared for one in histories if one.dispenser in unknown}
     zero_reporters = await reported_days.select_with_zero_report(tx, first_days)
-    return [replace(one, daily_fills=0) if one.dispenser in zero_reporters else one for one in overdue]
+    silent_since = {one.dispenser: one.missing_from - compared for one in overdue if one.dispenser in unknown}
+    volumes = await reported_days.average_stored_fills(tx, silent_since) | dict.fromkeys(zero_reporters, 0)
+    return [replace(one, daily_fills=volumes.get(one.dispenser, one.daily_fills)) for one in overdue]
 
 
 async def find_unprocessed_day(tx: Transaction, today: date, policy: Policy) -> date:

@@ -23,8 +23,9 @@ from handlers.dispensing.volume import VolumeFall, find_volume_falls
 from handlers.drugs.unknown_drugs import unknown_drugs
 from handlers.program.dates import format_count
 from messages.values.date_display import format_date
-from store.dispensing import dispensers, submissions, treatment_statuses
-from store.dispensing.submissions import RegisterRejections, UncorrectedSubmission
+from store.dispensing import dispensers, submissions, treatment_statuses, unauthorized_submissions
+from store.dispensing.dispensers import OverdueDispenser
+from store.dispensing.submissions import AwaitingRegistration, RegisterRejections, UncorrectedSubmission
 
 _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
 _TASK_DAILY_FILLS_MIN = 3
@@ -36,6 +37,19 @@ _PROTECTION_REASONS = {
     "exemption": "it was given the exemption of a treatment program",
     "omitted": "it was listed as a treatment program until its entry was changed",
 }
+
+
+@digest_section(
+    18,
+    "Submissions waiting for a pharmacy’s registration",
+    "These submissions cannot be processed until their pharmacy is in the pharmacy registry. Add each pharmacy and its data "
+    "submitter. If the number is wrong, ask the submitter to correct it.",
+    page="admin_new_pharmacy",
+)
+async def _submissions_awaiting_registration(context: DigestContext) -> SectionRows:
+    """Return the unregistered numbers whose submissions are deferred, and would otherwise become dead letters."""
+    waiting = await submissions.list_awaiting_registration(context.tx)
+    return format_on_demand(waiting, partial(_describe_waiting, context))
 
 
 @digest_section(
@@ -106,7 +120,7 @@ async def dispensers_overdue(context: DigestContext) -> SectionRows:
 
 
 async def _list_escalated(context: DigestContext) -> list[Overdue]:
-    """Return the dispensers with the most fills at risk first. Those that have never reported come last, by their deadline."""
+    """Return the dispensers with the most fills at risk first. Those of unknown volume come last, by their deadline."""
     pages = list_escalated_dispensers(context.tx, context.today, context.policy)
     escalated = [overdue async for page in pages for overdue in page]
     return sorted(escalated, key=lambda overdue: (-overdue.missing_fills, overdue.due_on, overdue.dispenser))
@@ -233,6 +247,28 @@ async def _low_volume_dispensers(context: DigestContext) -> SectionRows:
     return format_on_demand(escalated, partial(_describe_overdue, context))
 
 
+@follow_up_section(
+    29,
+    "Submissions rejected from unauthorized submitters",
+    "These prescriptions do not appear in any patient report. Ask each pharmacy whether it uses this data submitter. If it "
+    "does, authorize the submitter under “Manage submitters” and ask it to resubmit. If not, tell the submitter.",
+    page="admin_pharmacy",
+)
+async def unauthorized_submitters(context: DigestContext) -> list[DigestEntry]:
+    """Return the senders that have recently submitted for a pharmacy for which they may not report (rule 61)."""
+    rejections = await unauthorized_submissions.list_open(context.tx, context.today)
+    pharmacies = await dispensers.load_histories(context.tx, {rejection.dispenser for rejection in rejections})
+    return [
+        _describe_follow_up(
+            context,
+            pharmacies[rejection.dispenser],
+            f"a submission by {rejection.sender} was last rejected on {format_date(rejection.rejected_on)}",
+            task=f"{rejection.dispenser} {rejection.sender}",
+        )
+        for rejection in rejections
+    ]
+
+
 async def _load_pharmacy_names(context: DigestContext, numbers: Collection[str]) -> Mapping[str, str]:
     register = await dispensers.load_by_number(context.tx, numbers) or {}
     return {number: dispenser.name for number, dispenser in register.items()}
@@ -254,6 +290,12 @@ def _describe_unregistered(context: DigestContext, pharmacy: RegisterRejections,
     return DigestEntry(f"{pharmacy.dispenser} ({state}), submitted by {{by}}: {records}", by=pharmacy.sender)
 
 
+def _describe_waiting(context: DigestContext, waiting: AwaitingRegistration) -> DigestEntry:
+    last_day = format_date(context.policy.local_date(waiting.gives_up_at))
+    text = f"{format_count(waiting.submissions, 'submission')} by {waiting.sender}, waiting until {last_day}"
+    return DigestEntry(text, reference=waiting.number, name=f"Pharmacy ID {waiting.number}")
+
+
 def _describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
     contact = ", ".join(filter(None, (overdue.contact_phone, overdue.contact_email)))
     due = f"no data reported for {summarize_periods(overdue.periods)}"
@@ -268,13 +310,19 @@ def _describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
 
 
 def _describe_volume_fall(context: DigestContext, fall: VolumeFall, monday: date) -> DigestEntry:
-    pharmacy = fall.pharmacy
-    contact = ", ".join(filter(None, (pharmacy.contact_phone, pharmacy.contact_email)))
     volume = f"{format_count(fall.fills, 'prescription')} in the week of {format_date(monday)}, usually {fall.usual_fills:,.0f}"
-    entry = partial(DigestEntry, task=pharmacy.dispenser, newest=monday.isoformat())
+    return _describe_follow_up(context, fall.pharmacy, volume, task=fall.pharmacy.dispenser, newest=monday.isoformat())
+
+
+def _describe_follow_up(
+    context: DigestContext, pharmacy: OverdueDispenser, problem: str, *, task: str, newest: str = ""
+) -> DigestEntry:
+    """Return a task for which an administrator calls a pharmacy."""
+    contact = ", ".join(filter(None, (pharmacy.contact_phone, pharmacy.contact_email)))
+    entry = partial(DigestEntry, task=task, newest=newest)
     if context.includes_today:
-        return entry("; ".join(filter(None, (volume, contact))), reference=pharmacy.number, name=pharmacy.name)
-    return entry(", ".join(filter(None, (f"{pharmacy.name} ({pharmacy.number})", contact))) + f": {volume}")
+        return entry("; ".join(filter(None, (problem, contact))), reference=pharmacy.number, name=pharmacy.name)
+    return entry(", ".join(filter(None, (f"{pharmacy.name} ({pharmacy.number})", contact))) + f": {problem}")
 
 
 def _describe_uncorrected(context: DigestContext, file: UncorrectedSubmission, name: str | None) -> DigestEntry:

@@ -51,11 +51,12 @@ from messages.errors import FieldFault
 from messages.files.text import decode_file
 from messages.record_layout import translate_to_json_names
 from store.contract import format_db_timestamp
-from store.dispensing import dispensations, other_numbers, registrants, submissions
+from store.dispensing import dispensations, other_numbers, registrants, submissions, unauthorized_submissions
 from store.dispensing.dispensations import Content, Counts, copy_with_flags
 from store.dispensing.dispensers import Dispenser, Report
 from store.dispensing.former_numbers import SentRecord, locate_records, may_be_stored_elsewhere
 from store.dispensing.registrants import Registrant
+from store.dispensing.unauthorized_submissions import UnauthorizedSubmission
 from store.messaging import receipts
 
 RecordContext = HandlerContext[DispensationRecordSubmitted]
@@ -75,6 +76,7 @@ async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcom
             valid.append(checked)
         else:
             outcomes[context.seq] = checked
+    await unauthorized_submissions.put_all(contexts[0].tx, batch.unauthorized)
 
     outcomes |= await _relocate(valid)
     valid = [record for record in valid if record.context.seq not in outcomes]
@@ -167,6 +169,7 @@ class _Batch:
         self._checks = checks
         self._register_checks = register_checks
         self._as_text = cache(format_db_timestamp)
+        self.unauthorized: list[UnauthorizedSubmission] = []
 
     @classmethod
     async def open(cls, first: RecordContext, records: Sequence[DispensationRecordSubmitted]) -> _Batch:
@@ -218,6 +221,7 @@ class _Batch:
 
         faults = _build_faults(self._rules, findings, record)
         if errors := [fault for fault in faults if fault.severity == "error"]:
+            self._note_if_unauthorized(context, registration)
             return _build_refusal(errors)
         if faults or flags:
             content = copy_with_flags(content, flags, " ".join(fault.check for fault in faults))
@@ -232,6 +236,11 @@ class _Batch:
             dispensed_on=day,
             source=registration,
         )
+
+    def _note_if_unauthorized(self, context: RecordContext, source: PharmacyRegistration) -> None:
+        if source.known and source.is_foreign and self._rules.severity("R21.submitter") == "error":
+            rejection = UnauthorizedSubmission(source.known.dispenser, context.envelope.sender, context.today)
+            self.unauthorized.append(rejection)
 
     async def update_dispensers(self, accepted: Sequence[CheckedRecord], verdicts: Mapping[int, JsonValue]) -> None:
         """Update the days, contact details and open errors of these records' dispensers (rules 42, 47)."""

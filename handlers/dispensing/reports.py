@@ -11,7 +11,7 @@ from typing import Any
 
 from pydantic import JsonValue
 
-from handlers.context import HandlerContext
+from handlers.context import Context, HandlerContext
 from handlers.dispensing.apply_checks import CheckedSubmission
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import PharmacyRegistration
@@ -165,8 +165,8 @@ async def _find_recipients(
     """Return each address that gets the report, with the indexes of the pharmacies that it may see.
 
     An uploader, or the address configured for the sender, sees all pharmacies. A pharmacy's contacts see their own.
-    A failed file names no pharmacy, so its report goes to the contacts that all of the sender's pharmacies share. A report
-    with no recipient goes to the sender's contact. If there is none, the administrators' digest lists the sender.
+    A failed file names no pharmacy, so its report goes to the contacts that all of the sender's pharmacies share. The
+    parts with no recipient go to the sender's contact. If nobody gets a report, the administrators' digest lists the sender.
     """
     sender = context.envelope.sender
     all_indexes = range(len(sources))
@@ -175,14 +175,32 @@ async def _find_recipients(
         return {**_group_by_contact(sources, exclude=uploader), uploader: all_indexes}
     if address := configured_addresses.get(sender):
         return {address: all_indexes}
-    recipients = _group_by_contact(sources)
     if not sources:
-        shared_contacts = await dispensers.load_submitter_contacts(context.tx, sender)
-        recipients = dict.fromkeys(shared_contacts, all_indexes)
-    if recipients:
-        return recipients
-    fallback = await publishers.load_contact(context.tx, sender) or configured_addresses.get("*")  # "*" is any sender.
-    return {fallback: all_indexes} if fallback else {}
+        return dict.fromkeys(await find_failure_recipients(context, sender), all_indexes)
+    recipients = dict(_group_by_contact(sources))
+    untold = [index for index, source in enumerate(sources) if not recipients or _reaches_no_contact(source)]
+    if untold and (fallback := await find_sender_contact(context, sender)):
+        spellings = {normalize_address(address): address for address in recipients}
+        address = spellings.get(normalize_address(fallback), fallback)
+        recipients[address] = sorted([*recipients.get(address, ()), *untold])
+    return recipients
+
+
+def _reaches_no_contact(source: PharmacyRegistration) -> bool:
+    return source.is_unknown or source.is_foreign or (source.known is not None and not source.known.contacts)
+
+
+async def find_sender_contact(context: Context, sender: str) -> str | None:
+    """Return who gets those parts of a sender's reports that reach no pharmacy's contact."""
+    return await publishers.load_contact(context.tx, sender) or context.programme.submitters.get("*")  # Any sender.
+
+
+async def find_failure_recipients(context: Context, sender: str) -> Sequence[str]:
+    """Return who gets the report on a failed file of a sender that has no address in the settings."""
+    if shared_contacts := await dispensers.load_submitter_contacts(context.tx, sender):
+        return shared_contacts
+    address = await find_sender_contact(context, sender)
+    return [address] if address else []
 
 
 def _group_by_contact(sources: Sequence[PharmacyRegistration], exclude: str = "") -> Mapping[str, Sequence[int]]:

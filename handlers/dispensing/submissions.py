@@ -47,12 +47,20 @@ from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
 from messages.asap.validation_errors import ErrorCollector, Finding
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
-from store.dispensing import dispensations, other_numbers, registrants, submissions, unprojected_patients
+from store.dispensing import (
+    dispensations,
+    other_numbers,
+    registrants,
+    submissions,
+    unauthorized_submissions,
+    unprojected_patients,
+)
 from store.dispensing.dispensations import Counts
 from store.dispensing.failed_files import AwaitedRecord
 from store.dispensing.order import MessageOrder, MessageStamp
 from store.dispensing.registrants import read_registrant
 from store.dispensing.submissions import EarlierSubmission
+from store.dispensing.unauthorized_submissions import UnauthorizedSubmission
 from store.messaging import receipts
 
 
@@ -160,6 +168,7 @@ async def store_submission(
         completes_seq=completes_seq,
     )
     await _link_pharmacies(context, submission, sources, checked, contact)
+    await _record_unauthorized(context, sources, checked)
     await update_open_errors(context, submission, sources, checked, contact=contact)
     await update_deadlines(context, submission, sources, checked, counts)
     if submission_type == "records":
@@ -209,6 +218,21 @@ async def _link_pharmacies(
         if source.known is not None and (contact or not is_unauthorized):
             links.add((source.known.dispenser, pharmacy.dispenser))
     await submissions.link_pharmacies(context.tx, links, is_alone=len(sources) == 1, seq=context.seq)
+
+
+async def _record_unauthorized(
+    context: AnyContext, sources: Sequence[PharmacyRegistration], checked: CheckedSubmission
+) -> None:
+    """Store which pharmacies were rejected because the sender may not report for them. A test file loses no data."""
+    if checked.report.form == "test":
+        return
+    barred = [sources[index] for index in checked.barred]
+    rejections = [
+        UnauthorizedSubmission(source.known.dispenser, context.envelope.sender, context.today)
+        for source in barred
+        if source.known and source.is_foreign
+    ]
+    await unauthorized_submissions.put_all(context.tx, rejections)
 
 
 def _fail_for_used_number(read: ParsedSubmission) -> ParsedSubmission:

@@ -4,25 +4,25 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Sequence
-from datetime import timedelta
+from dataclasses import replace
+from datetime import date, timedelta
 from functools import partial
 
 from pydantic import JsonValue
 
-from handlers.context import Context, Programme
+from handlers.context import Context
 from handlers.dispensing.coverage import summarize_periods
 from handlers.dispensing.deadlines import Overdue, check_overdue, identify_latest_reminder, iter_incomplete_dispensers
+from handlers.dispensing.error_recipients import group_errors_by_recipient
 from handlers.dispensing.exemption_marks import update_exemption_marks
 from handlers.dispensing.failed_files import NAMED_RECORDS_MAX, merge_failed_files, name_file
 from handlers.dispensing.gaps import has_outdated_gaps, update_gaps
-from handlers.dispensing.parsing import build_check_rules
 from handlers.dispensing.reports import format_pharmacy_numbers
 from handlers.program.dates import describe_periods
 from handlers.program.schedule import DAILY_TIMES
 from handlers.sweeps import change, daily
 from messages.asap.validation_errors import sanitize_identifier
-from messages.message import normalize_address
-from store.dispensing import dispensers, failed_files, publishers, submissions
+from store.dispensing import dispensers, failed_files, submissions, unauthorized_submissions
 from store.dispensing.dispensers import Dispenser, OverdueDispenser
 from store.dispensing.failed_files import AwaitedRecord
 from store.dispensing.submissions import UncorrectedSubmission
@@ -36,82 +36,21 @@ _ROWS_MAX = 5000
 @daily(DAILY_TIMES["error_reminders"], waits_for_reports=True)
 async def error_reminders(context: Context) -> AsyncIterator[None]:
     """Send daily reminders about uncorrected errors for one week, in a single email per address (rule 47)."""
-    errors_by_address: dict[str, list[UncorrectedSubmission]] = {}
-    spellings: dict[str, str] = {}  # The first spelling of each normalized address, so that a person gets one email.
-    async for page in _load_due_errors(context):
-        register = await dispensers.load_by_number(context.tx, {error.dispenser for error in page}) or {}
-        # A sender is either in the settings, or was added with ``pmp publishers add`` and is stored in the database.
-        possibly_added = context.programme.publishers.may_be_added(error.sender for error in page)
-        added_senders = await publishers.select_active(context.tx, possibly_added)
-        for error in page:
-            may_send = error.sender in added_senders or _may_send(context.programme, error.sender)
-            addresses = await _find_recipients(context, error, register.get(error.dispenser), may_send=may_send)
-            distinct = {normalize_address(address): address for address in addresses}
-            for key, address in distinct.items():
-                errors_by_address.setdefault(spellings.setdefault(key, address), []).append(error)
+    errors_by_address = await group_errors_by_recipient(context)
     for address, errors in errors_by_address.items():
         await _send_reminder(context, address, errors)
         yield
 
 
-async def _load_due_errors(context: Context) -> AsyncIterator[Sequence[UncorrectedSubmission]]:
-    """Yield the open errors that get a reminder today, page by page."""
-    first_day = context.today - timedelta(days=context.policy.error_reminder_days)
-    yesterday = context.today - timedelta(days=1)
-    # A foreign sender is one that is not authorized for the pharmacy. If its corrections would be rejected, its errors get no
-    # reminder.
-    foreign_may_send = build_check_rules(context.policy, context.today).severity("R21.submitter") != "error"
-    pages = submissions.page_uncorrected(
-        context.tx, reported_from=first_day, reported_to=yesterday, also_foreign=foreign_may_send
-    )
-    async for page in pages:
-        yield page
-    # The pages above have the rejected records. These are the failed files.
-    if unreported := await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=yesterday):
-        yield unreported
-
-
-async def _find_recipients(
-    context: Context, error: UncorrectedSubmission, dispenser: Dispenser | None, *, may_send: bool
-) -> Sequence[str]:
-    """Return who is reminded of an open error. An uploader is left out after they stopped being a contact."""
-    # ``error.contact`` is the person who uploaded the file, if any. ``submitters`` has the configured address of each sender.
-    sender_address = None if error.contact else context.programme.submitters.get(error.sender)
-    if not may_send:
-        return []
-    if sender_address:
-        return [sender_address]
-    if dispenser is not None and dispenser.contacts:
-        return dispenser.contacts
-    if error.contact:
-        return [error.contact] if await dispensers.load_by_contact(context.tx, error.contact) else []
-    return await _find_sender_contacts(context, error)
-
-
-async def _find_sender_contacts(context: Context, error: UncorrectedSubmission) -> Sequence[str]:
-    """Return who stands in for the sender of an error that has no registered pharmacy."""
-    address = await publishers.load_contact(context.tx, error.sender)
-    if error.problem == "failed_file":  # These are the addresses that were told of the failure.
-        if shared_contacts := await dispensers.load_submitter_contacts(context.tx, error.sender):
-            return shared_contacts
-        address = address or context.programme.submitters.get("*")  # "*" stands for any sender.
-    return [address] if address else []
-
-
-def _may_send(programme: Programme, sender: str) -> bool:
-    """Return whether the sender may send records at all (rule 61). A process without a list of publishers does not know."""
-    table = programme.publishers
-    if not table:
-        return True
-    return sender in set(table) and any(kind.startswith("dispensation.") for kind in table.kinds_of(sender))
-
-
 async def _send_reminder(context: Context, address: str, errors: Sequence[UncorrectedSubmission]) -> None:
     record_errors = [error for error in errors if error.problem == "records"]
     other_errors = merge_failed_files(error for error in errors if error.problem != "records")
-    listed = sorted([*record_errors, *other_errors], key=lambda error: error.reported_on)
+    listed = sorted([*_merge_pharmacies(record_errors), *other_errors], key=lambda error: error.reported_on)
     faults = await submissions.load_open_validation_errors(
-        context.tx, [error.seq for error in record_errors], limit=context.policy.faults_listed_max
+        context.tx,
+        sorted({error.seq for error in record_errors}),
+        limit=context.policy.faults_listed_max,
+        only={(error.seq, error.dispenser) for error in record_errors},
     )
     awaited = await _load_awaited(context, [error for error in errors if error.problem == "failed_file"])
     template_vars: dict[str, JsonValue] = {
@@ -120,6 +59,16 @@ async def _send_reminder(context: Context, address: str, errors: Sequence[Uncorr
         "faults": [{name: fault.get(name) for name in _FAULT_FACTS} for fault in faults],
     }
     context.notify("submission.error_reminder", address, template_vars)
+
+
+def _merge_pharmacies(errors: Sequence[UncorrectedSubmission]) -> list[UncorrectedSubmission]:
+    """Return one entry for each file and due date. One that covers several pharmacies has no ``dispenser``."""
+    merged: dict[tuple[int, date], UncorrectedSubmission] = {}
+    for error in errors:
+        key = (error.seq, error.reported_on)
+        earlier = merged.get(key)
+        merged[key] = replace(error, dispenser="", errors=earlier.errors + error.errors) if earlier else error
+    return list(merged.values())
 
 
 async def _load_awaited(context: Context, errors: Sequence[UncorrectedSubmission]) -> dict[int, set[AwaitedRecord]]:
@@ -172,6 +121,8 @@ async def exemption_marks(context: Context) -> AsyncIterator[None]:
 @daily(DAILY_TIMES["overdue_dispensers"], waits_for_reports=True)
 async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
     """Remind dispensers of their missing days: three times at first, and then weekly while more go missing (rule 42)."""
+    rejections = await unauthorized_submissions.list_open(context.tx, context.today)
+    last_rejected_on = {rejection.dispenser: rejection.rejected_on for rejection in rejections}
     # The scheduler has waited for the backlog of submissions, and a manual run with `pmp sweep` is meant not to wait.
     async for page in iter_incomplete_dispensers(context.tx, context.today, context.policy):
         numbers = [history.dea or history.npi or history.ncpdp for history in page]
@@ -182,14 +133,19 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
             if has_outdated_gaps(history, context.today, context.policy):
                 await change(context, partial(update_gaps, dispenser=register[number]))
             if overdue := check_overdue(history, context.today, context.policy):
-                _remind_of_missing_days(context, register[number], history, overdue)
+                _remind_of_missing_days(
+                    context, register[number], history, overdue, last_rejected_on.get(history.dispenser)
+                )
             yield
 
 
 def _remind_of_missing_days(
-    context: Context, dispenser: Dispenser, history: OverdueDispenser, overdue: Overdue
+    context: Context, dispenser: Dispenser, history: OverdueDispenser, overdue: Overdue, rejected_on: date | None
 ) -> None:
-    """Request the latest reminder that is due. Its key prevents a second copy, so a missed run is made up for later."""
+    """Request the latest reminder that is due. Its key prevents a second copy, so a missed run is made up for later.
+
+    ``rejected_on`` is when an unauthorized sender last submitted for the dispenser, which may explain the missing days.
+    """
     reminder = identify_latest_reminder(history, overdue, context.today, context.policy)
     if reminder is None:
         return
@@ -208,6 +164,8 @@ def _remind_of_missing_days(
         "missing_days": summarize_periods(overdue.periods),
         "missing_periods": [describe_periods([missing.period]) for missing in overdue.periods[-_ROWS_MAX:]],
     }
+    if rejected_on and rejected_on >= overdue.missing_from:
+        variables["unauthorized_on"] = rejected_on.isoformat()
     for address in dispensers.deduplicate_addresses(addresses):
         # The main contact's key does not include the address, so changing it sends no second copy.
         is_per_address = address != overdue.contact_email

@@ -13,6 +13,8 @@ from store.contract import Row, Transaction
 
 WEEKS_COMPARED: Final = 8
 """Whether a Saturday or Sunday is owed depends on this many earlier ones. docs/warnings.md compares other numbers."""
+_FILLS_AVERAGED_MAX: Final = 1000
+"""This is several days of a large pharmacy. More would slow the Dashboard while a whole state has yet to connect."""
 
 
 class DayVolume(NamedTuple):
@@ -93,6 +95,16 @@ async def select_with_zero_report(tx: Transaction, days: Mapping[str, date]) -> 
     """Return those dispensers that have a zero report for their day in ``days``, or for a later one."""
     asked = [(dispenser, day.isoformat()) for dispenser, day in days.items()]
     return {row["dispenser"] for row in await tx.rows("reported_days.with_zero_report", periods=json.dumps(asked))}
+
+
+async def average_stored_fills(tx: Transaction, first_days: Mapping[str, date]) -> dict[str, float]:
+    """Return the fills per day, imported ones included, of those dispensers that have any from their first day on."""
+    asked = json.dumps([(dispenser, day.isoformat()) for dispenser, day in first_days.items()])
+    averages: dict[str, float] = {}
+    for row in await tx.rows("reported_days.stored_averages", periods=asked, most=_FILLS_AVERAGED_MAX):
+        if row["fills"]:
+            averages[row["dispenser"]] = max(row["fills"], averages.get(row["dispenser"], 0))
+    return averages
 
 
 async def list_below_share(

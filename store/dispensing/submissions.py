@@ -10,11 +10,12 @@ A rejected record leaves an open error, until the pharmacy corrects it or an adm
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Collection, Container, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import date, datetime
 from typing import Any, Final, NamedTuple
 
+from messages.asap.validation_errors import pharmacy_label
 from messages.dispenser import Problem
 from store.contract import Row, Transaction, format_db_timestamp
 from store.dispensing import number_holders
@@ -81,6 +82,17 @@ class RegisterRejections:
     records: int
     reported_on: date
     is_registered: bool
+
+
+@dataclass(frozen=True, slots=True)
+class AwaitingRegistration:
+    """The submissions of one sender that wait until a pharmacy with this number is registered."""
+
+    number: str
+    sender: str
+    submissions: int
+    gives_up_at: datetime
+    """When the first of them stops waiting."""
 
 
 class OpenError(NamedTuple):
@@ -345,6 +357,14 @@ async def page_uncorrected(
         yield [build_from_row(UncorrectedSubmission, row, problem="records") for row in rows]
 
 
+async def split_by_pharmacy(tx: Transaction, file: UncorrectedSubmission) -> list[UncorrectedSubmission]:
+    """Return a submission's rejected records as one entry for each pharmacy number."""
+    if file.dispenser:
+        return [file]
+    rows = await tx.rows("submissions.uncorrected_by_pharmacy", seq=file.seq, reported_on=file.reported_on.isoformat())
+    return [replace(file, dispenser=row["dispenser"], errors=row["errors"]) for row in rows]
+
+
 async def load_unreported(tx: Transaction, *, reported_from: date, reported_to: date) -> list[UncorrectedSubmission]:
     """Return the open errors of failed files that began on some days, one for each pharmacy."""
     pages = paged(
@@ -360,20 +380,29 @@ async def load_unreported(tx: Transaction, *, reported_from: date, reported_to: 
 
 
 async def load_open_validation_errors(
-    tx: Transaction, messages: Sequence[int], *, limit: int
+    tx: Transaction, messages: Sequence[int], *, limit: int, only: Container[tuple[int, str]] | None = None
 ) -> Sequence[Mapping[str, Any]]:
     """Return the validation errors of the records that still need a correction (rule 47).
 
-    They are taken from the file status reports of the messages with these sequence numbers.
+    They are taken from the file status reports of the messages with these sequence numbers. ``only`` restricts them to some
+    pairs of a sequence number and a pharmacy's number, which is empty for the records that have no valid one.
     """
-    seqs = json.dumps(messages)
-    open_rows = await tx.rows("submissions.open_of", seqs=seqs)
-    uncorrected_records = {(row["seq"], row["prescription_number"], row["filled_on"]) for row in open_rows}
+    uncorrected_records = {
+        (row["seq"], row["dispenser"], row["prescription_number"], row["filled_on"])
+        for row in await tx.rows("submissions.open_of", seqs=json.dumps(messages))
+        if only is None or (row["seq"], row["dispenser"]) in only
+    }
     errors = []
-    for row in await tx.rows("submissions.reports_of", seqs=seqs):
-        for finding in json.loads(row["report"])["faults"]:
-            record = (row["seq"], finding["prescription"] or "", finding["fill_date"] or "")
-            if finding["severity"] == "error" and record in uncorrected_records:
+    for seq, report in (await load_reports(tx, messages)).items():
+        numbers_by_label = {
+            pharmacy_label(block["dea"], block["ncpdp"], block["npi"]): block["dea"] or block["npi"] or block["ncpdp"]
+            for block in report["pharmacies"]
+        }
+        for finding in report["faults"]:
+            numbers = ("", numbers_by_label.get(finding["pharmacy"]))
+            fill = (finding["prescription"] or "", finding["fill_date"] or "")
+            is_uncorrected = any((seq, number, *fill) in uncorrected_records for number in numbers)
+            if finding["severity"] == "error" and is_uncorrected:
                 errors.append(finding)
     return errors[:limit]
 
@@ -390,6 +419,11 @@ async def load_register_rejections(tx: Transaction, *, reported_from: date) -> S
         build_from_row(RegisterRejections, row)
         for row in await tx.rows("submissions.kept_out", reported_from=reported_from.isoformat())
     ]
+
+
+async def list_awaiting_registration(tx: Transaction) -> list[AwaitingRegistration]:
+    """Return the submissions that are deferred until their pharmacy is registered, the most urgent first."""
+    return [build_from_row(AwaitingRegistration, row) for row in await tx.rows("submissions.awaiting_registration")]
 
 
 async def find_only_pharmacy(tx: Transaction, seq: int) -> tuple[str, str] | None:

@@ -161,6 +161,11 @@ WHERE e.corrected_at IS NULL AND e.problem = 'records' AND e.reported_on >= :rep
 GROUP BY e.reported_on, e.seq, e.sender, s.transaction_control, s.file_name, s.contact
 ORDER BY e.reported_on, e.seq LIMIT :most
 
+-- name: uncorrected_by_pharmacy
+SELECT dispenser, count(*) AS errors FROM open_errors
+WHERE seq = :seq AND corrected_at IS NULL AND problem = 'records' AND (reported_on = :reported_on) IS TRUE
+GROUP BY dispenser ORDER BY dispenser
+
 -- name: unreported
 -- Rules 42 and 47: The open errors of failed files and missing days, page by page. A single record has no submission. Nobody is
 -- asked for the missing days of a closed dispenser whose reminders were stopped.
@@ -175,11 +180,11 @@ ORDER BY e.no LIMIT :most
 
 -- name: open_of sqlite
 -- The records of some messages that need a correction.
-SELECT seq, prescription_number, filled_on FROM open_errors
+SELECT seq, dispenser, prescription_number, filled_on FROM open_errors
 WHERE corrected_at IS NULL AND problem = 'records' AND seq IN (SELECT value FROM json_each(:seqs))
 
 -- name: open_of postgres
-SELECT seq, prescription_number, filled_on FROM open_errors
+SELECT seq, dispenser, prescription_number, filled_on FROM open_errors
 WHERE corrected_at IS NULL AND problem = 'records' AND seq = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:seqs AS jsonb))))
 
 -- name: reports_of sqlite
@@ -205,6 +210,12 @@ SELECT e.dispenser, e.sender, count(*) AS records, min(e.reported_on) AS reporte
 FROM open_errors AS e
 WHERE e.corrected_at IS NULL AND e.checks = 'R21' AND e.is_asked_for = 0 AND e.reported_on >= :reported_from
 GROUP BY e.dispenser, e.sender ORDER BY min(e.reported_on), e.dispenser, e.sender
+
+-- name: awaiting_registration
+-- The submissions that wait for their dispenser, by its number and their sender.
+SELECT substr(waits_for, length('dispenser:') + 1) AS number, sender, count(*) AS submissions, min(gives_up_at) AS gives_up_at
+FROM deferred WHERE code = 'dispenser_unknown' AND kind LIKE 'dispensation.%' AND waits_for IS NOT NULL
+GROUP BY waits_for, sender ORDER BY min(gives_up_at), waits_for, sender
 
 -- name: only_pharmacy
 SELECT d.name, coalesce(nullif(d.dea, ''), nullif(d.npi, ''), d.ncpdp) AS number

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.helpers.pharmacy_files import register
+from messages.import_ import ImportFills
+from tests.helpers.pharmacy_files import file, register
 from tests.helpers.reporting_month import ADMINISTRATOR, DEA, ReportingMonth, fill
 
 TASKS, STANDING = "overdue-submissions", "overdue-submissions-from-low-volume-dispensers"
@@ -35,6 +36,25 @@ async def test_the_most_fills_at_risk_come_first_and_a_dispenser_that_never_repo
     assert [row.reference for row in rows] == [DEA, OTHER, SILENT]
     assert "June 5 to June 16, 2026 (about 64 prescriptions)" in rows[0].text
     assert "about" not in rows[2].text
+
+
+async def import_fills(month, records):
+    rows = []
+    for record in records:
+        segments = [segment.strip() for segment in file("OLD", record).decode().split("~")]
+        rows.append("~".join(segment for segment in segments if segment[:3] in ("PHA", "PAT", "DSP", "PRE")))
+    outcome = await month.send(ImportFills(version="4.2B", separator="*", terminator="~", rows=tuple(rows)))
+    assert outcome.result["stored"] == len(records)
+
+
+@pytest.mark.parametrize(("filled_on", "order"), [(-2, [DEA, "AA1234563"]), (-60, ["AA1234563", DEA])])
+async def test_recent_imported_fills_show_the_volume_of_a_pharmacy_that_never_connects(month, filled_on, order):
+    await register(month, dea="AA1234563", npi=None, ncpdp=None)
+    days = [filled_on - 1] * 3 + [filled_on] * 5
+    await import_fills(month, [fill(day, number=f"N{index}", DSP03="20260301") for index, day in enumerate(days)])
+    rows = (await read_sections(month, 18))[TASKS].rows
+    assert [row.reference for row in rows] == order
+    assert ("June 2 to June 16, 2026 (about 44 prescriptions)" in rows[0].text) == (order[0] == DEA)
 
 
 @pytest.mark.parametrize(("counts", "section"), [((2, 3), STANDING), ((3, 3), TASKS)])
