@@ -178,6 +178,8 @@ class DispenserChanged(_DispenserData, AboutDispenser):
     A number that you replace remains a former number of the dispenser, so that its records stay together after a sale (rule 48).
     If a replaced or former number never belonged to the dispenser, list it in ``wrong_numbers``.
 
+    If a contact has lost access or changed address, replace it, or list it in ``confirmed_contacts`` to keep it (rule 61).
+
     Omitting ``facility`` clears it, but a treatment program's fills stay hidden from law enforcement (rule 98). To decide that
     it is not a program, set ``facility`` to ``none`` or to a new type. The reply has a ``warning`` if that decision is
     still open, or if it reveals stored fills. The type that the entry already has decides nothing, unless
@@ -185,6 +187,10 @@ class DispenserChanged(_DispenserData, AboutDispenser):
     """
 
     refusals = codes(
+        not_a_contact=(
+            "An address in `confirmed_contacts` is not one of the dispenser's contacts.",
+            "List only addresses that are contacts after this change.",
+        ),
         not_a_former_number=(
             "A number in `wrong_numbers` is not one that the dispenser has given up.",
             "List only former numbers, and numbers that this change replaces.",
@@ -204,6 +210,8 @@ class DispenserChanged(_DispenserData, AboutDispenser):
     was_mistake: bool | None = None
     reopens: bool = False
     wrong_numbers: Annotated[tuple[Number, ...], Items(20)] = ()
+    confirmed_contacts: Annotated[tuple[Email, ...], Items(FURTHER_CONTACTS_MAX + 1)] | None = None
+    """The contacts who stay although they have lost access or changed address. Their mailboxes can then use one-time links."""
 
 
 class DispenserSenderDecided(AboutDispenser):

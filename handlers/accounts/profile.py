@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
+from pydantic import JsonValue
+
 from handlers.accounts.change_requests import describe_request, end_request, store_pending_request
 from handlers.accounts.current_password import check_current_password, compare_current_password, read_password_state
 from handlers.accounts.passwords import CheckedPassword, decrypt_secret
@@ -33,6 +35,7 @@ from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
 from store.accounts.reset_links import SentLink
 from store.contract import Conflict, Transaction
+from store.dispensing import contact_access
 from store.registration import agencies
 
 _LINK_NOT_VALID = Refuse(
@@ -306,6 +309,12 @@ async def change_account_address(context: Context, account: Account, link: SentL
     for request in await change_requests.list_open(context.tx, account.account_id):
         if request.what == "address":
             await end_request(context, account, request, "replaced")
-    template_vars = {"name": account.name, "changed_on": context.today.isoformat()}
+    template_vars: dict[str, JsonValue] = {"name": account.name, "changed_on": context.today.isoformat()}
+    if await sessions.is_pharmacy_contact(context.tx, account.email):
+        # The contact is not moved, because the user may have changed employers (rule 61).
+        await contact_access.put_vacancy(context.tx, account.email, context.now)
+        template_vars["is_pharmacy_contact"] = 1
+    await contact_access.end_vacancy(context.tx, link.new_email)
+    await contact_access.forget_confirmation(context.tx, link.new_email, account.account_id)
     context.notify("account.email_changed", account.email, template_vars)
     context.publish("account.email_changed", {"account_id": account.account_id})

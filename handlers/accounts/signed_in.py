@@ -10,7 +10,7 @@ from typing import Literal
 from handlers.context import Context
 from handlers.program.roles import Role
 from handlers.rights.administrators import is_address_listed, is_administrator
-from handlers.rights.users import has_full_access, is_barred
+from handlers.rights.users import has_full_access, is_barred, is_vacated
 from messages.session import Right, SignedIn
 from store.accounts import accounts, applicants, factors, sessions, terms
 from store.accounts.accounts import Account
@@ -128,9 +128,8 @@ async def _describe_link_user(context: Context, address: str, seconds_left: int)
     revocation.
     """
     has_account = await accounts.find_by_address(context.tx, address) is not None
-    may_report = (
-        not has_account and not await is_barred(context, address) and await is_submission_contact(context, address)
-    )
+    is_excluded = has_account or await is_barred(context, address) or await is_vacated(context, address)
+    may_report = not is_excluded and await is_submission_contact(context, address)
     return SignedIn(
         holder="link",
         address=address,

@@ -14,7 +14,8 @@ from handlers.outcomes import Refuse
 from handlers.program.dates import format_local_datetime
 from handlers.rights.subjects import is_same_person
 from messages.message import normalize_address
-from store.dispensing import contact_changes
+from store.accounts import sessions
+from store.dispensing import contact_access, contact_changes
 from store.dispensing.contact_changes import ContactChange, ContactList
 from store.dispensing.dispensers import Dispenser
 
@@ -68,6 +69,9 @@ async def track_contacts(
         )
         await contact_changes.insert_change(context.tx, previous.dispenser, change)
         _notify_previous_contacts(context, previous, change)
+        for address in change.removed:
+            if not await sessions.is_pharmacy_contact(context.tx, address):
+                await contact_access.end_vacancy(context.tx, address)
 
 
 def _notify_previous_contacts(context: AnyContext, previous: ContactList, change: ContactChange) -> None:

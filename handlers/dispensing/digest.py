@@ -16,6 +16,7 @@ from handlers.digest import (
     follow_up_section,
     format_on_demand,
 )
+from handlers.dispensing.contact_access import find_contact_problems
 from handlers.dispensing.coverage import summarize_periods
 from handlers.dispensing.deadlines import Overdue, list_escalated_dispensers
 from handlers.dispensing.failed_files import merge_failed_files, name_file
@@ -23,7 +24,7 @@ from handlers.dispensing.volume import VolumeFall, find_volume_falls
 from handlers.drugs.unknown_drugs import unknown_drugs
 from handlers.program.dates import format_count
 from messages.values.date_display import format_date
-from store.dispensing import dispensers, submissions, treatment_statuses, unauthorized_submissions
+from store.dispensing import contact_access, dispensers, submissions, treatment_statuses, unauthorized_submissions
 from store.dispensing.dispensers import OverdueDispenser
 from store.dispensing.submissions import AwaitingRegistration, RegisterRejections, UncorrectedSubmission
 
@@ -36,6 +37,13 @@ _PROTECTION_REASONS = {
     "imported": "an imported file lists it as a treatment program",
     "exemption": "it was given the exemption of a treatment program",
     "omitted": "it was listed as a treatment program until its entry was changed",
+}
+_CONTACT_PROBLEMS = {
+    "suspended": "a contact’s account is suspended",
+    "revoked": "a contact’s account is revoked",
+    "deactivated": "a contact’s account is deactivated",
+    "moved": "a contact’s account has moved to another email address",
+    "former_holder_barred": "a contact’s email address once belonged to an account that has lost access",
 }
 
 
@@ -236,8 +244,8 @@ async def volume_falls(context: DigestContext) -> list[DigestEntry]:
 @digest_section(
     27,
     "Overdue submissions from low-volume dispensers",
-    "These dispensers usually report very few prescriptions, so they may only have skipped their zero reports. They still get "
-    "email reminders. On a dispenser's page, you can enter a zero report or record that it has nothing to report in this state.",
+    "These dispensers usually report very few prescriptions, so they may only have skipped their zero reports. They get the "
+    "usual reminders. On a dispenser's page, you can enter a zero report or record that it has nothing to report in this state.",
     page="admin_pharmacy",
     is_standing=True,
 )
@@ -245,6 +253,26 @@ async def _low_volume_dispensers(context: DigestContext) -> SectionRows:
     """Return the overdue dispensers that are no task, because they have very few fills (rule 42)."""
     escalated = [overdue for overdue in await _list_escalated(context) if _has_low_volume(overdue)]
     return format_on_demand(escalated, partial(_describe_overdue, context))
+
+
+@digest_section(
+    28,
+    "Pharmacies whose contact has lost access or changed address",
+    "These contacts still get the pharmacy’s emails, but may have left or be unable to submit data. Please call each pharmacy. "
+    "Then replace or confirm the contact under “Edit details” on its page.",
+    page="admin_pharmacy",
+)
+async def _contacts_in_question(context: DigestContext) -> SectionRows:
+    """Return the open pharmacies with a contact that an administrator must replace or confirm (rule 61)."""
+    keys_by_address = await contact_access.load_open_dispensers(context.tx, context.today)
+    problems = await find_contact_problems(context, keys_by_address)
+    problem_by_key = {key: problem for address, problem in problems.items() for key in keys_by_address[address]}
+    pharmacies = await dispensers.load_histories(context.tx, problem_by_key)
+    ordered = sorted(pharmacies.values(), key=lambda pharmacy: (pharmacy.name, pharmacy.dispenser))
+    return format_on_demand(
+        ordered,
+        lambda pharmacy: _describe_call(context, pharmacy, _CONTACT_PROBLEMS[problem_by_key[pharmacy.dispenser]]),
+    )
 
 
 @follow_up_section(
@@ -259,7 +287,7 @@ async def unauthorized_submitters(context: DigestContext) -> list[DigestEntry]:
     rejections = await unauthorized_submissions.list_open(context.tx, context.today)
     pharmacies = await dispensers.load_histories(context.tx, {rejection.dispenser for rejection in rejections})
     return [
-        _describe_follow_up(
+        _describe_call(
             context,
             pharmacies[rejection.dispenser],
             f"a submission by {rejection.sender} was last rejected on {format_date(rejection.rejected_on)}",
@@ -311,11 +339,11 @@ def _describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
 
 def _describe_volume_fall(context: DigestContext, fall: VolumeFall, monday: date) -> DigestEntry:
     volume = f"{format_count(fall.fills, 'prescription')} in the week of {format_date(monday)}, usually {fall.usual_fills:,.0f}"
-    return _describe_follow_up(context, fall.pharmacy, volume, task=fall.pharmacy.dispenser, newest=monday.isoformat())
+    return _describe_call(context, fall.pharmacy, volume, task=fall.pharmacy.dispenser, newest=monday.isoformat())
 
 
-def _describe_follow_up(
-    context: DigestContext, pharmacy: OverdueDispenser, problem: str, *, task: str, newest: str = ""
+def _describe_call(
+    context: DigestContext, pharmacy: OverdueDispenser, problem: str, *, task: str = "", newest: str = ""
 ) -> DigestEntry:
     """Return a task for which an administrator calls a pharmacy."""
     contact = ", ".join(filter(None, (pharmacy.contact_phone, pharmacy.contact_email)))

@@ -9,7 +9,8 @@ from datetime import date, timedelta
 from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext
-from handlers.dispensing.contact_changes import refuse_own_contact, track_contacts
+from handlers.dispensing.contact_access import ContactAdvice, confirm_contact
+from handlers.dispensing.contact_changes import refuse_own_address, refuse_own_contact, track_contacts
 from handlers.dispensing.gaps import (
     restore_gaps,
     restore_gaps_of_former_veterinarian,
@@ -98,6 +99,7 @@ async def _changed(context: HandlerContext[DispenserChanged]) -> Done:
             raise _refuse_taken_number(field)
     dispenser = _build_dispenser(context.message, existing.dispenser, existing)
     await refuse_own_contact(context, dispenser)
+    await _check_confirmed_contacts(context, dispenser)
     (before,) = (await dispensers.lock_histories(context.tx, [existing.dispenser])).values()
     await _check_wrong_numbers(context, existing, dispenser)
     hidden = await _find_hidden_numbers(context, existing)
@@ -109,6 +111,8 @@ async def _changed(context: HandlerContext[DispenserChanged]) -> Done:
             await dispensers.cancel_closing(context.tx, existing.dispenser)
         else:
             await dispensers.change(context.tx, dispenser, seq=context.seq)
+        for address in context.message.confirmed_contacts or ():
+            await confirm_contact(context, address)
         for number in context.message.wrong_numbers:
             await number_holders.erase_number(context.tx, number, existing.dispenser)
         brings = await _announce_registration(context, dispenser, existing)
@@ -152,6 +156,15 @@ async def _update_protection(
         is_repeated = message.facility is not None and message.keeps_protection is None
         return f"{_UNDECIDED_WARNING} {_SAME_TYPE_ADVICE}" if is_repeated else _UNDECIDED_WARNING
     return await describe_revealed_fills(context.tx, after.dispenser, hidden_before)
+
+
+async def _check_confirmed_contacts(context: HandlerContext[DispenserChanged], dispenser: Dispenser) -> None:
+    contacts = set(map(normalize_address, dispenser.contacts))
+    for address in context.message.confirmed_contacts or ():
+        if normalize_address(address) not in contacts:
+            text = "Only an address that remains one of this dispenser's contacts can be confirmed."
+            raise Refuse("not_a_contact", text, field="confirmed_contacts")
+        await refuse_own_address(context, address, field="confirmed_contacts")
 
 
 async def _check_wrong_numbers(context: HandlerContext[DispenserChanged], before: Dispenser, after: Dispenser) -> None:
@@ -272,8 +285,9 @@ async def _welcome_new_contacts(context: AnyContext, dispenser: Dispenser, befor
         "reportable_drugs": context.policy.reportable_drugs,
         "refused_records": sum(rejected_counts),
     }
+    advice = await ContactAdvice.load(context, addresses)
     for address in addresses:
-        context.notify("submission.new_contact", address, variables)
+        context.notify("submission.new_contact", address, variables | advice.variables_for(address))
 
 
 @handles(DispenserExemptionDeclared)

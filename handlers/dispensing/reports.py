@@ -13,6 +13,7 @@ from pydantic import JsonValue
 
 from handlers.context import Context, HandlerContext
 from handlers.dispensing.apply_checks import CheckedSubmission
+from handlers.dispensing.contact_access import ContactAdvice
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import PharmacyRegistration
 from handlers.outcomes import Done, Refuse
@@ -134,12 +135,15 @@ async def mail_reports(
     dispensers. ``contact`` is the person who uploaded the file, if any.
     """
     full_report = checked.report
-    file_variables = _describe_file(context, file_name, full_report.transaction)
     recipients = await _find_recipients(context, sources, contact)
+    # A sender's address in the settings is no pharmacy's contact, so its files need no query.
+    sender_address = context.programme.submitters.get(context.envelope.sender)
+    advice = await ContactAdvice.load(context, [address for address in recipients if address != sender_address])
     for address, pharmacy_indexes in recipients.items():
         if _is_one_fill(context, full_report):
             context.notify("submission.fill_report", address, _describe_fill(context, read, full_report, counts))
             continue
+        file_variables = _describe_file(context, file_name, full_report.transaction) | advice.variables_for(address)
         zero_reports = _list_zero_reports(read, checked, pharmacy_indexes)
         report = _restrict_report(full_report, pharmacy_indexes, zero_reports=len(zero_reports))
         fault_variables: dict[str, JsonValue] = {

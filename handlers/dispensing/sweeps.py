@@ -11,6 +11,7 @@ from functools import partial
 from pydantic import JsonValue
 
 from handlers.context import Context
+from handlers.dispensing.contact_access import ContactAdvice
 from handlers.dispensing.coverage import summarize_periods
 from handlers.dispensing.deadlines import Overdue, check_overdue, identify_latest_reminder, iter_incomplete_dispensers
 from handlers.dispensing.error_recipients import group_errors_by_recipient
@@ -37,12 +38,14 @@ _ROWS_MAX = 5000
 async def error_reminders(context: Context) -> AsyncIterator[None]:
     """Send daily reminders about uncorrected errors for one week, in a single email per address (rule 47)."""
     errors_by_address = await group_errors_by_recipient(context)
+    advice = await ContactAdvice.load(context, errors_by_address)
     for address, errors in errors_by_address.items():
-        await _send_reminder(context, address, errors)
+        variables = await _describe_errors(context, errors)
+        context.notify("submission.error_reminder", address, variables | advice.variables_for(address))
         yield
 
 
-async def _send_reminder(context: Context, address: str, errors: Sequence[UncorrectedSubmission]) -> None:
+async def _describe_errors(context: Context, errors: Sequence[UncorrectedSubmission]) -> dict[str, JsonValue]:
     record_errors = [error for error in errors if error.problem == "records"]
     other_errors = merge_failed_files(error for error in errors if error.problem != "records")
     listed = sorted([*_merge_pharmacies(record_errors), *other_errors], key=lambda error: error.reported_on)
@@ -53,12 +56,11 @@ async def _send_reminder(context: Context, address: str, errors: Sequence[Uncorr
         only={(error.seq, error.dispenser) for error in record_errors},
     )
     awaited = await _load_awaited(context, [error for error in errors if error.problem == "failed_file"])
-    template_vars: dict[str, JsonValue] = {
+    return {
         "errors": sum(error.errors for error in listed),
         "files": [await _describe_error(context, error, awaited[error.seq]) for error in listed[:_ROWS_MAX]],
         "faults": [{name: fault.get(name) for name in _FAULT_FACTS} for fault in faults],
     }
-    context.notify("submission.error_reminder", address, template_vars)
 
 
 def _merge_pharmacies(errors: Sequence[UncorrectedSubmission]) -> list[UncorrectedSubmission]:
@@ -133,13 +135,13 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
             if has_outdated_gaps(history, context.today, context.policy):
                 await change(context, partial(update_gaps, dispenser=register[number]))
             if overdue := check_overdue(history, context.today, context.policy):
-                _remind_of_missing_days(
+                await _remind_of_missing_days(
                     context, register[number], history, overdue, last_rejected_on.get(history.dispenser)
                 )
             yield
 
 
-def _remind_of_missing_days(
+async def _remind_of_missing_days(
     context: Context, dispenser: Dispenser, history: OverdueDispenser, overdue: Overdue, rejected_on: date | None
 ) -> None:
     """Request the latest reminder that is due. Its key prevents a second copy, so a missed run is made up for later.
@@ -166,7 +168,9 @@ def _remind_of_missing_days(
     }
     if rejected_on and rejected_on >= overdue.missing_from:
         variables["unauthorized_on"] = rejected_on.isoformat()
+    advice = await ContactAdvice.load(context, dispenser.contacts)
     for address in dispensers.deduplicate_addresses(addresses):
         # The main contact's key does not include the address, so changing it sends no second copy.
         is_per_address = address != overdue.contact_email
-        context.notify("submission.overdue", address, variables, occasion=occasion, is_per_address=is_per_address)
+        own_variables = variables | advice.variables_for(address)
+        context.notify("submission.overdue", address, own_variables, occasion=occasion, is_per_address=is_per_address)

@@ -8,6 +8,7 @@ from datetime import date
 from typing import Final
 
 from handlers.context import AnyContext
+from handlers.dispensing.contact_access import find_contact_problems
 from handlers.dispensing.coverage import estimate_daily_fills
 from handlers.dispensing.deadlines import check_overdue, find_unprocessed_day
 from handlers.dispensing.senders import configured_senders, is_sender
@@ -20,6 +21,7 @@ from handlers.outcomes import Refuse
 from messages.dispenser import WEEKDAYS
 from messages.list import ListRequested
 from messages.lists.dispensers import (
+    ContactInQuestion,
     ErrorClosing,
     ListedContactChange,
     ListedDispenser,
@@ -137,7 +139,13 @@ async def _describe_dispenser(
         daily_fills=(round(estimate_daily_fills(reporting_status)) or None) if is_single else None,
         zero_report_days=await describe_zero_days(context, reporting_status) if is_single else None,
         may_be_treatment_program=await is_undecided(tx, dispenser) if is_single else None,
+        contacts_in_question=await _list_contacts_in_question(context, dispenser) if is_single else None,
     )
+
+
+async def _list_contacts_in_question(context: AnyContext, dispenser: Dispenser) -> list[ContactInQuestion]:
+    problems = await find_contact_problems(context, dispenser.contacts)
+    return [ContactInQuestion(address=address, problem=problem) for address, problem in problems.items()]
 
 
 def _list_exemptions(dispenser: Dispenser) -> list[dict[str, str | None]]:

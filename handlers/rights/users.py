@@ -13,6 +13,7 @@ from store.accounts import accounts, addresses, credentials, delegates, suspensi
 from store.accounts.accounts import Account
 from store.accounts.addresses import KnownAccount
 from store.contract import Transaction
+from store.dispensing import contact_access
 from store.registration import agencies, registrations
 
 ACCOUNT_UNKNOWN: Final = Defer("account_unknown", "No account with this ID exists.")
@@ -130,18 +131,35 @@ async def check_user(context: AnyContext, account_id: str, field: str) -> None:
 async def is_barred(context: Context, address: str) -> bool:
     """Return whether the account of an email address is suspended or revoked, or is deactivated but still under a ban.
 
-    If an open account has the address now, only that one counts. Otherwise, all accounts that ever had it do.
+    If an open account has the address now, only that one counts. Otherwise, all accounts that ever had it do, except
+    those that had moved away when an administrator confirmed the address as a pharmacy's contact (rule 61).
     """
     all_accounts = await addresses.list_accounts(context.tx, address)
     # ``is_present`` marks the open account that has the address now.
     current_accounts = [account for account in all_accounts if account.is_present]
     for account in current_accounts or all_accounts:
-        if await _is_banned(context, account):
+        if await is_banned(context, account) and not await _is_released(context, address, account):
             return True
     return False
 
 
-async def _is_banned(context: Context, account: KnownAccount) -> bool:
+async def _is_released(context: Context, address: str, account: KnownAccount) -> bool:
+    confirmations = await contact_access.load_confirmations(context.tx, address)
+    return confirmations.get(account.account_id) == contact_access.MOVED_AWAY
+
+
+async def is_vacated(context: Context, address: str) -> bool:
+    """Return whether a contact's mailbox must wait for a confirmation, because its account has moved to another address.
+
+    Whoever reads the mailbox next could otherwise submit with a one-time link, without a password or MFA.
+    """
+    vacancy = await contact_access.get_vacancy(context.tx, address)
+    if vacancy is None or vacancy.moved_at is None:
+        return False
+    return await accounts.find_by_address(context.tx, address) is None
+
+
+async def is_banned(context: Context, account: KnownAccount) -> bool:
     """Return whether an account bars its user. Deactivation ends no sanction and no administrator's suspension (rule 20)."""
     if account.state != "deactivated":
         return account.state != "active"
@@ -157,6 +175,9 @@ async def check_contact(context: AnyContext, address: str, field: str) -> None:
         raise Refuse(
             "account_not_active", "The account with this email address is suspended or revoked (rule 20).", field=field
         )
+    if await is_vacated(context, address):
+        text = "This contact's account has moved to another email address. An administrator must confirm the contact (rule 61)."
+        raise Refuse("account_not_active", text, field=field)
 
 
 async def check_supervisor(context: AnyContext, address: str, field: str) -> Account:

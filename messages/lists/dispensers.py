@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from messages.history_report import Shown
 from messages.message import Day, Moment
 
@@ -30,6 +32,17 @@ class ListedContactChange(Shown):
     removed: tuple[str, ...]
     changed_by: str
     changed_at: Moment
+
+
+ContactProblem = Literal["suspended", "revoked", "deactivated", "moved", "former_holder_barred"]
+"""The state of the account with a contact's address, or that the account has moved away, or has done so and is barred."""
+
+
+class ContactInQuestion(Shown):
+    """A contact who has lost access or changed address, until ``dispenser.changed`` replaces or confirms it (rule 61)."""
+
+    address: str
+    problem: ContactProblem
 
 
 class ListedGap(Shown):
@@ -64,8 +77,9 @@ class ListedDispenser(Shown):
 
     It owes no submission through ``covered_to``, except for its ``gaps``. While it is overdue, it has ``missing_from``
     and ``days_overdue``, in business days. The latest ``closings`` (of errors), ``contact_changes``, ``zero_report_days``
-    and ``daily_fills`` (its usual number on a day that has any) are included with ``only``. So is ``may_be_treatment_program``,
-    which is true while its fills are hidden from law enforcement only until an administrator decides (rule 98).
+    and ``daily_fills`` (its usual number on a day that has any) are included with ``only``. So are ``contacts_in_question``,
+    and ``may_be_treatment_program``, which is true while its fills are hidden from law enforcement only until an
+    administrator decides (rule 98).
     """
 
     number: str
@@ -94,6 +108,7 @@ class ListedDispenser(Shown):
     daily_fills: int | None = None
     zero_report_days: ZeroReportDays | None = None
     may_be_treatment_program: bool | None = None
+    contacts_in_question: tuple[ContactInQuestion, ...] | None = None
 
 
 class UncorrectedFile(Shown):

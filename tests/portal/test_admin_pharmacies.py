@@ -6,6 +6,7 @@ from datetime import date, timedelta
 
 import pytest
 
+from messages.account import AccountDeactivated
 from messages.dispensation import DispensationFileSubmitted
 from messages.dispenser import DispenserExemptionDeclared
 from store.dispensing import publishers, treatment_statuses
@@ -34,6 +35,22 @@ async def today(browser):
 async def list_program_tasks(browser):
     await browser.open("/admin/today/possible-opioid-treatment-programs")
     return [link.get("href") for link in browser.main.all("a")]
+
+
+async def test_a_contact_who_has_left_is_a_task_until_an_administrator_confirms_the_mailbox(portal, admin):
+    person, browser = await portal.person("Pharmacist"), await portal.browser(admin)
+    entry = VET | {"DEA number": made_up().form["dea_number"], "Email address": person.email}
+    await (await browser.open("/admin/pharmacies/new")).press("Add pharmacy", entry)
+    pharmacy_path = browser.path
+    left = AccountDeactivated(account_id=person.id, administrator=admin.email, ground="left_profession")
+    await portal.site.publisher.ask(left)
+    assert "contact’s account is deactivated" in await today(browser)
+    await (await browser.open(pharmacy_path)).follow("Replace or confirm this contact")
+    await browser.press("Save changes", {"Email address": "new@example.org", "Confirm contacts": [person.email]})
+    assert browser.error_at("Confirm contacts").startswith("Uncheck the address")
+    await browser.press("Save changes", {"Email address": person.email})
+    assert (browser.path, "Check the contact" in browser.text) == (pharmacy_path, False)
+    assert "contact’s account" not in await today(browser)
 
 
 async def test_a_veterinarian_is_added_reports_and_loses_access_when_removed(portal, admin):

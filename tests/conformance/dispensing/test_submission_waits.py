@@ -16,7 +16,7 @@ from messages.approval import ApprovalFollowedUp, DoneTask
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted, DispensationZeroReported
 from messages.dispenser import DispenserSenderContactSet
 from notifier.render import build_preview
-from tests.helpers.asap_writer import write_transaction
+from tests.helpers.asap_writer import write_transaction, write_void
 from tests.helpers.late_messages import Office
 from tests.helpers.pharmacy_files import PHARMACY, as_test, file, hand_in, json_record, register
 from tests.helpers.reporting_month import ADMINISTRATOR, CONTACT, DEA, ReportingMonth, fill, june
@@ -234,3 +234,13 @@ async def test_a_submission_that_waits_for_a_registration_is_a_task_until_then(s
         await register(month)
         assert (await office.run_again(message_id)).status == "accepted"
     assert await read_tasks(month, 17, title) == []
+
+
+async def test_the_confirmation_of_a_voided_file_asks_for_its_prescriptions_again(month):
+    month.go_to(2)
+    body = file("T1", fill(2), created_at=month.now)
+    await hand_in(month, body, sender="vendor")
+    month.go_to(3)
+    void = write_void("4.2B", "T1", month.now)
+    assert (await hand_in(month, void, sender="vendor"))["verdict"] == "void"
+    assert "must be submitted again" in read_last_email(month)

@@ -50,6 +50,13 @@ _EXEMPTIONS: Final = {
     "administered": "Only administers drugs directly to patients",
     "sample": "Dispenses only samples",
 }
+_CONTACT_PROBLEMS: Final = {
+    "suspended": "The account with this address is suspended, so this contact cannot submit data.",
+    "revoked": "The account with this address is revoked, so this contact cannot submit data.",
+    "deactivated": "The account with this address is deactivated, so this contact may have left.",
+    "moved": "The account that had this address has moved to another one.",
+    "former_holder_barred": "An account that once had this address has lost access, so this contact cannot submit data.",
+}
 _FIELD_BY_LENGTH: Final = {9: "dea", 10: "npi", 7: "ncpdp"}
 """The length of a dispenser's number shows which type it is."""
 _NUMBER: Final = re.compile(r"[A-Z0-9]{7,10}")
@@ -266,6 +273,7 @@ async def show_pharmacy(context: RequestContext) -> Response:
         kinds=_KINDS,
         facilities=_FACILITIES,
         exemptions=_EXEMPTIONS,
+        contact_problems=_CONTACT_PROBLEMS,
         back=_BACK,
     )
 
@@ -302,7 +310,8 @@ async def change_pharmacy(context: RequestContext) -> Response:
     )
     is_protected = pharmacy.facility == "treatment_programme" or pharmacy.may_be_treatment_program
     type_fields = [*_TYPE_FIELDS, *([_NOT_A_PROGRAM_FIELD] if is_protected else [])]
-    fields = [*reopen_fields, *type_fields, *_DETAIL_FIELDS, *([wrong_numbers] if pharmacy.former_numbers else [])]
+    detail_fields = _list_detail_fields(pharmacy)
+    fields = [*reopen_fields, *type_fields, *detail_fields, *([wrong_numbers] if pharmacy.former_numbers else [])]
     form = Form(context, *fields, shown_contacts, button="Save changes", initial=initial)
     _validate_decision(form, pharmacy)
     if form.is_posted and _has_outdated_contacts(form, pharmacy):
@@ -329,6 +338,25 @@ async def change_pharmacy(context: RequestContext) -> Response:
         "data submitters will not change."
     )
     return _render_action_form(context, pharmacy, form, "Edit pharmacy details", advice)
+
+
+def _list_detail_fields(pharmacy: ListedDispenser) -> Sequence[Field | Group]:
+    """Return the fields for a dispenser's details. If a contact is in question, it can be confirmed below the contacts."""
+    if not pharmacy.contacts_in_question:
+        return _DETAIL_FIELDS
+    confirmation = Choice(
+        "confirmed_contacts",
+        "Confirm contacts",
+        hint="Replace each of these addresses above, or check it if the pharmacy confirms that it is still right. Anyone who "
+        "reads a confirmed mailbox can submit data with a one-time link, unless its own account is suspended or revoked.",
+        options={contact.address: contact.address for contact in pharmacy.contacts_in_question},
+        hints={contact.address: _CONTACT_PROBLEMS[contact.problem] for contact in pharmacy.contacts_in_question},
+        is_multiple=True,
+        is_optional=True,
+        errors={"not_a_contact": "Uncheck the address that you have replaced."},
+    )
+    *identifiers_and_contacts, closed_weekdays = _DETAIL_FIELDS
+    return [*identifiers_and_contacts, confirmation, closed_weekdays]
 
 
 def _has_outdated_contacts(form: Form, pharmacy: ListedDispenser) -> bool:

@@ -133,5 +133,9 @@ async def confirm_address(context: RequestContext) -> Response:
         return context.redirect(
             "/sign-in", "Your email address has been changed. Please sign in with your new email address."
         )
-    lead = "Once the change is complete, you will sign in with your new email address, and all notifications will be sent there."
+    lead = (
+        "Once the change is complete, you will sign in with your new email address, and emails about your account will be "
+        "sent there. If you are a pharmacy’s contact, ask the program office to update the contact too. Until then, the "
+        "pharmacy’s emails will go to your previous address, and you will not be able to submit its data."
+    )
     return context.render("form.html", "Confirm your new email address", form=form, lead=lead)
