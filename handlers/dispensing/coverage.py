@@ -71,9 +71,26 @@ def find_missing_periods(
     for first_day, last_day in open_periods:
         from_on, to_on = max(first_day, policy.first_day), min(last_day, through)
         for period in list_periods_without_evidence(dispenser, from_on, to_on, excused):
-            if owed := _select_owed_days(dispenser, list(iter_days(*period)), policy):
+            if owed := _select_owed_days(dispenser, list(iter_days(*period)), policy, duty=policy):
                 missing.append(MissingPeriod(owed))
     return missing
+
+
+def find_periods_to_store(
+    dispenser: OverdueDispenser, period: Period, policy: Policy, *, excused: Sequence[Period], is_stored: bool
+) -> list[Period]:
+    """Return the parts of a period that are gaps, or would be without the go-live date and the office's closing days.
+
+    These settings apply only when gaps are read, so a wrong value destroys nothing. For the same reason, a veterinarian's gap
+    that ``is_stored`` stays until one of its days is reported, even if the reporting interval is longer now.
+    """
+    stretches = list_periods_without_evidence(dispenser, *period, excused)
+    settings: dict[str, object] = {"begins_on": None, "closing_days": frozenset()}
+    if is_stored and stretches == [period]:
+        settings["veterinarian_report_days"] = 1
+    duty = policy.model_copy(update=settings)
+    owed_days = (_select_owed_days(dispenser, list(iter_days(*stretch)), policy, duty=duty) for stretch in stretches)
+    return [MissingPeriod(days).period for days in owed_days if days]
 
 
 def list_periods_without_evidence(
@@ -140,18 +157,17 @@ def _is_reported(dispenser: OverdueDispenser, day: date) -> bool:
     return day in dispenser.fills or is_within(day, (*dispenser.zero_periods, *dispenser.exemptions))
 
 
-def _select_owed_days(dispenser: OverdueDispenser, stretch: list[date], policy: Policy) -> list[date]:
-    """Return the days that are owed among consecutive days without evidence."""
+def _select_owed_days(dispenser: OverdueDispenser, stretch: list[date], policy: Policy, *, duty: Policy) -> list[date]:
+    """Return the days that are owed among consecutive days without evidence.
+
+    ``duty`` decides which of these days are excused, and ``policy`` which earlier weekends show the dispenser's habits.
+    """
     if dispenser.kind != "veterinarian":
-        return [
-            day for day in stretch if not is_closed(dispenser, day, policy) and _is_usual_day(dispenser, day, policy)
-        ]
+        return [day for day in stretch if not is_closed(dispenser, day, duty) and _is_usual_day(dispenser, day, policy)]
     # A veterinarian owes only whole weeks. If a late submission skipped a week, it may still have its last day.
     neighbors = (stretch[0] - _DAY, stretch[-1] + _DAY)
-    is_skipped = stretch[-1] < dispenser.covered_to and not any(
-        _has_no_duty(dispenser, day, policy) for day in neighbors
-    )
-    if len(stretch) < policy.veterinarian_report_days - (1 if is_skipped else 0):
+    is_skipped = stretch[-1] < dispenser.covered_to and not any(_has_no_duty(dispenser, day, duty) for day in neighbors)
+    if len(stretch) < duty.veterinarian_report_days - (1 if is_skipped else 0):
         return []
     return [day for day in stretch if day <= (dispenser.closed_on or date.max)]
 

@@ -14,11 +14,11 @@ from handlers.dispensing.coverage import (
     MissingPeriod,
     ReportedDays,
     find_last_day_before,
-    find_missing_periods,
+    find_periods_to_store,
     iter_days,
     list_periods_without_evidence,
 )
-from handlers.dispensing.deadlines import due_on, find_periods_to_remind_of
+from handlers.dispensing.deadlines import clamp_to_program_start, due_on, find_periods_to_remind_of
 from handlers.dispensing.pickup import select_days_that_need_a_sale
 from handlers.program.policy import Policy
 from store.dispensing import dispensers, fill_ended_exemptions, reported_days, reporting_gaps
@@ -65,7 +65,8 @@ async def record_coverage(submissions: Sequence[DispenserSubmission]) -> None:
         periods = periods_by_dispenser[key]
         covered_to = max((last_day for _, last_day in periods), default=date.min)
         if history := histories.get(key):
-            gaps = _find_gaps(history, covered_to, periods, context.policy, seq=context.seq)
+            started = _start_at_go_live(history, context.today, context.policy)
+            gaps = _find_gaps(started, covered_to, periods, context.policy, seq=context.seq)
             advanced = replace(history, covered_to=max(covered_to, history.covered_to))
             await _store_gaps(context, advanced, gaps, sender=context.envelope.sender)
         received_on = max(submission.context.received_on for submission in own_submissions)
@@ -235,6 +236,14 @@ def _may_change_gaps(submissions: Sequence[DispenserSubmission], periods: Sequen
     return False
 
 
+def _start_at_go_live(history: OverdueDispenser, today: date, policy: Policy) -> OverdueDispenser:
+    """Keep the time between a dispenser's registration and the go-live date from becoming a gap when it first reports."""
+    has_reported = any(day <= history.covered_to for day in history.fills)
+    if has_reported:
+        return history
+    return replace(history, covered_to=clamp_to_program_start(history.covered_to, today, policy))
+
+
 def _find_gaps(
     history: OverdueDispenser, covered_to: date, reported: Sequence[Period], policy: Policy, *, seq: int
 ) -> list[Gap]:
@@ -242,10 +251,10 @@ def _find_gaps(
     candidates = [*history.gaps, Gap(history.dispenser, history.covered_to + _DAY, covered_to, seq, number="")]
     advanced = replace(history, covered_to=max(covered_to, history.covered_to), gaps=tuple(candidates))
     gaps = []
-    for missing in find_missing_periods(advanced, advanced.covered_to, policy, excused=reported):
-        first_day, last_day = missing.period
-        source = next(gap for gap in candidates if gap.missing_from <= first_day <= gap.missing_to)
-        gaps.append(replace(source, missing_from=first_day, missing_to=last_day))
+    for source in candidates:
+        is_stored = source is not candidates[-1]
+        periods = find_periods_to_store(advanced, source.period, policy, excused=reported, is_stored=is_stored)
+        gaps += [replace(source, missing_from=first_day, missing_to=last_day) for first_day, last_day in periods]
     return gaps
 
 

@@ -9,7 +9,7 @@ from typing import Final
 
 from handlers.context import AnyContext
 from handlers.dispensing.contact_access import find_contact_problems
-from handlers.dispensing.coverage import estimate_daily_fills
+from handlers.dispensing.coverage import estimate_daily_fills, iter_days
 from handlers.dispensing.deadlines import check_overdue, find_unprocessed_day
 from handlers.dispensing.senders import configured_senders, is_sender
 from handlers.dispensing.treatment_programs import is_undecided
@@ -18,6 +18,7 @@ from handlers.lists import owners
 from handlers.lists.reading import computed_list, newest_first, oldest_first, row_to_model
 from handlers.lists.word_patterns import build_search_parameters
 from handlers.outcomes import Refuse
+from handlers.program.policy import Policy
 from messages.dispenser import WEEKDAYS
 from messages.list import ListRequested
 from messages.lists.dispensers import (
@@ -134,7 +135,7 @@ async def _describe_dispenser(
         stops_reminders=stops_reminders,
         closings=[row_to_model(ErrorClosing, closing_row) for closing_row in closing_rows],
         contact_changes=await _list_contact_changes(context, dispenser_key) if is_single else (),
-        gaps=_list_gaps(gaps),
+        gaps=_list_gaps(gaps, context.policy),
         closed_weekdays=[WEEKDAYS[weekday] for weekday in dispenser.closed_weekdays],
         daily_fills=(round(estimate_daily_fills(reporting_status)) or None) if is_single else None,
         zero_report_days=await describe_zero_days(context, reporting_status) if is_single else None,
@@ -161,11 +162,14 @@ async def _list_contact_changes(context: AnyContext, dispenser_key: str) -> list
     return [ListedContactChange(**asdict(change)) for change in changes]
 
 
-def _list_gaps(gaps: Sequence[Gap]) -> list[ListedGap]:
-    return [
-        ListedGap(missing_from=gap.missing_from, missing_to=gap.missing_to, file=gap.seq, number=gap.number)
-        for gap in gaps
-    ]
+def _list_gaps(gaps: Sequence[Gap], policy: Policy) -> list[ListedGap]:
+    """Return the gaps without those first and last days that the go-live date or the office's closing days excuse."""
+    listed = []
+    for gap in gaps:
+        live_days = iter_days(max(gap.missing_from, policy.first_day), gap.missing_to)
+        if days := [day for day in live_days if day not in policy.closing_days]:
+            listed.append(ListedGap(missing_from=days[0], missing_to=days[-1], file=gap.seq, number=gap.number))
+    return listed
 
 
 def _choose_error_query(request: ListRequested) -> str:
@@ -207,7 +211,14 @@ async def uncorrected_files(context: AnyContext, rows: Sequence[Row]) -> Sequenc
         if row["problem"] == "missing_days":
             gaps = await reporting_gaps.load_for_error(context.tx, row["file"], row["number"])
         items.append(
-            row_to_model(UncorrectedFile, row, dispenser=number, name=name, checks=failed_checks, gaps=_list_gaps(gaps))
+            row_to_model(
+                UncorrectedFile,
+                row,
+                dispenser=number,
+                name=name,
+                checks=failed_checks,
+                gaps=_list_gaps(gaps, context.policy),
+            )
         )
     return items
 
