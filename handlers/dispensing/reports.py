@@ -159,6 +159,9 @@ async def mail_reports(
             own_counts = counts if report.form == "void" else [counts[index] for index in pharmacy_indexes]
             variables = file_variables | fault_variables | {"status": report.status, "text": report.text}
             variables |= _describe_counts(report, own_counts)
+            variables.setdefault(
+                "transaction", read.control_number
+            )  # A zero report without a file has only our number.
             variables["zero_reports"] = zero_reports[:_PHARMACIES_MAX]
             context.notify("submission.status_report", address, variables)
 

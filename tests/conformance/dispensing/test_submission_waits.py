@@ -184,6 +184,15 @@ async def test_an_unauthorized_submitter_hears_of_the_rejection_and_the_pharmacy
     assert "700999" not in read_last_email(month)
 
 
+async def test_the_submitter_hears_of_a_rejected_zero_report_that_came_without_a_file(month):
+    await register_other(month, submitter="former")
+    await month.send(
+        DispensationZeroReported(dispenser=OTHER["PHA03"], from_on=june(1), to_on=june(1)), sender="vendor"
+    )
+    assert month.sent == [("submission.status_report", VENDOR_CONTACT)]
+    assert "registered with a different data submitter" in read_last_email(month)
+
+
 async def test_a_rejection_is_not_given_as_the_cause_of_later_missing_days(month):
     await send_unauthorized(month)
     await month.send_file(2, fill(2), sender="former", **OTHER)
