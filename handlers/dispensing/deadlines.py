@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from types import MappingProxyType
 from typing import Final, get_args
 
 from handlers.dispensing.coverage import MissingPeriod, estimate_daily_fills, find_missing_periods
 from handlers.program.dates import is_business_day, next_business_day
 from handlers.program.policy import Policy
+from handlers.secrets.held_messages import POSTPONEMENT_MAX, HeldMessages
 from store.contract import Transaction
 from store.dispensing import dispensers, reported_days
 from store.dispensing.dispensers import Kind as DispenserKind
@@ -108,15 +109,22 @@ async def iter_incomplete_dispensers(
 
 
 async def iter_overdue_dispensers(
-    tx: Transaction, today: date, policy: Policy, *, checks_backlog: bool = True
+    tx: Transaction, today: date, policy: Policy, *, checks_backlog: bool = True, held: HeldMessages | None = None
 ) -> AsyncIterator[Sequence[Overdue]]:
     """Yield all overdue dispensers, page by page.
 
-    With ``checks_backlog``, a dispenser is left out while a timely submission may still wait to be processed.
+    With ``checks_backlog``, a dispenser is left out while a timely submission may still wait to be processed. With
+    ``held``, so are the days that its dead letters postpone.
     """
     processed_before = await find_unprocessed_day(tx, today, policy) if checks_backlog else today
     async for page in iter_incomplete_dispensers(tx, today, policy):
-        results = (check_overdue(dispenser, today, policy, processed_before=processed_before) for dispenser in page)
+        postponed = await load_postponed_periods(tx, page, held, today, policy) if held else {}
+        results = (
+            check_overdue(
+                one, today, policy, processed_before=processed_before, excused=postponed.get(one.dispenser, ())
+            )
+            for one in page
+        )
         yield await _estimate_unknown_volumes(tx, [result for result in results if result is not None], page)
 
 
@@ -139,6 +147,41 @@ async def find_unprocessed_day(tx: Transaction, today: date, policy: Policy) -> 
     """Return the first day whose submissions may still wait in the backlog or in the broker. Normally it is today."""
     waits_since, _ = await unprocessed.find_unprocessed_start(tx)
     return today if waits_since is None else min(today, policy.local_date(waits_since))
+
+
+async def load_postponed_periods(
+    tx: Transaction, histories: Sequence[OverdueDispenser], held: HeldMessages, today: date, policy: Policy
+) -> Mapping[str, Sequence[Period]]:
+    """Return the result of ``find_postponed_periods`` for each of these dispensers, by its key."""
+    register = await dispensers.load_by_number(tx, [history.number for history in histories]) or {}
+    return {
+        history.dispenser: find_postponed_periods(history, held.of_dispenser(register[history.number]), today, policy)
+        for history in histories
+        if history.number in register
+    }
+
+
+def find_postponed_periods(
+    dispenser: OverdueDispenser, held_at: Sequence[datetime], today: date, policy: Policy
+) -> list[Period]:
+    """Return the days for which nobody is blamed yet, because a submission that we have failed to process may report them.
+
+    ``held_at`` has the times at which those submissions arrived. Patient reports show the days as missing all the same.
+    """
+    if not held_at:
+        return []
+    last_day = policy.local_date(max(held_at))
+    earliest_deadline = today - POSTPONEMENT_MAX
+    if dispenser.kind == "veterinarian":  # Its days are due by the week, so they are postponed together.
+        return [
+            missing.period
+            for missing in find_missing_periods(dispenser, today - _DAY, policy)
+            if missing.days[0] <= last_day and find_deadline(dispenser, missing, policy) >= earliest_deadline
+        ]
+    first_day = last_day + _DAY
+    while due_on(dispenser.kind, first_day - _DAY, policy, dispenser.closed_weekdays) >= earliest_deadline:
+        first_day -= _DAY
+    return [(first_day, last_day)] if first_day <= last_day else []
 
 
 def find_deadline(dispenser: OverdueDispenser, missing: MissingPeriod, policy: Policy) -> date:
@@ -214,7 +257,7 @@ def check_overdue(
 
 
 def identify_latest_reminder(
-    dispenser: OverdueDispenser, overdue: Overdue, today: date, policy: Policy
+    dispenser: OverdueDispenser, overdue: Overdue, today: date, policy: Policy, *, excused: Sequence[Period] = ()
 ) -> tuple[int, int] | None:
     """Return the step and the further week of the latest reminder that is due, or None if none is due yet (rule 42).
 
@@ -229,13 +272,15 @@ def identify_latest_reminder(
         step_on += _DAY
 
     week_began_on = today - timedelta(days=(today - step_on).days % 7)
-    periods = find_periods_to_remind_of(dispenser, week_began_on, policy)
+    periods = find_periods_to_remind_of(dispenser, week_began_on, policy, excused=excused)
     newest_due_on = due_on(dispenser.kind, periods[-1].days[-1], policy, dispenser.closed_weekdays)
     return step, max((newest_due_on - step_on).days // 7 + 1, 0)
 
 
-async def list_escalated_dispensers(tx: Transaction, today: date, policy: Policy) -> AsyncIterator[Sequence[Overdue]]:
+async def list_escalated_dispensers(
+    tx: Transaction, today: date, policy: Policy, *, held: HeldMessages | None = None
+) -> AsyncIterator[Sequence[Overdue]]:
     """Yield the dispensers that are still overdue after the last email, for the administrators' daily email (rule 42)."""
     last_reminder_day = max(policy.overdue_notice_days)
-    async for page in iter_overdue_dispensers(tx, today, policy):
+    async for page in iter_overdue_dispensers(tx, today, policy, held=held):
         yield [dispenser for dispenser in page if dispenser.business_days > last_reminder_day]

@@ -23,6 +23,7 @@ from handlers.dispensing.failed_files import merge_failed_files, name_file
 from handlers.dispensing.volume import VolumeFall, find_volume_falls
 from handlers.drugs.unknown_drugs import unknown_drugs
 from handlers.program.dates import format_count
+from handlers.secrets.held_messages import POSTPONEMENT_MAX, HeldMessages, load_held_submissions
 from messages.values.date_display import format_date
 from store.dispensing import contact_access, dispensers, submissions, treatment_statuses, unauthorized_submissions
 from store.dispensing.dispensers import OverdueDispenser
@@ -129,7 +130,8 @@ async def dispensers_overdue(context: DigestContext) -> SectionRows:
 
 async def _list_escalated(context: DigestContext) -> list[Overdue]:
     """Return the dispensers with the most fills at risk first. Those of unknown volume come last, by their deadline."""
-    pages = list_escalated_dispensers(context.tx, context.today, context.policy)
+    held = await load_held_submissions(context.tx, context.programme.vault)
+    pages = list_escalated_dispensers(context.tx, context.today, context.policy, held=held)
     escalated = [overdue async for page in pages for overdue in page]
     return sorted(escalated, key=lambda overdue: (-overdue.missing_fills, overdue.due_on, overdue.dispenser))
 
@@ -163,14 +165,32 @@ async def _list_open_errors(
 ) -> AsyncIterator[Sequence[DigestEntry]]:
     """Yield the rows for failed files, and then those for rejected records."""
     unreported = await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=last_day)
-    unreported = merge_failed_files(unreported)
+    held = await load_held_submissions(context.tx, context.programme.vault)
+    unreported = merge_failed_files(await _drop_postponed(context, unreported, held))
     names = await _load_pharmacy_names(context, {error.dispenser for error in unreported})
     yield [_describe_failed_file(context, error, names.get(error.dispenser)) for error in unreported]
 
     first_day = max(first_day, last_day - timedelta(days=_LISTED_DAYS))
     pages = submissions.page_uncorrected(context.tx, reported_from=first_day, reported_to=last_day)
-    async for entries in _uncorrected_entries(context, pages):
+    due_pages = (await _drop_postponed(context, page, held) async for page in pages)
+    async for entries in _uncorrected_entries(context, due_pages):
         yield entries
+
+
+async def _drop_postponed(
+    context: DigestContext, errors: Sequence[UncorrectedSubmission], held: HeldMessages
+) -> list[UncorrectedSubmission]:
+    """Leave out the errors whose timely correction may be a submission that we have failed to process (rule 42)."""
+    register = await dispensers.load_by_number(context.tx, {error.dispenser for error in errors}) or {}
+    remaining = []
+    for error in errors:
+        due_on = error.reported_on + timedelta(days=context.policy.error_reminder_days)
+        pharmacy = register.get(error.dispenser)
+        held_at = held.of_dispenser(pharmacy) if pharmacy else held.of_submitters([error.sender], [error.contact])
+        may_be_corrected = any(error.reported_on <= context.policy.local_date(moment) <= due_on for moment in held_at)
+        if not may_be_corrected or context.today > due_on + POSTPONEMENT_MAX:
+            remaining.append(error)
+    return remaining
 
 
 async def _uncorrected_entries(

@@ -13,7 +13,12 @@ from pydantic import JsonValue
 from handlers.context import Context
 from handlers.dispensing.contact_access import ContactAdvice
 from handlers.dispensing.coverage import summarize_periods
-from handlers.dispensing.deadlines import Overdue, check_overdue, identify_latest_reminder, iter_incomplete_dispensers
+from handlers.dispensing.deadlines import (
+    check_overdue,
+    find_postponed_periods,
+    identify_latest_reminder,
+    iter_incomplete_dispensers,
+)
 from handlers.dispensing.error_recipients import group_errors_by_recipient
 from handlers.dispensing.exemption_marks import update_exemption_marks
 from handlers.dispensing.failed_files import NAMED_RECORDS_MAX, merge_failed_files, name_file
@@ -21,10 +26,11 @@ from handlers.dispensing.gaps import has_outdated_gaps, update_gaps
 from handlers.dispensing.reports import format_pharmacy_numbers
 from handlers.program.dates import describe_periods
 from handlers.program.schedule import DAILY_TIMES
+from handlers.secrets.held_messages import load_held_submissions
 from handlers.sweeps import change, daily
 from messages.asap.validation_errors import sanitize_identifier
 from store.dispensing import dispensers, failed_files, submissions, unauthorized_submissions
-from store.dispensing.dispensers import Dispenser, OverdueDispenser
+from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period
 from store.dispensing.failed_files import AwaitedRecord
 from store.dispensing.submissions import UncorrectedSubmission
 
@@ -125,6 +131,7 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
     """Remind dispensers of their missing days: three times at first, and then weekly while more go missing (rule 42)."""
     rejections = await unauthorized_submissions.list_open(context.tx, context.today)
     last_rejected_on = {rejection.dispenser: rejection.rejected_on for rejection in rejections}
+    held = await load_held_submissions(context.tx, context.programme.vault)
     # The scheduler has waited for the backlog of submissions, and a manual run with `pmp sweep` is meant not to wait.
     async for page in iter_incomplete_dispensers(context.tx, context.today, context.policy):
         numbers = [history.dea or history.npi or history.ncpdp for history in page]
@@ -134,21 +141,29 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
                 continue
             if has_outdated_gaps(history, context.today, context.policy):
                 await change(context, partial(update_gaps, dispenser=register[number]))
-            if overdue := check_overdue(history, context.today, context.policy):
-                await _remind_of_missing_days(
-                    context, register[number], history, overdue, last_rejected_on.get(history.dispenser)
-                )
+            postponed = find_postponed_periods(
+                history, held.of_dispenser(register[number]), context.today, context.policy
+            )
+            rejected_on = last_rejected_on.get(history.dispenser)
+            await _remind_of_missing_days(context, register[number], history, postponed, rejected_on)
             yield
 
 
 async def _remind_of_missing_days(
-    context: Context, dispenser: Dispenser, history: OverdueDispenser, overdue: Overdue, rejected_on: date | None
+    context: Context,
+    dispenser: Dispenser,
+    history: OverdueDispenser,
+    postponed: Sequence[Period],
+    rejected_on: date | None,
 ) -> None:
     """Request the latest reminder that is due. Its key prevents a second copy, so a missed run is made up for later.
 
     ``rejected_on`` is when an unauthorized sender last submitted for the dispenser, which may explain the missing days.
     """
-    reminder = identify_latest_reminder(history, overdue, context.today, context.policy)
+    overdue = check_overdue(history, context.today, context.policy, excused=postponed)
+    if overdue is None:
+        return
+    reminder = identify_latest_reminder(history, overdue, context.today, context.policy, excused=postponed)
     if reminder is None:
         return
     step, week = reminder

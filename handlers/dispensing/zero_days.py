@@ -14,8 +14,10 @@ from typing import Final
 
 from handlers.context import Context
 from handlers.dispensing.coverage import find_missing_periods, is_within, iter_days
+from handlers.dispensing.deadlines import load_postponed_periods
 from handlers.outcomes import Refuse
 from handlers.program.dates import clip_periods
+from handlers.secrets.held_messages import load_held_submissions
 from messages import dispenser as dispenser_messages
 from messages.lists.dispensers import ListedDays, ZeroReportDays
 from store.dispensing import failed_files, reported_days
@@ -45,9 +47,11 @@ class ZeroDays:
         return periods
 
 
-async def find_zero_days(context: Context, history: OverdueDispenser, through: date) -> ZeroDays:
+async def find_zero_days(
+    context: Context, history: OverdueDispenser, through: date, *, also_held: Iterable[Period] = ()
+) -> ZeroDays:
     """Return a dispenser's missing days up to a day, whether or not their deadline has passed."""
-    held_periods = await _load_held_periods(context, history.dispenser)
+    held_periods = {*await _load_held_periods(context, history.dispenser), *also_held}
     coverable: list[Period] = []
     held: list[Period] = []
     for missing in find_missing_periods(history, through, context.policy):
@@ -60,7 +64,11 @@ async def find_zero_days(context: Context, history: OverdueDispenser, through: d
 
 async def describe_zero_days(context: Context, history: OverdueDispenser) -> ZeroReportDays:
     """Return the days that a portal shows before the user confirms a zero report. Today is not over, so it is left out."""
-    days = await find_zero_days(context, history, context.today - timedelta(days=1))
+    # A dead letter's days are not offered. They may still be confirmed, or a replayed zero report would hold its own days.
+    held = await load_held_submissions(context.tx, context.programme.vault)
+    postponed = await load_postponed_periods(context.tx, [history], held, context.today, context.policy)
+    yesterday = context.today - timedelta(days=1)
+    days = await find_zero_days(context, history, yesterday, also_held=postponed.get(history.dispenser, ()))
     newest = days.coverable[-dispenser_messages.ZERO_PERIODS_MAX :]
     return ZeroReportDays(coverable=_list_days(newest), held=_list_days(days.held))
 

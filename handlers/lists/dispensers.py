@@ -9,8 +9,8 @@ from typing import Final
 
 from handlers.context import AnyContext
 from handlers.dispensing.contact_access import find_contact_problems
-from handlers.dispensing.coverage import estimate_daily_fills, iter_days
-from handlers.dispensing.deadlines import check_overdue, find_unprocessed_day
+from handlers.dispensing.coverage import estimate_daily_fills, is_within, iter_days
+from handlers.dispensing.deadlines import check_overdue, find_postponed_periods, find_unprocessed_day
 from handlers.dispensing.senders import configured_senders, is_sender
 from handlers.dispensing.treatment_programs import is_undecided
 from handlers.dispensing.zero_days import describe_zero_days
@@ -19,6 +19,7 @@ from handlers.lists.reading import computed_list, newest_first, oldest_first, ro
 from handlers.lists.word_patterns import build_search_parameters
 from handlers.outcomes import Refuse
 from handlers.program.policy import Policy
+from handlers.secrets.held_messages import HeldMessages, load_held_submissions
 from messages.dispenser import WEEKDAYS
 from messages.list import ListRequested
 from messages.lists.dispensers import (
@@ -77,10 +78,11 @@ async def dispensers(context: AnyContext, rows: Sequence[Row]) -> Sequence[Liste
     reporting_statuses = await register.read_with_periods(context.tx, rows)
     # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
+    held = await load_held_submissions(context.tx, context.programme.vault)
     items = []
     for row, reporting_status in zip(rows, reporting_statuses, strict=True):
         item = await _describe_dispenser(
-            context, row, dispensers_by_number[_primary_number(row)], reporting_status, processed_before
+            context, row, dispensers_by_number[_primary_number(row)], reporting_status, processed_before, held
         )
         # The query for ``late`` returns all that may be overdue. Zero reports and exemptions can still excuse them.
         if item.missing_from or context.message.state != "late":
@@ -93,7 +95,12 @@ def _primary_number(row: Row) -> str:
 
 
 async def _describe_dispenser(
-    context: AnyContext, row: Row, dispenser: Dispenser, reporting_status: OverdueDispenser, processed_before: date
+    context: AnyContext,
+    row: Row,
+    dispenser: Dispenser,
+    reporting_status: OverdueDispenser,
+    processed_before: date,
+    held: HeldMessages,
 ) -> ListedDispenser:
     """Return a dispenser with its overdue days, gaps and open errors. Its history is included only if it is requested alone.
 
@@ -105,13 +112,18 @@ async def _describe_dispenser(
     is_single = bool(context.message.only)
     # When a dispenser is closed, its reminders about unreported days can be stopped.
     stops_reminders = bool(row["closed_on"] and row["stops_reminders"])
+    postponed = find_postponed_periods(reporting_status, held.of_dispenser(dispenser), context.today, context.policy)
     overdue = None
     if not stops_reminders:
         skipped = [(date.min, reporting_status.covered_to)]  # These days are listed as gaps instead.
         overdue = check_overdue(
-            reporting_status, context.today, context.policy, processed_before=processed_before, excused=skipped
+            reporting_status,
+            context.today,
+            context.policy,
+            processed_before=processed_before,
+            excused=[*skipped, *postponed],
         )
-    gaps = [gap for gap in reporting_status.gaps if gap.number]
+    gaps = [gap for gap in reporting_status.gaps if gap.number and not is_within(gap.missing_from, postponed)]
     closing_rows: Sequence[Row] = ()  # the times that errors were closed without a correction
     if is_single:
         closing_rows = await tx.rows("lists_dispensers.closings", dispenser=dispenser_key, most=_CLOSINGS_MAX)

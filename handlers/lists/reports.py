@@ -18,12 +18,14 @@ from handlers.dispensing.deadlines import (
     find_next_due_submission,
     find_overdue_periods,
     find_unprocessed_day,
+    load_postponed_periods,
 )
 from handlers.dispensing.failed_files import NAMED_RECORDS_MAX
 from handlers.dispensing.reports import list_record_errors, restrict_result
 from handlers.dispensing.zero_days import describe_zero_days
 from handlers.lists import owners
 from handlers.lists.reading import computed_list, newest_first, oldest_first, row_to_model
+from handlers.secrets.held_messages import load_held_submissions
 from messages.list import ListRequested, MissingDays, MissingRecord, OpenError, Submission
 from messages.lists.pharmacies import ListedDrug, OwnFill, OwnPharmacy
 from messages.message import normalize_address
@@ -161,10 +163,14 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
     # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
     distinct_rows = {row["dispenser"]: row for row in rows}  # A pharmacy has a row for each of its submitters.
+    histories = await dispensers.read_with_periods(context.tx, list(distinct_rows.values()))
+    held = await load_held_submissions(context.tx, context.programme.vault)
+    postponed = await load_postponed_periods(context.tx, histories, held, context.today, context.policy)
     items = []
-    for dispenser in await dispensers.read_with_periods(context.tx, list(distinct_rows.values())):
+    for dispenser in histories:
         rejected = [(day, day) for day in dispenser.rejected_days]  # The list of open errors has these.
-        periods = find_overdue_periods(dispenser, processed_before, context.policy, excused=rejected)
+        excused = [*rejected, *postponed.get(dispenser.dispenser, ())]
+        periods = find_overdue_periods(dispenser, processed_before, context.policy, excused=excused)
         for missing in periods:
             first_day, last_day = missing.period
             is_ongoing = missing is periods[-1] and first_day > dispenser.covered_to

@@ -29,7 +29,7 @@ async def test_an_earlier_move_is_a_task_but_takes_no_access_away(has_moved, emp
             f"UPDATE accounts SET email = '{new_address}', email_key = '{new_address}' WHERE account_id = 'doctor'",
         )
         await store.migrate()
-        bench = Bench(store, example_programme())
+        bench = Bench(store, example_programme(unregistered_submitter="accept"))
         assert len(await listed(bench, IN_QUESTION)) == int(has_moved)
         zero_report = DispensationZeroReported(dispenser=dea, from_on=june(14), to_on=june(14), contact=address)
         assert isinstance(await bench.send(zero_report), Done)

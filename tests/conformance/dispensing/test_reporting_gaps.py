@@ -249,7 +249,7 @@ async def test_no_day_before_the_go_live_date_is_missing(month, first_day, missi
     )
     await month.send_file(12, fill(11))
     assert await month.missing_days() == missing
-    assert len(await rows(month.store, "SELECT * FROM reporting_gaps")) == len(missing)
+    assert len(await month.open_errors()) == len(missing)
 
 
 @pytest.mark.parametrize(

@@ -36,7 +36,7 @@ async def test_a_missing_day_returns_when_the_setting_is_corrected(store, settin
         await month.send_file(5, *fills(4))
     configure(month, **setting)
     await month.send_file(5, *fills(4), *fills(5))
-    assert (await month.remind_of_days(5), await month.cautions(), await list_gaps(month)) == ([], [], [])
+    assert (await month.remind_of_days(5), await month.missing_days(), await list_gaps(month)) == ([], [], [])
     assert await month.open_errors() == []
 
     configure(month)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from starlette.responses import Response
 
 from handlers.dispensing.deadlines import Overdue, iter_overdue_dispensers
+from handlers.secrets.held_messages import load_held_submissions
 from messages.values.date_display import format_date
 from store.contract import Transaction
 from store.dispensing import dispensers, submissions
@@ -19,7 +20,8 @@ async def reporting_page(context: ConsoleContext) -> Response:
     today = policy.local_date(context.now)
 
     async def read_reporting(tx: Transaction) -> tuple[int, int, list[Overdue]]:
-        late = [pharmacy async for batch in iter_overdue_dispensers(tx, today, policy) for pharmacy in batch]
+        held = await load_held_submissions(tx, context.site.programme.vault)
+        late = [pharmacy async for batch in iter_overdue_dispensers(tx, today, policy, held=held) for pharmacy in batch]
         return await dispensers.count_reporting(tx), await submissions.count_open_errors(tx), late
 
     pharmacy_count, open_error_count, late = await context.site.store.read(read_reporting)
