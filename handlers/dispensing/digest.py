@@ -16,15 +16,18 @@ from handlers.digest import (
     follow_up_section,
     format_on_demand,
 )
+from handlers.dispensing.contact_access import find_contact_problems
 from handlers.dispensing.coverage import summarize_periods
 from handlers.dispensing.deadlines import Overdue, list_escalated_dispensers
 from handlers.dispensing.failed_files import merge_failed_files, name_file
 from handlers.dispensing.volume import VolumeFall, find_volume_falls
 from handlers.drugs.unknown_drugs import unknown_drugs
 from handlers.program.dates import format_count
+from handlers.secrets.held_messages import POSTPONEMENT_MAX, HeldMessages, load_held_submissions
 from messages.values.date_display import format_date
-from store.dispensing import dispensers, submissions, treatment_statuses
-from store.dispensing.submissions import RegisterRejections, UncorrectedSubmission
+from store.dispensing import contact_access, dispensers, submissions, treatment_statuses, unauthorized_submissions
+from store.dispensing.dispensers import OverdueDispenser
+from store.dispensing.submissions import AwaitingRegistration, RegisterRejections, UncorrectedSubmission
 
 _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
 _TASK_DAILY_FILLS_MIN = 3
@@ -36,6 +39,26 @@ _PROTECTION_REASONS = {
     "exemption": "it was given the exemption of a treatment program",
     "omitted": "it was listed as a treatment program until its entry was changed",
 }
+_CONTACT_PROBLEMS = {
+    "suspended": "a contact’s account is suspended",
+    "revoked": "a contact’s account is revoked",
+    "deactivated": "a contact’s account is deactivated",
+    "moved": "a contact’s account has moved to another email address",
+    "former_holder_barred": "a contact’s email address once belonged to an account that has lost access",
+}
+
+
+@digest_section(
+    18,
+    "Submissions waiting for a pharmacy’s registration",
+    "These submissions cannot be processed until their pharmacy is in the pharmacy registry. Add each pharmacy and its data "
+    "submitter. If the number is wrong, ask the submitter to correct it.",
+    page="admin_new_pharmacy",
+)
+async def _submissions_awaiting_registration(context: DigestContext) -> SectionRows:
+    """Return the unregistered numbers whose submissions are deferred, and would otherwise become dead letters."""
+    waiting = await submissions.list_awaiting_registration(context.tx)
+    return format_on_demand(waiting, partial(_describe_waiting, context))
 
 
 @digest_section(
@@ -106,8 +129,9 @@ async def dispensers_overdue(context: DigestContext) -> SectionRows:
 
 
 async def _list_escalated(context: DigestContext) -> list[Overdue]:
-    """Return the dispensers with the most fills at risk first. Those that have never reported come last, by their deadline."""
-    pages = list_escalated_dispensers(context.tx, context.today, context.policy)
+    """Return the dispensers with the most fills at risk first. Those of unknown volume come last, by their deadline."""
+    held = await load_held_submissions(context.tx, context.programme.vault)
+    pages = list_escalated_dispensers(context.tx, context.today, context.policy, held=held)
     escalated = [overdue async for page in pages for overdue in page]
     return sorted(escalated, key=lambda overdue: (-overdue.missing_fills, overdue.due_on, overdue.dispenser))
 
@@ -141,14 +165,32 @@ async def _list_open_errors(
 ) -> AsyncIterator[Sequence[DigestEntry]]:
     """Yield the rows for failed files, and then those for rejected records."""
     unreported = await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=last_day)
-    unreported = merge_failed_files(unreported)
+    held = await load_held_submissions(context.tx, context.programme.vault)
+    unreported = merge_failed_files(await _drop_postponed(context, unreported, held))
     names = await _load_pharmacy_names(context, {error.dispenser for error in unreported})
     yield [_describe_failed_file(context, error, names.get(error.dispenser)) for error in unreported]
 
     first_day = max(first_day, last_day - timedelta(days=_LISTED_DAYS))
     pages = submissions.page_uncorrected(context.tx, reported_from=first_day, reported_to=last_day)
-    async for entries in _uncorrected_entries(context, pages):
+    due_pages = (await _drop_postponed(context, page, held) async for page in pages)
+    async for entries in _uncorrected_entries(context, due_pages):
         yield entries
+
+
+async def _drop_postponed(
+    context: DigestContext, errors: Sequence[UncorrectedSubmission], held: HeldMessages
+) -> list[UncorrectedSubmission]:
+    """Leave out the errors whose timely correction may be a submission that we have failed to process (rule 42)."""
+    register = await dispensers.load_by_number(context.tx, {error.dispenser for error in errors}) or {}
+    remaining = []
+    for error in errors:
+        due_on = error.reported_on + timedelta(days=context.policy.error_reminder_days)
+        pharmacy = register.get(error.dispenser)
+        held_at = held.of_dispenser(pharmacy) if pharmacy else held.of_submitters([error.sender], [error.contact])
+        may_be_corrected = any(error.reported_on <= context.policy.local_date(moment) <= due_on for moment in held_at)
+        if not may_be_corrected or context.today > due_on + POSTPONEMENT_MAX:
+            remaining.append(error)
+    return remaining
 
 
 async def _uncorrected_entries(
@@ -222,8 +264,8 @@ async def volume_falls(context: DigestContext) -> list[DigestEntry]:
 @digest_section(
     27,
     "Overdue submissions from low-volume dispensers",
-    "These dispensers usually report very few prescriptions, so they may only have skipped their zero reports. They still get "
-    "email reminders. On a dispenser's page, you can enter a zero report or record that it has nothing to report in this state.",
+    "These dispensers usually report very few prescriptions, so they may only have skipped their zero reports. They get the "
+    "usual reminders. On a dispenser's page, you can enter a zero report or record that it has nothing to report in this state.",
     page="admin_pharmacy",
     is_standing=True,
 )
@@ -231,6 +273,48 @@ async def _low_volume_dispensers(context: DigestContext) -> SectionRows:
     """Return the overdue dispensers that are no task, because they have very few fills (rule 42)."""
     escalated = [overdue for overdue in await _list_escalated(context) if _has_low_volume(overdue)]
     return format_on_demand(escalated, partial(_describe_overdue, context))
+
+
+@digest_section(
+    28,
+    "Pharmacies whose contact has lost access or changed address",
+    "These contacts still get the pharmacy’s emails, but may have left or be unable to submit data. Please call each pharmacy. "
+    "Then replace or confirm the contact under “Edit details” on its page.",
+    page="admin_pharmacy",
+)
+async def _contacts_in_question(context: DigestContext) -> SectionRows:
+    """Return the open pharmacies with a contact that an administrator must replace or confirm (rule 61)."""
+    keys_by_address = await contact_access.load_open_dispensers(context.tx, context.today)
+    problems = await find_contact_problems(context, keys_by_address)
+    problem_by_key = {key: problem for address, problem in problems.items() for key in keys_by_address[address]}
+    pharmacies = await dispensers.load_histories(context.tx, problem_by_key)
+    ordered = sorted(pharmacies.values(), key=lambda pharmacy: (pharmacy.name, pharmacy.dispenser))
+    return format_on_demand(
+        ordered,
+        lambda pharmacy: _describe_call(context, pharmacy, _CONTACT_PROBLEMS[problem_by_key[pharmacy.dispenser]]),
+    )
+
+
+@follow_up_section(
+    29,
+    "Submissions rejected from unauthorized submitters",
+    "These prescriptions do not appear in any patient report. Ask each pharmacy whether it uses this data submitter. If it "
+    "does, authorize the submitter under “Manage submitters” and ask it to resubmit. If not, tell the submitter.",
+    page="admin_pharmacy",
+)
+async def unauthorized_submitters(context: DigestContext) -> list[DigestEntry]:
+    """Return the senders that have recently submitted for a pharmacy for which they may not report (rule 61)."""
+    rejections = await unauthorized_submissions.list_open(context.tx, context.today)
+    pharmacies = await dispensers.load_histories(context.tx, {rejection.dispenser for rejection in rejections})
+    return [
+        _describe_call(
+            context,
+            pharmacies[rejection.dispenser],
+            f"a submission by {rejection.sender} was last rejected on {format_date(rejection.rejected_on)}",
+            task=f"{rejection.dispenser} {rejection.sender}",
+        )
+        for rejection in rejections
+    ]
 
 
 async def _load_pharmacy_names(context: DigestContext, numbers: Collection[str]) -> Mapping[str, str]:
@@ -254,6 +338,12 @@ def _describe_unregistered(context: DigestContext, pharmacy: RegisterRejections,
     return DigestEntry(f"{pharmacy.dispenser} ({state}), submitted by {{by}}: {records}", by=pharmacy.sender)
 
 
+def _describe_waiting(context: DigestContext, waiting: AwaitingRegistration) -> DigestEntry:
+    last_day = format_date(context.policy.local_date(waiting.gives_up_at))
+    text = f"{format_count(waiting.submissions, 'submission')} by {waiting.sender}, waiting until {last_day}"
+    return DigestEntry(text, reference=waiting.number, name=f"Pharmacy ID {waiting.number}")
+
+
 def _describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
     contact = ", ".join(filter(None, (overdue.contact_phone, overdue.contact_email)))
     due = f"no data reported for {summarize_periods(overdue.periods)}"
@@ -268,13 +358,19 @@ def _describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
 
 
 def _describe_volume_fall(context: DigestContext, fall: VolumeFall, monday: date) -> DigestEntry:
-    pharmacy = fall.pharmacy
-    contact = ", ".join(filter(None, (pharmacy.contact_phone, pharmacy.contact_email)))
     volume = f"{format_count(fall.fills, 'prescription')} in the week of {format_date(monday)}, usually {fall.usual_fills:,.0f}"
-    entry = partial(DigestEntry, task=pharmacy.dispenser, newest=monday.isoformat())
+    return _describe_call(context, fall.pharmacy, volume, task=fall.pharmacy.dispenser, newest=monday.isoformat())
+
+
+def _describe_call(
+    context: DigestContext, pharmacy: OverdueDispenser, problem: str, *, task: str = "", newest: str = ""
+) -> DigestEntry:
+    """Return a task for which an administrator calls a pharmacy."""
+    contact = ", ".join(filter(None, (pharmacy.contact_phone, pharmacy.contact_email)))
+    entry = partial(DigestEntry, task=task, newest=newest)
     if context.includes_today:
-        return entry("; ".join(filter(None, (volume, contact))), reference=pharmacy.number, name=pharmacy.name)
-    return entry(", ".join(filter(None, (f"{pharmacy.name} ({pharmacy.number})", contact))) + f": {volume}")
+        return entry("; ".join(filter(None, (problem, contact))), reference=pharmacy.number, name=pharmacy.name)
+    return entry(", ".join(filter(None, (f"{pharmacy.name} ({pharmacy.number})", contact))) + f": {problem}")
 
 
 def _describe_uncorrected(context: DigestContext, file: UncorrectedSubmission, name: str | None) -> DigestEntry:
