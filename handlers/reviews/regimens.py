@@ -3,6 +3,9 @@
 A regimen is a series of supplies in which each continues the one before, at about the same dose or a lower one. For example, a
 15-day supply that is refilled every two months is one regimen. A taper from 30 mg to 10 mg tablets is one too, and the return to
 30 mg begins another.
+
+A stretch is a part of a regimen without a pause. A lasting stretch after only short ones is new, and not a return: five days after
+surgery do not explain a monthly prescription.
 """
 
 from __future__ import annotations
@@ -20,6 +23,10 @@ _SAME_DOSE_FACTOR: Final = Decimal("1.1")
 """A smaller increase is the same dose. Entering a month as 28 days instead of 30 adds 7%."""
 _NEAR_DAYS: Final = 14
 """A supply that begins closer than this to the end of another may take its place."""
+_LASTING_DAYS: Final = 28
+"""A stretch with this many days' supply is lasting. A month is often dispensed as four weeks."""
+_LONGER_FACTOR: Final = 2
+"""The supplies of a drug that is used as needed vary in length, so only more than this multiple is a change."""
 _CANDIDATES_MAX: Final = 50
 """Nobody has more prescriptions at once. This limits the work if someone reports thousands of records for one name."""
 
@@ -65,13 +72,39 @@ def sum_returned_mme(regimens: Iterable[Sequence[Use]], *, paused_on: date, toda
     total = Decimal(0)
     for regimen in regimens:
         doses = [use.mme for use in regimen if use.covers(today)]
-        if doses and regimen[0].first_on < paused_on:
+        if doses and regimen[0].first_on < paused_on and not _has_become_lasting(regimen, paused_on, today):
             earlier = [use for use in regimen if use.first_on < paused_on and use.mme < max(doses) * _SAME_DOSE_FACTOR]
             has_overlapped = any(use.covers(refill.first_on) for use, refill in pairwise(earlier))
             usual_count = 2 if has_overlapped else 1
             paused_count = sum(use.covers(paused_on) for use in regimen)
             total += sum(doses[paused_count:usual_count])
     return total
+
+
+def _has_become_lasting(regimen: Sequence[Use], paused_on: date, today: date) -> bool:
+    """Return whether the regimen had only short stretches before a pause, and today's is lasting and much longer.
+
+    Today's stretch includes its later refills, so that a rise is dated to its first day, whichever fill makes it lasting.
+    """
+    earlier_days = current_days = 0
+    for stretch in _split_at_pauses(regimen):
+        days = sum(use.supply.days for use in stretch)
+        if stretch[0].first_on < paused_on:
+            earlier_days = max(earlier_days, days)
+        if stretch[0].first_on <= today:
+            current_days = days
+    return earlier_days < _LASTING_DAYS <= current_days and current_days > earlier_days * _LONGER_FACTOR
+
+
+def _split_at_pauses(regimen: Sequence[Use]) -> list[list[Use]]:
+    """Return the stretches of a regimen. A gap is a pause if it is at least half as long as the supply before it."""
+    stretches = [[regimen[0]]]
+    for earlier, use in pairwise(regimen):
+        gap_days = (use.first_on - earlier.last_on).days - 1
+        if gap_days >= earlier.supply.days / 2:
+            stretches.append([])
+        stretches[-1].append(use)
+    return stretches
 
 
 def _link(uses: Sequence[Use], predecessors: dict[int, int], can_follow: Callable[[Use, Use], bool]) -> None:

@@ -188,6 +188,47 @@ async def test_a_prescription_that_is_used_as_needed_is_emailed_once(practice):
     assert [counts for counts in emails[2:] if counts] == []
 
 
+async def _add_oxycodone_to_morphine(practice, oxycodone_fills):
+    """Add 90 MME of oxycodone to 120 MME of morphine. Return the emails by day, for fills of (day, days, prescriber)."""
+    await practice.register(0, 1, 2)
+    fills = [(on, p.MORPHINE_ER_60, 180, 90, 0) for on in (-260, -170, -80)]
+    fills += [(on, p.OXYCODONE_15, 4 * days, days, prescriber) for on, days, prescriber in oxycodone_fills]
+    emails = {}
+    for on, ndc, tablets, days, prescriber in sorted(fills):
+        if counts := await practice.fill(ndc, tablets, days, on, prescriber=prescriber):
+            emails[on] = counts
+    return emails
+
+
+@pytest.mark.parametrize(
+    ("course_days", "supply_days", "prescriber", "emailed_on"),
+    [(5, 28, 2, -70), (5, 28, 1, -70), (5, 30, 0, -70), (5, 7, 2, -49), (14, 28, 2, -42), (27, 30, 1, -40)],
+)
+async def test_a_short_course_does_not_hide_a_lasting_rise(practice, course_days, supply_days, prescriber, emailed_on):
+    lasting = [(on, supply_days, prescriber) for on in range(-70, -5, supply_days)]
+    emails = await _add_oxycodone_to_morphine(practice, [(-200, course_days, 1), *lasting])
+    assert [on for on, counts in emails.items() if 0 in counts] == [-260, -200, emailed_on]
+    assert sum(counts.get(2, 0) for counts in emails.values()) == (prescriber == 2)
+
+
+@pytest.mark.parametrize(
+    "later_fills",
+    [
+        [(-150, 5, 0), (-100, 15, 1), (-50, 27, 0)],
+        [(on, 7, 0) for on in range(-150, -60, 18)],
+    ],
+    ids=["of varied lengths", "every few weeks"],
+)
+async def test_short_supplies_that_are_used_as_needed_are_emailed_once(practice, later_fills):
+    emails = await _add_oxycodone_to_morphine(practice, [(-200, 5, 0), *later_fills])
+    assert [on for on, counts in emails.items() if 0 in counts] == [-260, -200]
+
+
+async def test_a_lasting_drug_that_resumes_after_a_pause_is_not_a_rise(practice):
+    emails = await _add_oxycodone_to_morphine(practice, [(on, 28, 0) for on in (-200, -100, -72, -44, -16)])
+    assert list(emails) == [-260, -200]
+
+
 @pytest.mark.parametrize(
     ("ndc", "tablets"), [(p.OXYCODONE_30, 20), (p.OXYCODONE_5, 120), (p.HYDROCODONE_5_ACETAMINOPHEN, 180)]
 )

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
+from functools import partial
 
 from bench.warnings import at_risk
 from bench.warnings.notifications.measures import Measure
@@ -21,7 +22,7 @@ _THRESHOLDS = {
     "alert_dispensers": 5,
     "alert_opioid_with_benzodiazepine": True,
 }
-_PATIENTS_PER_COURSE = 5
+_PATIENTS_PER_COURSE = 10
 _ONE_IN = 3
 """The year also has a third of the patient benchmark's patients at risk."""
 _LATE_DAYS = (0, 1, 1, 2, 3, 5, 7)
@@ -132,6 +133,37 @@ def _return_second_opioid_after_a_taper(story: Story) -> None:
             story.fill(OXYCODONE[strength], 4, 30, day)
 
 
+def _fill_morphine_all_year(story: Story) -> int:
+    """Fill 120 MME/day of morphine for eleven months, and return the first day."""
+    days = _plan_fill_days(story, 11, late_days=(0,))
+    for day in days:
+        story.fill(MORPHINE_ER[60], 2, 30, day)
+    return days[0]
+
+
+def _rise_after_a_short_course(story: Story, *, doctors: tuple[int, int]) -> None:
+    """Add 90 MME/day of oxycodone to 120 for up to three weeks. After a pause, add the same dose for three months."""
+    course_doctor, lasting_doctor = doctors
+    course_day = _fill_morphine_all_year(story) + story.chance.randint(10, 40)
+    course_days = story.chance.choice((3, 5, 7, 10, 14, 21))
+    story.fill(OXYCODONE[10], 6, course_days, course_day, doctor=course_doctor)
+    rise_day = course_day + course_days + story.chance.randint(20, 150)
+    supply_days = story.chance.choice((7, 14, 28, 30))
+    strength = story.chance.choice((10, 15))
+    for day in range(rise_day, rise_day + 84, supply_days):
+        story.fill(OXYCODONE[strength], 60 / strength, supply_days, day, doctor=lasting_doctor, pharmacy=1)
+
+
+def _repeat_short_courses(story: Story, *, doctors: Sequence[int]) -> None:
+    """Add 90 MME/day of oxycodone to 120 now and then, each time for up to three weeks."""
+    first_day = _fill_morphine_all_year(story)
+    day = first_day + story.chance.randint(10, 40)
+    while day < first_day + 290:
+        supply_days = story.chance.choice((3, 5, 7, 10, 14, 15, 21))
+        story.fill(OXYCODONE[15], 4, supply_days, day, doctor=story.chance.choice(doctors))
+        day += supply_days + story.chance.randint(15, 90)
+
+
 @dataclass(frozen=True)
 class _Course:
     """A story in which it is known how many alerts are right."""
@@ -162,6 +194,30 @@ _COURSES = (
     _Course("one of two opioids is refilled 14 to 30 days late", _refill_one_of_two_weeks_late),
     _Course("one of two opioids is used as needed", _use_second_opioid_as_needed),
     _Course("one of two opioids returns after a taper", _return_second_opioid_after_a_taper, alerts_due=2),
+    _Course(
+        "a lasting rise after the prescriber's own short course",
+        partial(_rise_after_a_short_course, doctors=(0, 0)),
+        alerts_due=3,
+    ),
+    _Course(
+        "a lasting rise from the prescriber of a short course",
+        partial(_rise_after_a_short_course, doctors=(1, 1)),
+        alerts_due=3,
+        alerts_due_to_others=2,
+    ),
+    _Course(
+        "a lasting rise from a third prescriber after a short course",
+        partial(_rise_after_a_short_course, doctors=(1, 2)),
+        alerts_due=3,
+        alerts_due_to_others=1,
+    ),
+    _Course("short courses as needed, from one prescriber", partial(_repeat_short_courses, doctors=(0,)), alerts_due=2),
+    _Course(
+        "short courses as needed, from several prescribers",
+        partial(_repeat_short_courses, doctors=(0, 1, 2)),
+        alerts_due=2,
+        alerts_due_to_others=1,
+    ),
 )
 
 
