@@ -96,7 +96,9 @@ async def activity_requested(context: _Context) -> Done:
     )
     report = describe_subject(report, subject, visible_fills)
     if not message.pharmacy:
-        report = await mark_unmatched_prescriptions(context.tx, report, visible_fills, context.policy)
+        report = await mark_unmatched_prescriptions(
+            context.tx, report, visible_fills, context.policy, context.programme.roles
+        )
     # The access log records each patient whose fills are released.
     patient_ids = await find_unmerged_ids(context.tx, [fill.row for fill in visible_fills])
     return await send_report(context, asker, request, report, sorted(patient_ids), text=advice)

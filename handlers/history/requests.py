@@ -27,7 +27,7 @@ from handlers.history.requested_patient import (
     read_searched_names,
 )
 from handlers.history.review_status import assess_report, assess_search_without_report
-from handlers.history.searched_names import count_searched_names, find_names_without_fills
+from handlers.history.searched_names import count_searched_names, find_names_without_fills, remember_searched_names
 from handlers.outcomes import Done, Refuse
 from handlers.patients.candidates import LISTED_MAX
 from handlers.patients.keys import split_patient_id
@@ -159,6 +159,8 @@ async def search_and_reply(context: HandlerContext[Any], asker: Asker, request: 
 async def _reply(context: HandlerContext[Any], asker: Asker, request: Request, found: SearchResult) -> Done:
     search, matches = found.search, found.matches
     await _propose_namesakes(context, search, matches)
+    if not request.animal:
+        await remember_searched_names(context, asker, read_searched_names(request))
     if found.certain:
         patient_ids = [match.patient_id for match in found.certain]
         return await _answer_with_report(context, asker, request, search, patient_ids)

@@ -8,9 +8,11 @@ from typing import Any
 from handlers.context import HandlerContext
 from handlers.history.permission import Asker
 from handlers.history.release import keys_without_fills, record_review
+from handlers.patients.keys import Person
 from handlers.patients.matches import Match
 from handlers.patients.matching import Names
 from handlers.patients.search import Search, resolve_patient_ids
+from handlers.reviews.similar_names import record_searched_names
 from messages.history import Criteria
 
 
@@ -43,6 +45,13 @@ async def _is_merged_into(search: Search, criteria: Criteria, patient_ids: Colle
         return False
     owners = await resolve_patient_ids(search.tx, [(key, criteria.zip or "") for key in keys_without_fills(criteria)])
     return any(owner in patient_ids for owner in owners.values())
+
+
+async def remember_searched_names(context: HandlerContext[Any], asker: Asker, names: Iterable[Criteria]) -> None:
+    """Store a prescriber's spellings, because the pharmacy's may differ slightly (rule 107)."""
+    if asker.sees == "treating" and list(await asker.load_numbers(context.tx)):
+        people = [Person(name.last_name, name.first_name, name.date_of_birth.isoformat(), "", "") for name in names]
+        await record_searched_names(context, people)
 
 
 async def count_searched_names(context: HandlerContext[Any], asker: Asker, names: Iterable[Criteria]) -> None:

@@ -8,9 +8,11 @@ from handlers.history.supplies import Dispensed
 from handlers.patients.lookup import load_patient_lookup
 from handlers.program.dates import earliest_days
 from handlers.program.policy import Policy
+from handlers.program.roles import Roles, standard_roles
 from handlers.reviews.projection import read_patient_record
 from handlers.reviews.schedules import load_scheduled_fills
 from handlers.reviews.treatments import build_course
+from handlers.rights.review_duty import find_exempt_numbers
 from messages.history_report import HistoryReport
 from store.contract import Transaction
 from store.reviews import treatments
@@ -18,10 +20,10 @@ from store.reviews.treatments import RecordKey
 
 
 async def mark_unmatched_prescriptions(
-    tx: Transaction, report: HistoryReport, fills: Sequence[Dispensed], policy: Policy
+    tx: Transaction, report: HistoryReport, fills: Sequence[Dispensed], policy: Policy, roles: Roles | None = None
 ) -> HistoryReport:
     """Return the report with the mark ``no_matching_search``. ``fills`` are the report's fills, in the same order."""
-    unmatched = await _find_unmatched_fills(tx, fills, policy)
+    unmatched = await _find_unmatched_fills(tx, fills, policy, roles or standard_roles())
     lines = tuple(
         line.model_copy(update={"marks": (*line.marks, "no_matching_search")}) if fill.record.key in unmatched else line
         for line, fill in zip(report.fills, fills, strict=True)
@@ -29,7 +31,9 @@ async def mark_unmatched_prescriptions(
     return report.model_copy(update={"fills": lines})
 
 
-async def _find_unmatched_fills(tx: Transaction, fills: Sequence[Dispensed], policy: Policy) -> set[RecordKey]:
+async def _find_unmatched_fills(
+    tx: Transaction, fills: Sequence[Dispensed], policy: Policy, roles: Roles
+) -> set[RecordKey]:
     """Read the missed reviews from the stored treatments, so that the report agrees with the administrators' count."""
     records = [read_patient_record(fill.row) for fill in fills]
     if not records:
@@ -45,9 +49,11 @@ async def _find_unmatched_fills(tx: Transaction, fills: Sequence[Dispensed], pol
     first_days = earliest_days(
         ((patient_id, record.prescriber), record.filled_on) for patient_id, record in needing_review
     )
+    exempt_numbers = await find_exempt_numbers(tx, roles, {prescriber for _, prescriber in first_days})
     missed = {
         (course.patient_id, course.prescriber, written_on)
         for course in await treatments.load_by_pairs(tx, first_days)
+        if course.prescriber not in exempt_numbers
         for written_on in course.missed.split()
     }
     return {

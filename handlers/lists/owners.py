@@ -16,6 +16,7 @@ from handlers.context import AnyContext
 from handlers.lists.reading import OtherOwner
 from handlers.outcomes import Refuse
 from handlers.rights.patients import check_reviewer
+from handlers.rights.review_duty import is_exempt_role
 from handlers.rights.users import check_contact, require_active_account
 from messages.dispensation import DispensationListRequested
 from messages.message import normalize_address
@@ -51,6 +52,9 @@ async def anyone(_: AnyContext) -> Sequence[str]:
 async def prescriber(context: AnyContext) -> Sequence[str]:
     """Return the identifying numbers of the prescriber, or of the supervisor on whose behalf a delegate reads (rules 7, 52)."""
     actor = await check_reviewer(context, _require_field(context, "reader"), field="reader")
+    prescribing_account = await accounts.get(context.tx, actor.acts_for)
+    if prescribing_account is None or is_exempt_role(context.programme.roles, prescribing_account.role):
+        return []
     return list(await reviews.load_prescriber_numbers(context.tx, actor.acts_for))
 
 

@@ -9,12 +9,12 @@ from __future__ import annotations
 from calendar import month_name
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from datetime import datetime
+from datetime import date, datetime
 from functools import partial
 from typing import Final, Protocol, TypeVar
 
 from handlers.measures.fills import Fill, build_fills
-from handlers.measures.pages import Page, build_read_window, read_page
+from handlers.measures.pages import Page, build_duty_scope, build_read_window, read_page
 from handlers.measures.patients import compute_patient_measures
 from handlers.measures.prescribers import Prescribers
 from handlers.measures.quarters import DateRange, Quarter
@@ -22,6 +22,7 @@ from handlers.measures.readiness import check_no_rebuild, check_ready
 from handlers.measures.results import MEASURES, Cell, Figures, NotMeasurable, Number
 from handlers.measures.small_cells import CellKey, Totals
 from handlers.program.policy import Policy
+from handlers.program.roles import Roles, standard_roles
 from messages.values.date_display import format_date
 from messages.values.sentences import join_with_and
 from store.contract import Transaction
@@ -45,7 +46,7 @@ class Read(Protocol):
         """Return the result of the function."""
 
 
-async def measure(read: Read, quarter: Quarter, policy: Policy, now: datetime) -> Figures:
+async def measure(read: Read, quarter: Quarter, policy: Policy, now: datetime, roles: Roles | None = None) -> Figures:
     """Return the exact statistics of a quarter. Each page of patients is read in its own transaction.
 
     Raises:
@@ -53,7 +54,7 @@ async def measure(read: Read, quarter: Quarter, policy: Policy, now: datetime) -
     """
 
     async def read_checked_page(window: Window, first_key: str, tx: Transaction) -> Page:
-        page = await read_page(tx, window, first_key, policy)
+        page = await read_page(tx, window, first_key, policy, duty_scope=duty_scope)
         await check_no_rebuild(tx)
         return page
 
@@ -64,7 +65,8 @@ async def measure(read: Read, quarter: Quarter, policy: Policy, now: datetime) -
     if all(month > last_month for month in window.days_by_month):  # This saves reading all later fills for nothing.
         raise _build_no_fills_error(quarter)
     accounts = await read_prescriber_accounts(read)
-    tally = _QuarterTally(quarter, policy, Prescribers(accounts))
+    duty_scope = build_duty_scope(accounts, roles or standard_roles(), policy, policy.local_date(now))
+    tally = _QuarterTally(quarter, policy, Prescribers(accounts), reviews_start_on=duty_scope.first_on)
     first_key = ""
     while first_key != reading.END:  # This value sorts after every patient key.
         page = await read(partial(read_checked_page, window, first_key))
@@ -90,10 +92,10 @@ async def read_prescriber_accounts(read: Read) -> list[Account]:
 class _QuarterTally:
     """The running sums of a quarter."""
 
-    def __init__(self, quarter: Quarter, policy: Policy, prescribers: Prescribers) -> None:
+    def __init__(self, quarter: Quarter, policy: Policy, prescribers: Prescribers, *, reviews_start_on: date) -> None:
         self._quarter = quarter
         self._policy = policy
-        self._reviews_start_on = policy.first_day
+        self._reviews_start_on = reviews_start_on
         self._prescribers = prescribers
         self._totals = Totals()
         # These are the measures of a patient without any fills.

@@ -18,15 +18,19 @@ from handlers.measures.quarters import DateRange, Quarter
 from handlers.patients.lookup import PatientLookup, load_patient_lookup
 from handlers.program.dates import earliest_days
 from handlers.program.policy import Policy
+from handlers.program.roles import Roles
 from handlers.reviews.attribution import attribute_by_npi
+from handlers.reviews.excuses import load_excusing_days
+from handlers.reviews.rule_start import find_first_counted_day
 from handlers.reviews.schedules import load_scheduled_fills
 from handlers.reviews.supply import LOOKBACK_DAYS
 from handlers.reviews.treatments import DAY, add_days, apply_reviews, build_course
+from handlers.rights.review_duty import select_exempt_numbers
 from store.contract import Transaction
 from store.dispensing import drugs
 from store.dispensing.drugs import DrugLookup
 from store.measures import reading
-from store.measures.reading import QuarterRecord, Window
+from store.measures.reading import Account, QuarterRecord, Window
 from store.patients import patients
 from store.reviews import reviews, treatments
 from store.reviews.treatments import RecordKey, to_month_number
@@ -54,6 +58,22 @@ class Page:
     duties: Mapping[RecordKey, ReviewDuty]
     end: str
     patient_ids: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class DutyScope:
+    """Limits which prescriptions need a review."""
+
+    first_on: date = date.min
+    """The first date written."""
+    exempt_numbers: Set[str] = frozenset()
+    """The prescriber numbers without a review duty, such as veterinarians'."""
+
+
+def build_duty_scope(accounts: Iterable[Account], roles: Roles, policy: Policy, today: date) -> DutyScope:
+    """Return the limits that the administrators' list of missed reviews has too."""
+    holders = ((number, account.role) for account in accounts for number in account.numbers)
+    return DutyScope(find_first_counted_day(policy, today), select_exempt_numbers(roles, holders))
 
 
 def compute_earliest_fill_date(quarter: Quarter | DateRange) -> date:
@@ -91,6 +111,7 @@ async def read_page(
     *,
     month_records: int | None = None,
     duty_period: DateRange | None = None,
+    duty_scope: DutyScope | None = None,
 ) -> Page:
     """Return the page of patients that starts at the patient key ``first``.
 
@@ -98,6 +119,7 @@ async def read_page(
     By default, both suit a quarter.
     """
     duty_period = duty_period or DateRange(window.first_on, window.last_on)
+    duty_scope = duty_scope or DutyScope()
     end_key = await reading.page_end(tx, window, first, limit=month_records or _MONTH_RECORDS)
     records = await _read_records(tx, window, {first: end_key})
     keys = {stored.record.patient_key for stored in records}
@@ -111,7 +133,7 @@ async def read_page(
     record_lists: list[Sequence[QuarterRecord]] = []
     patient_ids: list[str] = []
     for lookup, records_by_patient in groups:
-        duties |= await _determine_review_duties(tx, lookup, records_by_patient, duty_period, policy)
+        duties |= await _determine_review_duties(tx, lookup, records_by_patient, duty_period, duty_scope, policy)
         patient_ids += records_by_patient.keys()
         record_lists += records_by_patient.values()
     # These are the National Drug Codes of all products on the page.
@@ -161,7 +183,12 @@ def _group_by_patient(lookup: PatientLookup, records: Iterable[QuarterRecord]) -
 
 
 async def _determine_review_duties(
-    tx: Transaction, lookup: PatientLookup, records_by_patient: _ByPatient, period: DateRange, policy: Policy
+    tx: Transaction,
+    lookup: PatientLookup,
+    records_by_patient: _ByPatient,
+    period: DateRange,
+    scope: DutyScope,
+    policy: Policy,
 ) -> dict[RecordKey, ReviewDuty]:
     """Return whether each record of a scheduled drug needed a review, and whether it got one.
 
@@ -175,13 +202,17 @@ async def _determine_review_duties(
         for stored in patient_records
         if stored.record.filled_on >= first_on
     )
-    scheduled_records = await load_scheduled_fills(tx, recent_records)  # leaves out drugs without a schedule
+    scheduled_records = [
+        (patient, record, schedule)
+        for patient, record, schedule in await load_scheduled_fills(tx, recent_records)
+        if record.prescriber not in scope.exempt_numbers
+    ]
 
     earliest_review_on = earliest_days(
         (patient, add_days(max(record.written_on, first_on), -policy.review_window_days))
         for patient, record, _ in scheduled_records
     )
-    review_dates = defaultdict(set)
+    review_dates = defaultdict(set, await load_excusing_days(tx, earliest_review_on))
     # Reviews are stored by patient key, so ``by_key`` converts each patient's first day to that of each of their keys.
     for review in await reviews.load_reviews_by_start_day(tx, lookup.by_key(earliest_review_on)):
         for patient in lookup.reviewed_patients(review):
@@ -189,6 +220,7 @@ async def _determine_review_duties(
             for prescriber in review.numbers:
                 review_dates[patient, prescriber].add(review.reviewed_on)
 
+    first_written_on = max(period.first_on, scope.first_on).isoformat()
     duties = {}
     for patient, record, schedule in scheduled_records:
         # This course of treatment has only this record and no reviews yet. So ``missed`` is the date written if the
@@ -196,7 +228,7 @@ async def _determine_review_duties(
         course = build_course(patient, record, schedule, policy)
         dates = review_dates.get((patient, record.prescriber))
         duties[record.key] = ReviewDuty(
-            needs_review=bool(record.prescriber) and first_on <= course.missed <= last_on,
+            needs_review=bool(record.prescriber) and first_written_on <= course.missed <= last_on,
             is_reviewed=dates is not None and not apply_reviews(course, dates, policy).missed,
         )
     return duties

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from handlers.measures.counting import find_empty_months, read_prescriber_accounts
 from handlers.measures.fills import Fill, ParsedSupply, build_fill, parse_supplies
-from handlers.measures.pages import Page, build_read_window, read_page
+from handlers.measures.pages import Page, build_duty_scope, build_read_window, read_page
 from handlers.measures.quarters import DateRange
 from handlers.measures.readiness import check_processed
 from handlers.measures.results import NotMeasurable
@@ -22,6 +22,7 @@ from handlers.measures.study_codes import PrescriberCodes, StudyKey
 from handlers.measures.study_rows import CodedPatient, StudyRow, build_row, describe_person
 from handlers.program.dates import format_count
 from handlers.program.policy import Policy
+from handlers.program.roles import Roles, standard_roles
 from messages.values.date_display import format_date
 from messages.values.sentences import join_with_and
 from store.contract import Transaction
@@ -72,8 +73,9 @@ class StudySummary(NamedTuple):
 class StudyReader:
     """Reads the rows of a study once, and counts them."""
 
-    def __init__(self, study: Study, policy: Policy, now: datetime) -> None:
+    def __init__(self, study: Study, policy: Policy, now: datetime, roles: Roles | None = None) -> None:
         self._study = study
+        self._roles = roles or standard_roles()
         self._policy = policy
         self._now = now
         self._last_past_on = min(study.period.last_on, policy.local_date(now))
@@ -95,13 +97,20 @@ class StudyReader:
         await check_processed(tx, period, self._policy, self._now)
         accounts = await read_prescriber_accounts(lambda unit: unit(tx))
         self._prescribers = PrescriberCodes(accounts, self._study.key)
+        duty_scope = build_duty_scope(accounts, self._roles, self._policy, self._policy.local_date(self._now))
         window = _drop_later_months(await build_read_window(tx, period))
         full_month_count = sum(min_days == 0 for min_days in window.days_by_month.values())
         month_records = _PAGE_RECORDS // max(full_month_count, 1) + 1
         first_key = ""
         while first_key != reading.END:
             page = await read_page(
-                tx, window, first_key, self._policy, month_records=month_records, duty_period=_ANY_DAY
+                tx,
+                window,
+                first_key,
+                self._policy,
+                month_records=month_records,
+                duty_period=_ANY_DAY,
+                duty_scope=duty_scope,
             )
             withheld_numbers = await self._find_withheld_numbers(tx, page)
             rows: list[StudyRow] = []

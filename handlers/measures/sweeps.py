@@ -12,6 +12,7 @@ from handlers.measures.publishing import publish, shown_quarters
 from handlers.measures.quarters import Quarter
 from handlers.measures.results import Figures, NotMeasurable
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
+from handlers.reviews.rule_start import find_first_counted_day
 from handlers.sweeps import change, daily, every
 from messages.lists.figures import ListedQuarter
 from store.measures import figures
@@ -63,7 +64,7 @@ async def prescriber_figures(context: Context) -> AsyncIterator[None]:
     current_quarter = Quarter.of(today)
     quarter = current_quarter.previous
     mailing_date = current_quarter.first_on.replace(day=_MAILING_DAY)
-    has_all_reviews = quarter.first_on >= policy.first_day  # the day from which prescribers' reviews are recorded
+    has_all_reviews = quarter.first_on >= find_first_counted_day(policy, today)
     is_due = policy.figures_email and today >= mailing_date and has_all_reviews
     if not is_due or await figures.is_mailed(context.tx, str(quarter)):
         return
@@ -98,4 +99,6 @@ async def prescriber_figures(context: Context) -> AsyncIterator[None]:
 
 
 async def _measure_quarter(context: Context, quarter: Quarter) -> Figures:
-    return await measure(lambda read_function: read_function(context.tx), quarter, context.policy, context.now)
+    return await measure(
+        lambda read_function: read_function(context.tx), quarter, context.policy, context.now, context.programme.roles
+    )

@@ -7,7 +7,9 @@ from datetime import date, timedelta
 
 from handlers.digest import DigestContext, DigestEntry, follow_up_section
 from handlers.program.dates import format_count
+from handlers.reviews.rule_start import find_rule_start
 from handlers.rights.refused_queries import HARMLESS_REFUSAL_CODES
+from handlers.rights.review_duty import find_exempt_numbers
 from messages.values.date_display import format_date
 from messages.values.search_descriptions import REFUSAL_DESCRIPTIONS
 from store.patients import alerts
@@ -58,7 +60,8 @@ async def queries_refused(context: DigestContext) -> list[DigestEntry]:
 
 async def _add_total(context: DigestContext, entry: DigestEntry) -> DigestEntry:
     """Add how many prescriptions the prescriber wrote in all, which tells a habit from a busy practice's few lapses."""
-    from_on = context.today - timedelta(days=_MISSED_DAYS)
+    rule_start = find_rule_start(context.policy, context.today) or date.min
+    from_on = max(context.today - timedelta(days=_MISSED_DAYS), rule_start)
     total = await treatments.count_prescriptions(context.tx, entry.reference, from_on=from_on, to_on=context.today)
     return replace(entry, text=f"{entry.text}, out of {total:,} in total")
 
@@ -68,8 +71,8 @@ async def _add_total(context: DigestContext, entry: DigestEntry) -> DigestEntry:
     "Prescribers with no matching PMP search",
     f"These prescribers wrote prescriptions in the last {_MISSED_DAYS} days for which no matching search was found, which "
     "does not prove that they skipped the review. Please contact the prescriber before drawing any conclusions. A search "
-    "does not count if the patient report was not opened, or if it used a different name or date of birth than the "
-    "pharmacy reported. "
+    "does not count if the patient report was not opened, or if its name and date of birth differ from the pharmacy's "
+    "by more than one typo or nickname. "
     "Prescribers cannot see this list, but their activity reports mark the same prescriptions.",
     about="Prescriber",
     is_standing=True,
@@ -79,6 +82,8 @@ async def reviews_missed(context: DigestContext) -> list[DigestEntry]:
     """Return the prescribers with prescriptions of the last 30 days for which no review was found, and how many (rule 51)."""
     from_on = context.today - timedelta(days=_MISSED_DAYS)
     missed = await treatments.missed_by_prescriber(context.tx, from_on=from_on, to_on=context.today)
+    numbers = [prescriber for prescriber, _, _ in missed]
+    exempt_numbers = await find_exempt_numbers(context.tx, context.programme.roles, numbers)
     return [
         DigestEntry(
             f"{format_count(prescription_count, 'prescription')} (most recent: {format_date(date.fromisoformat(last_on))})",
@@ -87,4 +92,5 @@ async def reviews_missed(context: DigestContext) -> list[DigestEntry]:
             newest=last_on,
         )
         for prescriber, prescription_count, last_on in missed
+        if prescriber not in exempt_numbers
     ]

@@ -4,8 +4,8 @@ A regimen is a series of supplies in which each continues the one before, at abo
 15-day supply that is refilled every two months is one regimen. A taper from 30 mg to 10 mg tablets is one too, and the return to
 30 mg begins another.
 
-A stretch is a part of a regimen without a pause. A lasting stretch after only short ones is new, and not a return: five days after
-surgery do not explain a monthly prescription.
+A stretch is a part of a regimen without a pause. A lasting stretch after only short ones is new, and not a return: five days
+after surgery do not explain a monthly prescription.
 """
 
 from __future__ import annotations

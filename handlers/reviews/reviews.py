@@ -13,6 +13,7 @@ from handlers.patients.lookup import build_person, resolve_patient
 from handlers.patients.persons import load_patients_with_unprojected
 from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.registry import handles
+from handlers.reviews.similar_names import record_searched_names
 from handlers.rights.refused_queries import record_refused_query
 from handlers.rights.users import resolve_actor
 from messages.review import ReviewCaseClosed, ReviewCaseOpened, ReviewRecorded, ReviewRequested
@@ -57,6 +58,8 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         seq=context.seq,  # This is the message's sequence number.
         also_key=await find_alternate_key(context.tx, build_person(demographics)) if demographics else "",
     )
+    if demographics:
+        await record_searched_names(context, [build_person(demographics)])
     await last_uses.record(context.tx, actor.account_id, context.policy.local_date(message.reviewed_at))
     # The review is accepted in any case. If the patient has no fills, the reply adds a warning.
     result = {"patient_id": patient.patient_id}

@@ -15,6 +15,7 @@ from handlers.reviews.reminders import (
     last_announced_due_date,
     list_triggering_due_dates,
 )
+from handlers.rights.review_duty import is_exempt_role
 from handlers.sweeps import change, daily
 from store.operations import sweep_runs
 from store.patients import alerts
@@ -46,7 +47,7 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
             counts_by_number[count.prescriber].append(count)
     if not counts_by_number:
         return
-    async for prescribers in reviews.prescribers(tx):
+    async for prescribers in _page_prescribers(context):
         for prescriber in prescribers:
             own_counts = [count for number in prescriber.numbers for count in counts_by_number.get(number, ())]
             if not own_counts:
@@ -60,6 +61,13 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
             # ``change`` runs the function in a write transaction, now or in a later step of the job.
             await change(context, partial(_mark_alerts_sent, counts=own_counts, raised_from=raised_from))
         yield
+
+
+async def _page_prescribers(context: Context) -> AsyncIterator[list[Prescriber]]:
+    """Yield the active accounts that can open the pages to which these emails link."""
+    roles = context.programme.roles
+    async for page in reviews.prescribers(context.tx):
+        yield [prescriber for prescriber in page if not is_exempt_role(roles, prescriber.role)]
 
 
 async def _mark_alerts_sent(context: Context, *, counts: Sequence[CrossingCount], raised_from: date) -> None:
@@ -104,7 +112,7 @@ async def review_due(context: Context) -> AsyncIterator[None]:
     )
     if not counts:
         return
-    async for prescribers in reviews.prescribers(tx):
+    async for prescribers in _page_prescribers(context):
         for prescriber in prescribers:
             # A prescriber may have several numbers, but gets one email.
             total = sum((counts[number] for number in prescriber.numbers if number in counts), ReviewCounts())

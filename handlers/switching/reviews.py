@@ -9,6 +9,7 @@ from handlers.outcomes import Outcome
 from handlers.patients.lookup import build_person, resolve_patient
 from handlers.registry import handles
 from handlers.reviews.reviews import find_alternate_key
+from handlers.reviews.similar_names import record_searched_names
 from handlers.switching.accounts import load_account_role
 from handlers.switching.tally import RowRefused, store_row_by_row
 from messages.import_ import ImportedReview, ImportReviews
@@ -60,6 +61,7 @@ async def _store_review(context: AnyContext, row: ImportedReview) -> bool:
         seq=context.seq,
         also_key=alternate_key,
     )
+    await record_searched_names(context, [build_person(row.patient)])
     return True
 
 

@@ -150,6 +150,14 @@ async def find_dea_holders(tx: Transaction, dea_numbers: Collection[str]) -> dic
     return {row["dea"]: row["account_id"] for row in rows}
 
 
+async def load_holder_roles(tx: Transaction, dea_or_npi_numbers: Collection[str]) -> list[tuple[str, str]]:
+    """Return each of these numbers with the role of each open account that has it."""
+    npis = {number for number in dea_or_npi_numbers if number.isdigit()}
+    dea_rows = await _select_by_numbers(tx, "prescriber_numbers.dea_holders", set(dea_or_npi_numbers) - npis)
+    npi_rows = await _select_by_numbers(tx, "prescriber_numbers.npi_holders", npis)
+    return [(row["dea"], row["role"]) for row in dea_rows] + [(row["npi"], row["role"]) for row in npi_rows]
+
+
 async def _find_npi_holders(tx: Transaction, npis: Collection[str]) -> dict[str, Row]:
     """Return the open account of each NPI. An NPI that several accounts share identifies none of them."""
     holders: dict[str, list[Row]] = defaultdict(list)

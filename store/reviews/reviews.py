@@ -42,6 +42,7 @@ class Prescriber:
     email: str
     name: str
     numbers: Numbers
+    role: str = field(default="", compare=False)
 
 
 class Review(NamedTuple):
@@ -94,7 +95,9 @@ def _read_numbers(row: Row) -> Numbers:
 async def prescribers(tx: Transaction, *, page: int = 5000) -> AsyncIterator[Sequence[Prescriber]]:
     """Yield the active accounts of prescribers, page by page."""
     async for rows in paged(tx, "reviews.prescribers", page=page, after={"after": SortColumn("no", starts_after=0)}):
-        yield [Prescriber(row["account_id"], row["email"], full_name(row), _read_numbers(row)) for row in rows]
+        yield [
+            Prescriber(row["account_id"], row["email"], full_name(row), _read_numbers(row), row["role"]) for row in rows
+        ]
 
 
 async def insert(

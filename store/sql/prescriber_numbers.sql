@@ -46,7 +46,7 @@ WHERE account_id = :account_id AND :account_id <> ''
 
 -- name: dea_holders sqlite
 -- The open accounts that have these DEA numbers. An institution's number is an account's only with its suffix.
-SELECT k.value AS dea, a.account_id FROM json_each(:numbers) AS k CROSS JOIN accounts AS a
+SELECT k.value AS dea, a.account_id, a.role FROM json_each(:numbers) AS k CROSS JOIN accounts AS a
 WHERE (a.state IN ('active', 'suspended')) IS TRUE AND a.account_id IN (
     SELECT registration_id FROM registrations WHERE upper(CAST(applicant AS TEXT) ->> 'dea_number') = upper(k.value)
     UNION ALL SELECT registration_id FROM registrations
@@ -57,7 +57,7 @@ WHERE (a.state IN ('active', 'suspended')) IS TRUE AND a.account_id IN (
 ORDER BY a.no
 
 -- name: dea_holders postgres
-SELECT k.value AS dea, a.account_id FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)) AS k(value)
+SELECT k.value AS dea, a.account_id, a.role FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)) AS k(value)
 CROSS JOIN LATERAL (
     SELECT registration_id FROM registrations WHERE upper(CAST(applicant AS jsonb) ->> 'dea_number') = k.value
     UNION ALL SELECT registration_id FROM registrations
@@ -66,22 +66,22 @@ CROSS JOIN LATERAL (
     UNION ALL SELECT account_id FROM held_credentials WHERE credential = 'dea' AND number_key = replace(k.value, '-', '')
     UNION ALL SELECT account_id FROM further_dea_numbers WHERE is_removed = 0 AND number_key = replace(k.value, '-', '')
     OFFSET 0) AS holder
-CROSS JOIN LATERAL (SELECT no, account_id, state FROM accounts WHERE account_id = holder.registration_id OFFSET 0) AS a
+CROSS JOIN LATERAL (SELECT no, account_id, role, state FROM accounts WHERE account_id = holder.registration_id OFFSET 0) AS a
 WHERE a.state IN ('active', 'suspended') ORDER BY a.no
 
 -- name: npi_holders sqlite
 -- The open accounts that have these NPIs, with the name on the approved form.
-SELECT k.value AS npi, a.account_id, r.applicant ->> 'last_name' AS last_name, r.applicant ->> 'first_name' AS first_name
+SELECT k.value AS npi, a.account_id, a.role, r.applicant ->> 'last_name' AS last_name, r.applicant ->> 'first_name' AS first_name
 FROM json_each(:numbers) AS k CROSS JOIN registrations AS r CROSS JOIN accounts AS a
 WHERE CAST(r.applicant AS TEXT) ->> 'npi' = trim(k.value) AND a.account_id = r.registration_id
     AND (a.state IN ('active', 'suspended')) IS TRUE
 
 -- name: npi_holders postgres
-SELECT k.value AS npi, a.account_id, CAST(r.applicant AS jsonb) ->> 'last_name' AS last_name,
+SELECT k.value AS npi, a.account_id, a.role, CAST(r.applicant AS jsonb) ->> 'last_name' AS last_name,
     CAST(r.applicant AS jsonb) ->> 'first_name' AS first_name
 FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)) AS k(value)
 CROSS JOIN LATERAL (SELECT * FROM registrations WHERE CAST(applicant AS jsonb) ->> 'npi' = k.value OFFSET 0) AS r
-CROSS JOIN LATERAL (SELECT account_id, state FROM accounts WHERE account_id = r.registration_id OFFSET 0) AS a
+CROSS JOIN LATERAL (SELECT account_id, role, state FROM accounts WHERE account_id = r.registration_id OFFSET 0) AS a
 WHERE a.state IN ('active', 'suspended')
 
 -- name: institution sqlite

@@ -58,7 +58,7 @@ UNION SELECT account_id FROM further_dea_numbers WHERE is_removed = 0 AND number
 
 -- name: prescribers sqlite
 -- Active accounts with such a number, page by page.
-SELECT a.no, a.account_id, a.email, a.first_name, a.last_name, coalesce(r.applicant ->> 'dea_number', '') AS dea,
+SELECT a.no, a.account_id, a.role, a.email, a.first_name, a.last_name, coalesce(r.applicant ->> 'dea_number', '') AS dea,
     coalesce(r.applicant ->> 'npi', '') AS npi, coalesce(r.applicant ->> 'institution_dea_number', '') AS institution_dea,
     coalesce(r.applicant ->> 'institution_dea_suffix', '') AS suffix, coalesce(held.number_key, '') AS held_dea,
     (SELECT group_concat(f.counts_as || ' ' || f.number_key, ' ') FROM further_dea_numbers AS f WHERE is_removed = 0 AND f.account_id = registration_id) AS further
@@ -70,7 +70,7 @@ WHERE a.state = 'active' AND a.no > :after
 ORDER BY a.no LIMIT :most
 
 -- name: prescribers postgres
-SELECT a.no, a.account_id, a.email, a.first_name, a.last_name, coalesce(CAST(r.applicant AS jsonb) ->> 'dea_number', '') AS dea,
+SELECT a.no, a.account_id, a.role, a.email, a.first_name, a.last_name, coalesce(CAST(r.applicant AS jsonb) ->> 'dea_number', '') AS dea,
     coalesce(CAST(r.applicant AS jsonb) ->> 'npi', '') AS npi,
     coalesce(CAST(r.applicant AS jsonb) ->> 'institution_dea_number', '') AS institution_dea,
     coalesce(CAST(r.applicant AS jsonb) ->> 'institution_dea_suffix', '') AS suffix, coalesce(held.number_key, '') AS held_dea,

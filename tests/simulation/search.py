@@ -15,7 +15,7 @@ from tests.simulation.sent import SentMessage
 from tests.simulation.story.cast import Cast
 
 RECORDS = frozenset({"dispensations", "dispensation_versions", "patient_identities", "unread_persons"})
-SEARCHES = frozenset({"history_requests", "search_audits"})
+SEARCHES = frozenset({"history_requests", "search_audits", "searched_names"})
 """A search, and an audit of who searched for a patient, are stored with their criteria (rules 112 and 124)."""
 BODIES = frozenset({"dead_letters", "deferred"})
 WORDS = frozenset({"tickets", "ticket_history", "conduct_cases", "conduct_history", "patient_alerts"})

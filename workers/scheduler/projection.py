@@ -28,20 +28,15 @@ from handlers.patients.duplicates import compare_new, plan_writes
 from handlers.patients.merge_rechecks import apply_recheck, recheck_next_merge
 from handlers.patients.rekeying import next_moves, write_moves
 from handlers.reviews.backlog import Backlog
-from handlers.reviews.projection import (
-    build_policy_fingerprint,
-    count_new,
-    recount_marked_patients,
-    write,
-    write_changed,
-    write_new,
-)
+from handlers.reviews.counting import build_current_fingerprint, count_new_records, recount_patients
+from handlers.reviews.projection import write, write_changed, write_new
+from handlers.reviews.similar_names import add_name_variants, link_searched_names
 from store.accounts import prescriber_numbers
 from store.contract import Conflict, Store, Transaction
 from store.dispensing import unprojected_patients
 from store.engines.server import require_server
-from store.patients import identities, proposals, rekeying
-from store.reviews import projection_progress, spans, treatments
+from store.patients import proposals, rekeying
+from store.reviews import projection_progress, similar_names, spans, treatments
 from store.reviews.projection_progress import Horizon, Progress
 from store.reviews.reviews import Review
 from store.reviews.spans import Position
@@ -52,6 +47,7 @@ _BACKLOG_MAX = 70_000  # Records and reviews that are sorted together. This limi
 _PATIENTS_RECOMPUTED_AT_ONCE = 200
 _PATIENTS_FLAGGED_AT_ONCE = 2000
 _LATE_MESSAGES_AT_ONCE = 50
+_SEARCHED_NAMES_AT_ONCE = 500  # Each is compared with everybody who has its birth date, while other writers wait.
 _NUMBER_PAIRS = 200
 """Pairs of DEA number and National Provider Identifier (NPI) that are matched with accounts in one transaction."""
 _UNPROJECTED_ROWS_AT_ONCE = 500  # Each of these rows nearly fills a page of the database, so few are deleted at once.
@@ -156,7 +152,7 @@ class TreatmentsProjection:
     def _has_policy_changed(self, progress: Progress) -> bool:
         """Return whether the stored results were computed with other thresholds than those of today's policy."""
         stored_fingerprint = progress.numbers
-        return stored_fingerprint != build_policy_fingerprint(self.programme.policy)
+        return stored_fingerprint != build_current_fingerprint(self.programme.policy, self._today())
 
     async def _update_patient_keys(self, *, after_seq: int) -> int:
         """Give some records of an earlier release the patient keys that this release computes."""
@@ -228,12 +224,14 @@ class TreatmentsProjection:
         if backlog:  # This has its own transaction, so that the next attempt sees it after any failure.
             await self._write(partial(projection_progress.mark_begun, upto=backlog.upto))
         await self._apply_backlog(backlog, is_rebuilding=is_rebuilding, may_exist=was_interrupted)
+        await self._link_searched_names(cursor, backlog.upto)
         await self._delete_unprojected_rows(cursor, backlog)
         await self._write(partial(projection_progress.mark_read, upto=backlog.upto, late=backlog.late))
 
     async def _project_late_message(self, seq: int) -> None:
         backlog = await self._read_backlog(seq - 1, seq)
         await self._apply_backlog(backlog, is_rebuilding=False, may_exist=True)
+        await self._link_searched_names(seq - 1, seq)
         await self._delete_unprojected_rows(seq - 1, backlog)
         await self._write(lambda tx: projection_progress.delete_late(tx, seq))
 
@@ -273,7 +271,7 @@ class TreatmentsProjection:
         """
         await self._add_number_pairs(backlog)
         for name_variants in backlog.identities():
-            await self._write(partial(identities.add_identities, rows=name_variants))
+            await self._write(partial(add_name_variants, rows=name_variants))
         # The backlog yields what it has read in portions that each fit into one transaction.
         for records, reviews in backlog.new():
             if is_rebuilding:
@@ -282,6 +280,12 @@ class TreatmentsProjection:
                 await self._add_new_records(records, reviews, may_exist=may_exist)
         for changed_records in backlog.changed():
             await self._write(partial(write_changed, changed=changed_records))
+
+    async def _link_searched_names(self, after_seq: int, last_seq: int) -> None:
+        """Link the names that these messages were the first to search for."""
+        names = await self.store.read(partial(similar_names.load_first_searched, after=after_seq, upto=last_seq))
+        for start in range(0, len(names), _SEARCHED_NAMES_AT_ONCE):
+            await self._write(partial(link_searched_names, names=names[start : start + _SEARCHED_NAMES_AT_ONCE]))
 
     async def _add_number_pairs(self, backlog: Backlog) -> None:
         """Store the prescribers' numbers that are new, so that the records are counted for the right accounts."""
@@ -303,7 +307,8 @@ class TreatmentsProjection:
     async def _add_new_records(
         self, records: Sequence[PatientRecord], reviews: Sequence[Review], *, may_exist: bool
     ) -> None:
-        results = await self.store.read(lambda tx: count_new(tx, records, reviews, self.programme.policy))
+        policy = self.programme.policy
+        results = await self.store.read(lambda tx: count_new_records(tx, records, reviews, policy, self._today()))
         await self._write(lambda tx: write_new(tx, records, reviews, results, today=self._today(), may_exist=may_exist))
 
     async def _search_for_duplicate_patients(self, state: _State) -> int:
@@ -367,7 +372,7 @@ class TreatmentsProjection:
             keys = [key for key, has_treatments in has_treatments_by_patient.items() if not has_treatments]
             if keys:
                 await self._write(partial(treatments.mark_for_recount, patient_keys=keys))
-        policy_fingerprint = build_policy_fingerprint(self.programme.policy)
+        policy_fingerprint = build_current_fingerprint(self.programme.policy, self._today())
         await self._write(partial(_finish_flagging, policy_fingerprint=policy_fingerprint))
 
     async def _delete_projected_records(self) -> None:
@@ -398,7 +403,7 @@ class TreatmentsProjection:
         flags = await self.store.read(partial(treatments.load_recount_marks, limit=_PATIENTS_RECOMPUTED_AT_ONCE))
         if not flags:
             return 0
-        results = await self.store.read(lambda tx: recount_marked_patients(tx, flags, self.programme.policy))
+        results = await self.store.read(lambda tx: recount_patients(tx, flags, self.programme.policy, self._today()))
 
         async def write_results(tx: Transaction) -> None:
             await proposals.request_recheck(tx, results.alerts_since)  # This has every patient who was recounted.

@@ -21,6 +21,7 @@ from cyclopts import Parameter
 from handlers.measures.study import Study
 from handlers.program.dates import format_count
 from handlers.program.policy import Policy
+from handlers.program.roles import load_roles
 from handlers.switching.exports import TABLES, Lines, Table
 from messages.errors import Invalid
 from store.contract import Row, Store, Transaction
@@ -140,6 +141,7 @@ async def _export_study(study: Study, file: Path, why: str, *, json: bool) -> No
                 out,
                 folder=file.parent,
                 policy=settings.programme,
+                roles=load_roles(settings.roles_file),
                 now=operator_decision.now(),
                 quiet=json,
             )

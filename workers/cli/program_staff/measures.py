@@ -15,6 +15,7 @@ from handlers.measures.quarters import Quarter
 from handlers.measures.results import MEASURES
 from handlers.measures.tables import measures_csv, prescribers_csv
 from handlers.program.dates import format_count
+from handlers.program.roles import load_roles
 from messages.errors import Invalid
 from workers.cli.app import AsJson, ReasonOption, WrongUse, load_site_settings, store_to_change
 from workers.cli.bulk_actions import build_decision
@@ -44,6 +45,7 @@ async def measures(
     except Invalid as error:
         raise WrongUse(error.text) from None
     settings = load_site_settings()
+    roles = load_roles(settings.roles_file)
     operator_decision = build_decision(settings, why)
     if by_prescriber:
         variant = "by prescriber"
@@ -57,7 +59,7 @@ async def measures(
             await store.write(lambda tx: operator_decision.record(tx, "measures begun", audit_subject))
             # ``measure`` computes the statistics in many short reads. Its ``notes`` and ``hints`` are sentences for the
             # operator.
-            statistics = await measure(store.read, period, settings.programme, operator_decision.now())
+            statistics = await measure(store.read, period, settings.programme, operator_decision.now(), roles)
             out.write(prescribers_csv(statistics) if by_prescriber else measures_csv(statistics, is_exact=exact))
         row_count = len(statistics.prescribers if by_prescriber else MEASURES)  # MEASURES lists all statistics.
         await store.write(

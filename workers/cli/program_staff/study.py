@@ -20,6 +20,7 @@ from handlers.measures.study_codes import KEY_FILE_BYTES_MAX, StudyKey
 from handlers.measures.study_rows import StudyRow
 from handlers.program.dates import format_count
 from handlers.program.policy import Policy
+from handlers.program.roles import Roles
 from messages.errors import Transient
 from messages.files.formulas import escape_formula
 from store.contract import Store, Transaction
@@ -59,10 +60,18 @@ def plan_study(first_on: date, last_on: date, key_file: Path | None, *, with_tre
 
 
 async def write_study(
-    store: Store, study: Study, out: IO[str], *, folder: Path, policy: Policy, now: datetime, quiet: bool
+    store: Store,
+    study: Study,
+    out: IO[str],
+    *,
+    folder: Path,
+    policy: Policy,
+    now: datetime,
+    quiet: bool,
+    roles: Roles | None = None,
 ) -> StudySummary:
     """Write the table. ``folder`` is the one that the operator chose for patient data, so the scratch file goes there too."""
-    reader = StudyReader(study, policy, now)
+    reader = StudyReader(study, policy, now, roles)
     # The scratch file has no name, so it disappears even if the process is killed.
     with tempfile.TemporaryFile(dir=folder) as scratch:
         sorter = LineSorter(scratch)

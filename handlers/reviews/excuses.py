@@ -1,0 +1,109 @@
+"""Find the searches that excuse a missed review, because they were for the right person under another spelling (rule 107).
+
+An excuse only withholds an accusation. Twins' names can differ as little as a typo does, so it moves no due date. It is also
+withheld itself in two cases:
+
+- The search listed the patient as a choice. Opening that report would have been a review.
+- A similar searched name has records of its own, and they do not show the same person.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Sequence, Set
+from itertools import product
+from typing import NamedTuple
+
+from handlers.patients.comparison_levels import differ_by_typo
+from handlers.patients.model import ComparisonResult, ValueFrequencies, compare
+from handlers.patients.persons import LoadedPatient, load_patients
+from handlers.patients.value_frequencies import load_value_frequencies
+from store.contract import Transaction
+from store.patients import patients, proposals
+from store.reviews import similar_names
+from store.reviews.similar_names import Link
+
+
+class _Candidate(NamedTuple):
+    """A patient whose name is similar to searched names."""
+
+    patient: LoadedPatient
+    searched_keys: Set[str]
+    others: Sequence[LoadedPatient]
+    """The other patients who have records under the searched names."""
+
+
+async def load_excusing_days(tx: Transaction, patient_ids: Collection[str]) -> dict[tuple[str, str], set[str]]:
+    """Return the days of the searches that excuse, by patient ID and prescriber number."""
+    links = await similar_names.load_links(tx, patient_ids) if patient_ids else None
+    if not links:
+        return {}
+    candidates = _build_candidates(links, await load_patients(tx, {key for link in links for key in link}))
+    doubted_ids = {one.patient.decided_id for one in candidates if await _may_be_confused(tx, one)}
+    candidates = [one for one in candidates if one.patient.decided_id not in doubted_ids]
+    if not candidates:
+        return {}
+    offers = await similar_names.load_offers(tx, {id_ for one in candidates for id_ in _list_ids(one.patient)})
+    reviews = await similar_names.load_reviews(tx, {key for one in candidates for key in one.searched_keys})
+    days = defaultdict(set)
+    for candidate, (seq, review) in product(candidates, reviews):
+        if review.patient_key not in candidate.searched_keys:
+            continue
+        if offers.isdisjoint((patient_id, seq) for patient_id in _list_ids(candidate.patient)):
+            for number in review.numbers:
+                days[candidate.patient.decided_id, number].add(review.reviewed_on)
+    return dict(days)
+
+
+def _build_candidates(links: Iterable[Link], people: Sequence[LoadedPatient]) -> list[_Candidate]:
+    people_by_key: dict[str, list[LoadedPatient]] = defaultdict(list)
+    for person in people:
+        for key in {entry.key for entry in person.entries}:
+            people_by_key[key].append(person)
+    searched_keys_by_key = defaultdict(set)
+    for link in links:
+        searched_keys_by_key[link.patient_key].add(link.searched_key)
+    candidates = []
+    for key, searched_keys in searched_keys_by_key.items():
+        searched_people = [person for searched_key in searched_keys for person in people_by_key[searched_key]]
+        for patient in people_by_key[key]:
+            others = [person for person in searched_people if person.decided_id != patient.decided_id]
+            candidates.append(_Candidate(patient, searched_keys, others))
+    return candidates
+
+
+def _list_ids(patient: LoadedPatient) -> set[str]:
+    """Return the IDs under which a search may have listed a patient."""
+    return {patient.patient_id, patient.decided_id, *(entry.key for entry in patient.entries)}
+
+
+async def _may_be_confused(tx: Transaction, candidate: _Candidate) -> bool:
+    """Return whether a searched name may be another person's, by the records or by an administrator's decision."""
+    if not candidate.others:
+        return False
+    own_variants = candidate.patient.forms
+    counts = ValueFrequencies()
+    for other in candidate.others:
+        other_variants = other.forms
+        await load_value_frequencies(tx, own_variants | other_variants, counts)
+        verdicts = [compare(own, variant, counts) for own, variant in product(own_variants, other_variants)]
+        if any(map(_shows_two_people, verdicts)) or not any(map(_shows_one_person, verdicts)):
+            return True
+    declined = await proposals.load_matches(tx, [candidate.patient.decided_id], "declined")
+    parted_ids = await patients.find_patient_ids(
+        tx, (id_ for one in declined for id_ in (one.patient_id, one.other_id))
+    )
+    return any(other.decided_id in parted_ids.values() for other in candidate.others)
+
+
+def _shows_two_people(verdict: ComparisonResult) -> bool:
+    _last, _first, _birth, sex, *_ = verdict.levels
+    return verdict.is_contradicted or sex == "other"
+
+
+def _shows_one_person(verdict: ComparisonResult) -> bool:
+    """Return whether two records probably describe one person. Twins share a home, so names like theirs need an ID number."""
+    _last, first, *_, number = verdict.levels
+    name, other_name = ("".join(variant.first) for variant in verdict.forms)
+    may_be_twins = first != "equal" and (first != "nickname" or differ_by_typo(name, other_name))
+    return verdict.counts_together and (number == "equal" or not may_be_twins)

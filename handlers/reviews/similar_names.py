@@ -1,0 +1,72 @@
+"""Link the names that prescribers search for to the patients whom pharmacies report under a similar name (rule 107).
+
+A review is stored under a patient key, which is a hash, so it cannot show that "Elizabeth" was close to "Beth". The searched
+names are therefore stored too. The projection compares each new searched name with the search index, and each new entry of
+the index with the searched names. So it does not matter which comes first, and each pair is compared only once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from handlers.context import AnyContext
+from handlers.patients.keys import Person, is_animal, patient_key
+from handlers.patients.model import ValueFrequencies, compare
+from handlers.patients.name_variants import build_index_variant, build_name_variant
+from handlers.patients.names import encode_name_sounds
+from handlers.patients.normalization import build_identity
+from store.contract import Transaction
+from store.patients import identities
+from store.patients.identities import Identity, IdentityRow
+from store.reviews import similar_names, treatments
+from store.reviews.similar_names import Link, Name
+
+_SIMILAR_LEVELS: Final = frozenset({"slip", "nickname", "word"})
+
+
+async def record_searched_names(context: AnyContext, people: Iterable[Person]) -> None:
+    """Store the names under which a prescriber has searched for, or reviewed, a person."""
+    names = []
+    for person in people:
+        if not is_animal(person.species):
+            identity = build_identity(person)
+            sounds = encode_name_sounds(identity.last_name, identity.first_name)
+            names.append(Name(identity.born_on, identity.last_name, identity.first_name, sounds))
+    await similar_names.add_searched_names(context.tx, names, seq=context.seq)
+
+
+async def add_name_variants(tx: Transaction, rows: Sequence[IdentityRow]) -> None:
+    """Add name variants to the search index, and link them to the similar names that were searched before."""
+    await identities.add_identities(tx, rows)
+    names = [Name(born_on, last, first, sounds) for born_on, _, last, first, _, _, _, sounds in rows]
+    candidates = await similar_names.find_searched_near(tx, names)
+    await _link_similar(tx, [(Identity._make(rows[position][:-1]), name) for position, name in candidates])
+
+
+async def link_searched_names(tx: Transaction, names: Sequence[Name]) -> None:
+    """Link newly searched names to the similar name variants that are already in the search index."""
+    candidates = await similar_names.find_reported_near(tx, names)
+    await _link_similar(tx, [(identity, names[position]) for position, identity in candidates])
+
+
+async def _link_similar(tx: Transaction, candidates: Iterable[tuple[Identity, Name]]) -> None:
+    links = set()
+    for identity, name in candidates:
+        if not identity.is_animal and _is_similar(identity, name):
+            # Every sex is linked, so that a twin brother's records are seen too.
+            people = (Person(name.last_name, name.first_name, name.born_on, sex, identity.zip) for sex in "FMU")
+            links.update(Link(identity.patient_key, patient_key(person)) for person in people)
+    if links:
+        await similar_names.add_links(tx, links)
+        await treatments.mark_for_recount(tx, {link.patient_key for link in links})
+
+
+def _is_similar(identity: Identity, name: Name) -> bool:
+    """Return whether two of last name, first name and birth date are equal, and the third nearly so."""
+    if (identity.born_on, identity.last_name, identity.first_name) == (name.born_on, name.last_name, name.first_name):
+        return False  # This is the usual candidate, and comparing is slow.
+    searched = build_name_variant(name.last_name, name.first_name, name.born_on, sex="", zip_code="")
+    last, first, birth, *_ = compare(searched, build_index_variant(identity), ValueFrequencies()).levels
+    differences = [level for level in (last, first, birth) if level != "equal"]
+    return len(differences) == 1 and differences[0] in _SIMILAR_LEVELS

@@ -1,0 +1,37 @@
+"""Decide who must review patients, and is told of clinical alerts (rules 29 and 56).
+
+The projection counts every prescriber number, because it does not know the roles, and roles change. The emails, the lists and the
+statistics all apply this one condition when they read it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from handlers.program.roles import Role, Roles
+from store.accounts import prescriber_numbers
+from store.contract import Transaction
+
+
+def has_review_duty(role: Role) -> bool:
+    """Return whether users with this role prescribe for people. Veterinarians and pharmacists do not."""
+    return role.history == "treating" and (role.delegates or role.has_dea_number)
+
+
+def is_exempt_role(roles: Roles, name: str) -> bool:
+    """Return whether an account's role has no review duty. A role that the site's file lacks silences nothing."""
+    role = roles.find(name)
+    return role is not None and not has_review_duty(role)
+
+
+def select_exempt_numbers(roles: Roles, holders: Iterable[tuple[str, str]]) -> set[str]:
+    """Return the numbers that only accounts without a review duty have, from pairs of a number and its holder's role."""
+    pairs = list(holders)
+    exempt_roles = {name for name in {name for _, name in pairs} if is_exempt_role(roles, name)}
+    numbers_with_duty = {number for number, name in pairs if name not in exempt_roles}
+    return {number for number, _ in pairs} - numbers_with_duty
+
+
+async def find_exempt_numbers(tx: Transaction, roles: Roles, numbers: Collection[str]) -> set[str]:
+    """Return those of some DEA numbers and NPIs that have no review duty. A number without an open account has one."""
+    return select_exempt_numbers(roles, await prescriber_numbers.load_holder_roles(tx, numbers))

@@ -1,0 +1,164 @@
+"""A search for the right person is not listed as missed, however the pharmacy spells the name (rule 107)."""
+
+from dataclasses import replace
+from datetime import date, timedelta
+
+import pytest
+
+from handlers.program.policy import Policy
+from messages.patient import IdentifyingFacts, NamedPatient, PatientMergeDeclined
+from messages.review import ReviewRecorded
+from tests.helpers.databases import rows
+from tests.helpers.histories import OFFICE, Office
+from tests.helpers.missed_reviews import count_missed_reviews
+from tests.helpers.people import DELEGATE, link, open_account
+from tests.helpers.records import NOW, know_drugs
+from workers.scheduler.projection import TreatmentsProjection
+
+TODAY = NOW.date()
+DAY = timedelta(days=1)
+BORN_ON = "1943-08-19"
+ELIZABETH = ("Elizabeth", "Marchbanks", BORN_ON)
+BETH = ("Beth", "Marchbanks", BORN_ON)
+MISTYPED = ("Elizabeth", "Marchbnaks", BORN_ON)
+DANIELA = ("Daniela", "Marchbanks", BORN_ON)
+DANIELE = ("Daniele", "Marchbanks", BORN_ON)
+LICENSE = {"id_qualifier": "06", "id_jurisdiction": "CT", "id": "418273645"}
+
+
+@pytest.fixture(params=[0, 90], ids=["without alerts", "with alerts"])
+async def office(store, request):
+    await know_drugs(store)
+    await open_account(store, "SAM", last_name="Prescriber", dea="AS1234563")
+    return Office(store, replace(OFFICE, policy=Policy(alert_daily_mme=request.param)))
+
+
+async def prescribe(office, patient, **details):
+    await office.fills(*patient, filled_on=TODAY, patient=details)
+
+
+async def add_history(office, patient, **details):
+    """Report an earlier fill that needed no review."""
+    await office.fills(*patient, days_supply=3, quantity="6", patient=details)
+    await office.read_all()
+
+
+@pytest.mark.parametrize(
+    ("reported", "missed"),
+    [
+        (BETH, 0),
+        (MISTYPED, 0),
+        (("Elizabteh", "Marchbanks", BORN_ON), 0),
+        (("Elizabeth", "Marchbanks-Yarrow", BORN_ON), 0),
+        (("Elizabeth", "Marchbanks", "1943-08-18"), 0),
+        (("Marchbanks", "Beth", BORN_ON), 0),
+        (("Beth", "Marchbnaks", BORN_ON), 1),
+        (("Beth", "Marchbanks", "1943-08-18"), 1),
+        (("Lucia", "Marchbanks", BORN_ON), 1),
+        (("Elizabeth", "Yarrow", BORN_ON), 1),
+        (("Elizabeth", "Marchbanks", "1973-08-19"), 1),
+    ],
+)
+async def test_a_search_that_found_nobody_excuses_one_small_difference(office, reported, missed):
+    await office.ask("SAM", *ELIZABETH)
+    await office.read_all()
+    await prescribe(office, reported)
+    assert await count_missed_reviews(office, "SAM") == missed
+
+
+@pytest.mark.parametrize(("days_before", "missed"), [(1, 0), (2, 1)])
+async def test_the_search_must_be_in_time(office, days_before, missed):
+    office.now = NOW - days_before * DAY
+    await office.ask("SAM", *ELIZABETH)
+    office.now = NOW
+    await prescribe(office, BETH)
+    assert await count_missed_reviews(office, "SAM") == missed
+
+
+async def test_a_delegates_search_excuses_and_a_colleagues_does_not(office):
+    await open_account(office.store, "COLLEAGUE", dea="AB1234563")
+    await open_account(office.store, "KIM", DELEGATE)
+    await link(office.store, "KIM", "SAM")
+    await office.ask("COLLEAGUE", *ELIZABETH)
+    await office.ask("KIM", "William", "Tansy", BORN_ON, on_behalf_of="SAM")
+    await prescribe(office, ("Bill", "Tansy", BORN_ON), gender="M")
+    assert await count_missed_reviews(office, "SAM") == 0
+    await prescribe(office, BETH)
+    assert await count_missed_reviews(office, "SAM") == 1
+
+
+async def test_a_review_that_is_recorded_after_the_fill_excuses_it(office):
+    await prescribe(office, BETH)
+    assert await count_missed_reviews(office, "SAM") == 1
+    facts = IdentifyingFacts(
+        first_name="Elizabeth", last_name="Marchbanks", date_of_birth=date(1943, 8, 19), gender="F", zip="06103"
+    )
+    await office.send(ReviewRecorded(reviewer="SAM", patient=NamedPatient(facts=facts), reviewed_at=NOW))
+    assert await count_missed_reviews(office, "SAM") == 0
+
+
+async def test_a_list_that_offered_the_patient_excuses_nothing(office):
+    await add_history(office, BETH)
+    assert (await office.ask("SAM", *ELIZABETH)).outcome == "choose"
+    await prescribe(office, BETH)
+    assert await count_missed_reviews(office, "SAM") == 1
+
+
+@pytest.mark.parametrize(
+    ("searched", "earlier", "reported", "details", "missed"),
+    [
+        (ELIZABETH, {}, BETH, {}, 0),
+        (ELIZABETH, {}, MISTYPED, {}, 0),
+        (DANIELA, LICENSE, DANIELE, LICENSE, 0),
+        (DANIELA, {}, DANIELE, {}, 1),
+        (("Maria", "Tansy", BORN_ON), {}, ("Marie", "Tansy", BORN_ON), {}, 1),
+        (("Mary Ann", "Tansy", BORN_ON), {}, ("Mary Beth", "Tansy", BORN_ON), {}, 1),
+        (("Daniel", "Marchbanks", BORN_ON), {"gender": "M"}, DANIELA, {}, 1),
+        (ELIZABETH, LICENSE, BETH, LICENSE | {"id": "902817364"}, 1),
+        (ELIZABETH, {"middle_name": "ROSE"}, MISTYPED, {"middle_name": "MAY"}, 1),
+        (ELIZABETH, {}, MISTYPED, {"address": "9 OTHER RD", "zip": "06810"}, 1),
+    ],
+)
+async def test_a_report_excuses_only_if_its_records_show_the_same_person(
+    office, searched, earlier, reported, details, missed
+):
+    await add_history(office, searched, **earlier)
+    assert (await office.ask("SAM", *searched)).outcome == "complete"
+    await prescribe(office, reported, **details)
+    assert await count_missed_reviews(office, "SAM") == missed
+
+
+@pytest.mark.parametrize(("twin", "sex"), [(DANIELE, "F"), (("Daniel", "Marchbanks", BORN_ON), "M")])
+async def test_the_first_fill_of_the_twin_who_was_searched_ends_the_excuse(office, twin, sex):
+    await office.ask("SAM", *twin)
+    await prescribe(office, DANIELA)
+    assert await count_missed_reviews(office, "SAM") == 0
+    await prescribe(office, twin, gender=sex)
+    assert await count_missed_reviews(office, "SAM") == 1
+
+
+async def test_an_administrators_refusal_of_the_match_ends_the_excuse(office):
+    await add_history(office, ELIZABETH)
+    await office.ask("SAM", *ELIZABETH)
+    await prescribe(office, BETH)
+    projection = TreatmentsProjection(office.store, office.programme, lambda: NOW, "one")
+    while await projection.run_once():
+        pass
+    assert await count_missed_reviews(office, "SAM") == 0
+    ((number,),) = await rows(office.store, "SELECT no FROM patient_proposals")
+    decision = {"administrator": "a@example.org", "reason": "They are sisters."}
+    await office.send(PatientMergeDeclined(proposal=number, **decision))
+    assert await count_missed_reviews(office, "SAM") == 1
+
+
+async def test_an_excuse_moves_no_due_date_and_survives_a_rebuild(office):
+    await office.ask("SAM", *ELIZABETH)
+    await office.fills(*BETH, filled_on=TODAY - 40 * DAY)
+    await prescribe(office, BETH)
+    expected = [(None, str(TODAY + 50 * DAY), str(TODAY - 40 * DAY))]
+    await office.read_all()
+    assert await rows(office.store, "SELECT reviewed_on, due_on, missed FROM treatments") == expected
+    await TreatmentsProjection(office.store, office.programme, lambda: NOW, "one").begin_again()
+    await office.read_all()
+    assert await rows(office.store, "SELECT reviewed_on, due_on, missed FROM treatments") == expected
+    assert await office.count("patient_aliases") == 0
