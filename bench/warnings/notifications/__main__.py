@@ -15,7 +15,12 @@ from bench.warnings.notifications.alerts import compare_alerts, measure_alerts, 
 from bench.warnings.notifications.follow_ups import measure_follow_ups
 from bench.warnings.notifications.measures import Measure, print_measures
 from bench.warnings.notifications.pharmacy_measures import measure_emails, measure_pharmacies, observe
-from bench.warnings.notifications.prescriber_measures import measure_missed_reviews, measure_reminders
+from bench.warnings.notifications.prescriber_measures import (
+    compare_with_baseline,
+    measure_missed_reviews,
+    measure_misspellings,
+    measure_reminders,
+)
 from bench.warnings.notifications.prescribers import write_prescriber_year
 from bench.warnings.notifications.script import Version
 from bench.warnings.notifications.seasons import plan_seasons, write_season, write_year_without_zero_reports
@@ -44,16 +49,19 @@ def main() -> None:
 def _run_clinical_parts(parts: Sequence[str], arguments: argparse.Namespace) -> None:
     with tempfile.TemporaryDirectory(prefix="pmp-bench-") as folder:
         version = _prepare_version(arguments.other, Path(folder, "measured.db"), arguments.drugs)
+        baseline = None
+        if arguments.baseline:
+            baseline = _prepare_version(arguments.baseline, Path(folder, "baseline.db"), arguments.drugs)
         if "prescribers" in parts:
-            print_measures(_run_prescribers(version, arguments))
+            print_measures(_run_prescribers(version, baseline, arguments))
         if "alerts" in parts:
-            print_measures(_run_alerts(version, arguments, Path(folder, "baseline.db")))
+            print_measures(_run_alerts(version, baseline, arguments))
 
 
 def _parse_arguments() -> argparse.Namespace:
     parser = make_parser("python -m bench.warnings.notifications", __doc__, oldest_version="0.5.0")
     parser.add_argument("--postgres", action="store_true", help="run the pharmacies' two parts on PostgreSQL")
-    parser.add_argument("--baseline", type=Path, help="check that everyone whom this version alerts is still alerted")
+    parser.add_argument("--baseline", type=Path, help="compare the alerts and the missed reviews with this version")
     parser.add_argument("--only", choices=_PARTS, action="append", help="run only this part; may be repeated")
     arguments = parser.parse_args()
     if {*(arguments.only or _PARTS)} <= {"pharmacies", "follow-ups"}:  # These parts need neither drugs nor names.
@@ -70,20 +78,22 @@ def _prepare_version(code: Path, database: Path, drugs: Path) -> Version:
     return Version(code.resolve(), database)
 
 
-def _run_prescribers(version: Version, arguments: argparse.Namespace) -> list[Measure]:
+def _run_prescribers(version: Version, baseline: Version | None, arguments: argparse.Namespace) -> list[Measure]:
     census = Census(arguments.names, Random(arguments.seed))
     script, practices = write_prescriber_year(census, packages_in(arguments.drugs))
     transcript = version.play(script)
-    return measure_missed_reviews(practices, transcript) + measure_reminders(practices, transcript)
+    measures = [*measure_missed_reviews(practices, transcript), measure_misspellings(practices, transcript)]
+    if baseline:
+        measures += compare_with_baseline(practices, transcript, baseline.play(script))
+    return measures + measure_reminders(practices, transcript)
 
 
-def _run_alerts(version: Version, arguments: argparse.Namespace, baseline_database: Path) -> list[Measure]:
+def _run_alerts(version: Version, baseline: Version | None, arguments: argparse.Namespace) -> list[Measure]:
     census = Census(arguments.names, Random(arguments.seed))
     script, stories = write_alert_year(census, packages_in(arguments.drugs))
     transcript = version.play(script)
     measures = measure_alerts(stories, transcript)
-    if arguments.baseline:
-        baseline = _prepare_version(arguments.baseline, baseline_database, arguments.drugs)
+    if baseline:
         measures.append(compare_alerts(stories, transcript, baseline.play(script)))
     return measures
 

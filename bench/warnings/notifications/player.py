@@ -10,6 +10,7 @@ import asyncio
 import json
 import os
 import sys
+import time
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
@@ -61,6 +62,7 @@ class _Player:
 
     office: Office
     """The database, the settings and the simulated clock."""
+    projection_seconds: float = 0.0
 
     async def open_account(self, account_id: str, role: str, supervisor: str, numbers: dict[str, str]) -> None:
         await people.open_account(self.office.store, account_id, role, **numbers)
@@ -107,13 +109,15 @@ class _Player:
             raise SystemExit(f"The zero reports of {sender} left days missing.")
         return forms, len(missing_at_first)
 
-    async def search(self, user: str, supervisor: str, typed: list[str], recognized: list[str], opens: bool) -> str:
+    async def search(
+        self, user: str, supervisor: str, typed: list[str], recognized: list[list[str]], opens: bool
+    ) -> str:
         """Search for a patient. Return ``not_opened`` if the user left a list that has the patient, or else the outcome."""
         delegation = {"on_behalf_of": supervisor} if supervisor else {}
         answer = await self.office.ask(user, *typed, **delegation)
         if answer.outcome != "choose":
             return answer.outcome
-        numbers = [person.no for person in answer.persons if _describe(person) == recognized]
+        numbers = [person.no for person in answer.persons if _describe(person) in recognized]
         if not numbers:
             return "strangers_only"
         if not opens:
@@ -137,14 +141,20 @@ class _Player:
         """Bring the projection up to date, run the daily jobs of some features, and return the emails that they wrote."""
         office = self.office
         projection = TreatmentsProjection(office.store, office.programme, lambda: office.now, "bench")
+        started_at = time.process_time()
         while await projection.run_once() or not await projection.is_done():
             pass
+        self.projection_seconds += time.process_time() - started_at
         scheduler = Scheduler(office.store, office.programme, lambda: office.now, "bench")
         for job in _find_daily_jobs(features):
             await scheduler.run_sweep(job, office.programme.policy.local_date(office.now))
         emails = await rows(office.store, _NEW_EMAILS)
         await change(office.store, _MARK_EMAILS_AS_SENT)
         return [{"template": name, "recipient": to, "variables": json.loads(facts)} for name, to, facts in emails]
+
+    async def read_projection_seconds(self) -> float:
+        """Return the CPU time that the projection has used so far."""
+        return self.projection_seconds
 
     async def read_list(self, request: dict[str, str]) -> list[dict[str, Any]]:
         """Return the rows of all pages of an administrator's list."""

@@ -52,12 +52,34 @@ def measure_missed_reviews(practices: Sequence[Practice], transcript: Transcript
             overlooked.add(behavior.name, shortfall, unreviewed)
         if behavior.searches is Searches.UNDER_ANOTHER_SPELLING:
             realistic.add(behavior.name, excess, reviewed)
-        elif reviewed or excess:
+        elif (reviewed or excess) and behavior.searches is not Searches.ALWAYS_BUT_PHARMACY_MISSPELLS:
             exact.add(behavior.name, excess, reviewed)
             realistic.add("chart and pharmacy agree", excess, reviewed)
         if behavior.searches in (*_SEARCHES_UNDER_REPORTED_NAME, Searches.UNDER_ANOTHER_SPELLING):
             named.add(behavior.name, excess > 0)
     return [exact, realistic, named, overlooked]
+
+
+def measure_misspellings(practices: Sequence[Practice], transcript: Transcript) -> Measure:
+    measure = Measure("prescriptions counted as unreviewed where a pharmacy has a typo or nickname")
+    for practice in practices:
+        if practice.behavior.searches is Searches.ALWAYS_BUT_PHARMACY_MISSPELLS:
+            for month in _compare_months(practice, transcript):
+                measure.add(practice.behavior.name, max(month.listed - month.unreviewed, 0), month.reviewed)
+    return measure
+
+
+def compare_with_baseline(practices: Sequence[Practice], transcript: Transcript, baseline: Transcript) -> list[Measure]:
+    misspelled = Measure("false missed reviews from a pharmacy's typo or nickname, of the baseline's", "at most 25%")
+    misspelled.add("", *(measure_misspellings(practices, one).counts.total() for one in (transcript, baseline)))
+    cpu_time = Measure("milliseconds of CPU time in the projection, of the baseline's", "at most 110%")
+    cpu_time.add("", _find_projection_ms(transcript), _find_projection_ms(baseline))
+    return [misspelled, cpu_time]
+
+
+def _find_projection_ms(transcript: Transcript) -> int:
+    (seconds,) = (result for step, result in transcript.results.items() if step.action == "read_projection_seconds")
+    return round(float(seconds) * 1000)
 
 
 def _compare_months(practice: Practice, transcript: Transcript) -> Iterator[_Month]:
@@ -105,7 +127,10 @@ def measure_reminders(practices: Sequence[Practice], transcript: Transcript) -> 
         behavior = practice.behavior
         due_days_by_account = defaultdict(list)
         for treatment in practice.treatments:
-            due_days_by_account[treatment.prescriber.account_id] += _find_due_days(treatment, transcript)
+            # A search under another spelling that leads to no report moves no due date.
+            is_credited = behavior.searches is not Searches.WITHOUT_OPENING_ANOTHER_SPELLING
+            review_days = sorted(_find_review_days(treatment, transcript)) if is_credited else []
+            due_days_by_account[treatment.prescriber.account_id] += _find_due_days(treatment, review_days)
         for prescriber in practice.prescribers:
             emails = emails_by_recipient[prescriber.email]
             due_days = due_days_by_account[prescriber.account_id]
@@ -118,11 +143,10 @@ def measure_reminders(practices: Sequence[Practice], transcript: Transcript) -> 
     return [volume, announced, needless]
 
 
-def _find_due_days(treatment: Treatment, transcript: Transcript) -> list[int]:
+def _find_due_days(treatment: Treatment, review_days: Sequence[int]) -> list[int]:
     """Return the days on which a review fell due while the patient was still being treated."""
     last_prescription = treatment.prescriptions[-1]
     last_supply_day = last_prescription.filled_day + last_prescription.days_supply - 1
-    review_days = sorted(_find_review_days(treatment, transcript))
     first_prescription = treatment.prescriptions[0]
     has_initial_review = any(day <= first_prescription.filled_day for day in review_days)
     starts = review_days if has_initial_review else [first_prescription.filled_day, *review_days]

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta
 from enum import Enum, auto
-from itertools import count
+from itertools import count, cycle
 
-from bench.warnings.notifications.script import FIRST_DAY, OFFICE_HOUR, Script, Step
-from bench.warnings.people import SPELLINGS, Census, Form
+from bench.warnings.notifications.script import EVENING_HOUR, FIRST_DAY, OFFICE_HOUR, Script, Step
+from bench.warnings.people import SPELLINGS, Census, Form, as_kept
 from bench.warnings.products import HYDROCODONE, OXYCODONE, TRAMADOL, Packages
 from bench.warnings.story import Story
 from bench.warnings.story import day as iso_day
@@ -35,6 +35,18 @@ _NAME_DIFFERENCES = (
     "birth date mistyped",
 )
 """How a prescriber's chart differs from the pharmacy's record. Patients take these in turn."""
+_PHARMACY_MISTAKES = ("nickname", "last name mistyped", "first name mistyped", "birth date mistyped")
+"""How one pharmacy misspells a patient. Patients take these in turn."""
+_TWINS = (
+    (("MARIA", "F"), ("MARIE", "F")),
+    (("DANIEL", "M"), ("DANIELA", "F")),
+    (("JAYDEN", "M"), ("KAYDEN", "M")),
+    (("MARY ANN", "F"), ("MARY BETH", "F")),
+    (("ANNA", "F"), ("ANNE", "F")),
+    (("PAULA", "F"), ("PAUL", "M")),
+    (("RONALD", "M"), ("DONALD", "M")),
+)
+"""The first names and sexes of twins whose names differ as little as a typo."""
 
 
 class Searches(Enum):
@@ -43,11 +55,14 @@ class Searches(Enum):
     ALWAYS = auto()
     THROUGH_DELEGATE = auto()
     UNDER_ANOTHER_SPELLING = auto()
+    ALWAYS_BUT_PHARMACY_MISSPELLS = auto()
     NEVER = auto()
     WHEN_REVIEW_IS_DUE = auto()
     AT_THE_WRONG_TIME = auto()
     FOR_SOMEBODY_ELSE = auto()
+    FOR_THE_TWIN = auto()
     WITHOUT_OPENING_THE_REPORT = auto()
+    WITHOUT_OPENING_ANOTHER_SPELLING = auto()
     ONLY_A_COLLEAGUE = auto()
 
 
@@ -77,6 +92,8 @@ class Behavior:
     """The DEA number on its records."""
     has_namesakes: bool = False
     """Whether each patient has the same names and birth date as somebody in another town."""
+    has_twins: bool = False
+    """Whether each patient has a twin with a similar name, and with a record."""
 
 
 IGNORES_REMINDERS = Behavior("50 long-term patients, ignores reminders", Searches.NEVER, 0, 50)
@@ -95,6 +112,10 @@ _BEHAVIORS = (
     Behavior("searches for somebody else with that birth date", Searches.FOR_SOMEBODY_ELSE, 20),
     Behavior("does not open a listed patient", Searches.WITHOUT_OPENING_THE_REPORT, 5, 3, has_namesakes=True),
     Behavior("only a hospital colleague searches", Searches.ONLY_A_COLLEAGUE, 20, dea=Dea.HOSPITAL_WITHOUT_SUFFIX),
+    Behavior("a pharmacy's typos and nicknames", Searches.ALWAYS_BUT_PHARMACY_MISSPELLS, 12, 12, practices=3),
+    Behavior("patients with a twin", Searches.ALWAYS, 10, 4, has_twins=True),
+    Behavior("searches for the patient's twin", Searches.FOR_THE_TWIN, 21, 7, has_twins=True),
+    Behavior("does not open another spelling", Searches.WITHOUT_OPENING_ANOTHER_SPELLING, 0, 7),
 )
 _RESIDENTS_PER_HOSPITAL = 5
 
@@ -163,6 +184,7 @@ def write_prescriber_year(census: Census, packages: Packages) -> tuple[Script, l
     script.add_daily_jobs("reviews")
     for day in range(0, FIRST_DAY, -MISSED_REVIEW_WINDOW_DAYS):
         script.add(day, OFFICE_HOUR, "read_list", request={"list": "today", "only": "reviews-missed"})
+    script.add(0, EVENING_HOUR, "read_projection_seconds")
     return script, practices
 
 
@@ -176,6 +198,8 @@ class _YearWriter:
         self._chance = census.chance
         self._packages = packages
         self._differences = count()
+        self._mistakes = cycle(_PHARMACY_MISTAKES)
+        self._twins = cycle(_TWINS)
         offsets = self._chance.sample(range(60 * 365), _BIRTH_DATES)
         self._birth_dates = [date(1940, 1, 1) + timedelta(days=offset) for offset in offsets]
 
@@ -237,19 +261,40 @@ class _YearWriter:
     def _add_patient(self, practice: Practice, treatment: Treatment) -> None:
         """Add a patient who is new to the program, with their fills and the searches for them."""
         person = self._census.person(self._chance.choice(self._birth_dates))
-        chart = self._write_chart(person, practice.behavior.searches)
-        self._add_similar_people(person, practice.behavior)
+        searches = practice.behavior.searches
+        twin = self._add_twin(person) if practice.behavior.has_twins else person
+        chart = twin if searches is Searches.FOR_THE_TWIN else self._write_chart(person, searches)
         story = self._add_story(person)
+        misspelled = (
+            self._plan_misspelled_fills(story, treatment) if searches is Searches.ALWAYS_BUT_PHARMACY_MISSPELLS else ()
+        )
+        self._add_similar_people(person, practice.behavior)
         drug = self._chance.choice((TRAMADOL, HYDROCODONE[5], OXYCODONE[5]))
         for prescription in treatment.prescriptions:
             fields = {"written_on": iso_day(prescription.written_day), "prescriber": treatment.prescriber.reported_as}
-            story.fill(drug, 3, prescription.days_supply, prescription.filled_day, **fields)
-        for day in self._plan_search_days(practice.behavior.searches, treatment.prescriptions):
-            self._add_search(practice, treatment, day, chart, person)
+            pharmacy = int(prescription in misspelled)
+            story.fill(drug, 3, prescription.days_supply, prescription.filled_day, pharmacy=pharmacy, **fields)
+        for day in self._plan_search_days(searches, treatment.prescriptions):
+            self._add_search(practice, treatment, day, chart, [person, *story.forms.values()])
+
+    def _add_twin(self, person: Form) -> Form:
+        """Give a person a twin's name, and add the other twin."""
+        (person["first_name"], person["gender"]), (first_name, sex) = next(self._twins)
+        twin = self._census.relative(person, date.fromisoformat(person["date_of_birth"]), sex)
+        twin["first_name"] = first_name
+        self._add_stranger(twin)
+        return twin
+
+    def _plan_misspelled_fills(self, story: Story, treatment: Treatment) -> Sequence[Prescription]:
+        """Let a second pharmacy misspell the patient, and return the one to three consecutive prescriptions that it fills."""
+        changed_fields = SPELLINGS[next(self._mistakes)](story.person, self._census)
+        story.forms[1] = as_kept(story.person | changed_fields, self._chance)
+        first = self._chance.randrange(len(treatment.prescriptions))
+        return treatment.prescriptions[first : first + self._chance.choice((1, 1, 2, 3))]
 
     def _write_chart(self, person: Form, searches: Searches) -> Form:
         """Return the patient as the practice types them into a search."""
-        if searches is Searches.UNDER_ANOTHER_SPELLING:
+        if searches in (Searches.UNDER_ANOTHER_SPELLING, Searches.WITHOUT_OPENING_ANOTHER_SPELLING):
             difference = _NAME_DIFFERENCES[next(self._differences) % len(_NAME_DIFFERENCES)]
             changed_fields = SPELLINGS[difference](person, self._census)
             return person | changed_fields
@@ -287,7 +332,9 @@ class _YearWriter:
             return [day + self._chance.choice((-2, 1)) for day in written_days]
         return [day - self._chance.choice((0, 0, 0, 1)) for day in written_days]
 
-    def _add_search(self, practice: Practice, treatment: Treatment, day: int, chart: Form, person: Form) -> None:
+    def _add_search(
+        self, practice: Practice, treatment: Treatment, day: int, chart: Form, spellings: Sequence[Form]
+    ) -> None:
         searches = practice.behavior.searches
         user = treatment.prescriber.account_id
         supervisor = ""
@@ -296,7 +343,8 @@ class _YearWriter:
             user = f"{supervisor}-delegate"
         elif searches is Searches.ONLY_A_COLLEAGUE:
             user = next(colleague.account_id for colleague in practice.prescribers if colleague.account_id != user)
-        wanted = chart if searches is Searches.FOR_SOMEBODY_ELSE else person
+        is_for_other_person = searches in (Searches.FOR_SOMEBODY_ELSE, Searches.FOR_THE_TWIN)
+        wanted = [chart] if is_for_other_person else spellings
         step = self.script.add(
             day,
             OFFICE_HOUR,
@@ -304,8 +352,10 @@ class _YearWriter:
             user=user,
             supervisor=supervisor,
             typed=[chart["first_name"], chart["last_name"], chart["date_of_birth"]],
-            recognized=[wanted["first_name"], wanted["last_name"], wanted["date_of_birth"], wanted["city"]],
-            opens=searches is not Searches.WITHOUT_OPENING_THE_REPORT,
+            recognized=[
+                [form["first_name"], form["last_name"], form["date_of_birth"], form["city"]] for form in wanted
+            ],
+            opens=searches not in (Searches.WITHOUT_OPENING_THE_REPORT, Searches.WITHOUT_OPENING_ANOTHER_SPELLING),
         )
-        if searches not in (Searches.FOR_SOMEBODY_ELSE, Searches.ONLY_A_COLLEAGUE):
+        if not is_for_other_person and searches is not Searches.ONLY_A_COLLEAGUE:
             treatment.searches.append(step)
