@@ -200,7 +200,9 @@ class Policy(BaseModel):
         ),
     )
     closing_days: frozenset[date] = Field(
-        frozenset(), description="Additional days on which the program office is closed."
+        frozenset(),
+        description="Additional days on which the program office is closed. Like state holidays, they are not business "
+        "days, and pharmacies owe no submission for them.",
     )
     help_desk_opens: time = Field(
         time(8), description="When the help desk opens, in the time zone of the program (rule 72)."

@@ -160,7 +160,7 @@ BOUNDED = {
     "follow_ups.done:follow_ups history.page_between:history_requests reviews.refusals:refused_queries "
     "standing.reported_changes:account_history submissions.told_nobody:submissions "
     "submissions.uncorrected:open_errors treatments.missed_counts:missed_reviews",
-    "a job reads what waits or is open now": "bounces.marked_count:bounced_addresses held_messages.all:dead_letters "
+    "a job reads what waits or is open now": "bounces.marked_count:bounced_addresses "
     "deferred.lease:deferred deferred.overdue:deferred deferred.postpone:deferred proposals.counts:patient_proposals",
     "the few entries with which an audit key begins": "key_uses.audit:audit",
     "the period that an operator asks for": "audit.of_actor:audit drugs.dispensed:dispensations",
