@@ -185,7 +185,8 @@ WHOLE_TABLES = {
     "outbox.hold_mails:outbox treatments.counts:clinical_alerts treatments.counts:missed_reviews "
     "treatments.counts:patient_records treatments.counts:treatments",
     "only a legacy function runs it": "treatments.drop_unfounded:treatments",
-    "once when a process starts": "roles_in_use.all:accounts",
+    "once when a process starts": "roles_in_use.all:accounts roles_in_use.all:change_requests "
+    "roles_in_use.all:registrations",
     "a daily job counts the state's supervisors": "roster_reminders.count_rosters:delegate_links",
     "only tests run it": "inbox.counts:inbox",
 }
