@@ -8,8 +8,9 @@ from datetime import date
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.dispensing.coverage import estimate_daily_fills
-from handlers.dispensing.deadlines import check_overdue, find_unprocessed_day
+from handlers.dispensing.contact_access import find_contact_problems
+from handlers.dispensing.coverage import estimate_daily_fills, is_within, iter_days
+from handlers.dispensing.deadlines import check_overdue, find_postponed_periods, find_unprocessed_day
 from handlers.dispensing.senders import configured_senders, is_sender
 from handlers.dispensing.treatment_programs import is_undecided
 from handlers.dispensing.zero_days import describe_zero_days
@@ -17,9 +18,12 @@ from handlers.lists import owners
 from handlers.lists.reading import computed_list, newest_first, oldest_first, row_to_model
 from handlers.lists.word_patterns import build_search_parameters
 from handlers.outcomes import Refuse
+from handlers.program.policy import Policy
+from handlers.secrets.held_messages import HeldMessages, load_held_submissions
 from messages.dispenser import WEEKDAYS
 from messages.list import ListRequested
 from messages.lists.dispensers import (
+    ContactInQuestion,
     ErrorClosing,
     ListedContactChange,
     ListedDispenser,
@@ -74,10 +78,11 @@ async def dispensers(context: AnyContext, rows: Sequence[Row]) -> Sequence[Liste
     reporting_statuses = await register.read_with_periods(context.tx, rows)
     # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
+    held = await load_held_submissions(context.tx, context.programme.vault)
     items = []
     for row, reporting_status in zip(rows, reporting_statuses, strict=True):
         item = await _describe_dispenser(
-            context, row, dispensers_by_number[_primary_number(row)], reporting_status, processed_before
+            context, row, dispensers_by_number[_primary_number(row)], reporting_status, processed_before, held
         )
         # The query for ``late`` returns all that may be overdue. Zero reports and exemptions can still excuse them.
         if item.missing_from or context.message.state != "late":
@@ -90,7 +95,12 @@ def _primary_number(row: Row) -> str:
 
 
 async def _describe_dispenser(
-    context: AnyContext, row: Row, dispenser: Dispenser, reporting_status: OverdueDispenser, processed_before: date
+    context: AnyContext,
+    row: Row,
+    dispenser: Dispenser,
+    reporting_status: OverdueDispenser,
+    processed_before: date,
+    held: HeldMessages,
 ) -> ListedDispenser:
     """Return a dispenser with its overdue days, gaps and open errors. Its history is included only if it is requested alone.
 
@@ -102,13 +112,18 @@ async def _describe_dispenser(
     is_single = bool(context.message.only)
     # When a dispenser is closed, its reminders about unreported days can be stopped.
     stops_reminders = bool(row["closed_on"] and row["stops_reminders"])
+    postponed = find_postponed_periods(reporting_status, held.of_dispenser(dispenser), context.today, context.policy)
     overdue = None
     if not stops_reminders:
         skipped = [(date.min, reporting_status.covered_to)]  # These days are listed as gaps instead.
         overdue = check_overdue(
-            reporting_status, context.today, context.policy, processed_before=processed_before, excused=skipped
+            reporting_status,
+            context.today,
+            context.policy,
+            processed_before=processed_before,
+            excused=[*skipped, *postponed],
         )
-    gaps = [gap for gap in reporting_status.gaps if gap.number]
+    gaps = [gap for gap in reporting_status.gaps if gap.number and not is_within(gap.missing_from, postponed)]
     closing_rows: Sequence[Row] = ()  # the times that errors were closed without a correction
     if is_single:
         closing_rows = await tx.rows("lists_dispensers.closings", dispenser=dispenser_key, most=_CLOSINGS_MAX)
@@ -132,12 +147,18 @@ async def _describe_dispenser(
         stops_reminders=stops_reminders,
         closings=[row_to_model(ErrorClosing, closing_row) for closing_row in closing_rows],
         contact_changes=await _list_contact_changes(context, dispenser_key) if is_single else (),
-        gaps=_list_gaps(gaps),
+        gaps=_list_gaps(gaps, context.policy),
         closed_weekdays=[WEEKDAYS[weekday] for weekday in dispenser.closed_weekdays],
         daily_fills=(round(estimate_daily_fills(reporting_status)) or None) if is_single else None,
         zero_report_days=await describe_zero_days(context, reporting_status) if is_single else None,
         may_be_treatment_program=await is_undecided(tx, dispenser) if is_single else None,
+        contacts_in_question=await _list_contacts_in_question(context, dispenser) if is_single else None,
     )
+
+
+async def _list_contacts_in_question(context: AnyContext, dispenser: Dispenser) -> list[ContactInQuestion]:
+    problems = await find_contact_problems(context, dispenser.contacts)
+    return [ContactInQuestion(address=address, problem=problem) for address, problem in problems.items()]
 
 
 def _list_exemptions(dispenser: Dispenser) -> list[dict[str, str | None]]:
@@ -153,11 +174,14 @@ async def _list_contact_changes(context: AnyContext, dispenser_key: str) -> list
     return [ListedContactChange(**asdict(change)) for change in changes]
 
 
-def _list_gaps(gaps: Sequence[Gap]) -> list[ListedGap]:
-    return [
-        ListedGap(missing_from=gap.missing_from, missing_to=gap.missing_to, file=gap.seq, number=gap.number)
-        for gap in gaps
-    ]
+def _list_gaps(gaps: Sequence[Gap], policy: Policy) -> list[ListedGap]:
+    """Return the gaps without those first and last days that the go-live date or the office's closing days excuse."""
+    listed = []
+    for gap in gaps:
+        live_days = iter_days(max(gap.missing_from, policy.first_day), gap.missing_to)
+        if days := [day for day in live_days if day not in policy.closing_days]:
+            listed.append(ListedGap(missing_from=days[0], missing_to=days[-1], file=gap.seq, number=gap.number))
+    return listed
 
 
 def _choose_error_query(request: ListRequested) -> str:
@@ -199,7 +223,14 @@ async def uncorrected_files(context: AnyContext, rows: Sequence[Row]) -> Sequenc
         if row["problem"] == "missing_days":
             gaps = await reporting_gaps.load_for_error(context.tx, row["file"], row["number"])
         items.append(
-            row_to_model(UncorrectedFile, row, dispenser=number, name=name, checks=failed_checks, gaps=_list_gaps(gaps))
+            row_to_model(
+                UncorrectedFile,
+                row,
+                dispenser=number,
+                name=name,
+                checks=failed_checks,
+                gaps=_list_gaps(gaps, context.policy),
+            )
         )
     return items
 

@@ -160,7 +160,7 @@ BOUNDED = {
     "follow_ups.done:follow_ups history.page_between:history_requests reviews.refusals:refused_queries "
     "standing.reported_changes:account_history submissions.told_nobody:submissions "
     "submissions.uncorrected:open_errors treatments.missed_counts:missed_reviews",
-    "a job reads what waits or is open now": "bounces.marked_count:bounced_addresses held_messages.all:dead_letters "
+    "a job reads what waits or is open now": "bounces.marked_count:bounced_addresses "
     "deferred.lease:deferred deferred.overdue:deferred deferred.postpone:deferred proposals.counts:patient_proposals",
     "the few entries with which an audit key begins": "key_uses.audit:audit",
     "the period that an operator asks for": "audit.of_actor:audit drugs.dispensed:dispensations",
@@ -185,7 +185,8 @@ WHOLE_TABLES = {
     "outbox.hold_mails:outbox treatments.counts:clinical_alerts treatments.counts:missed_reviews "
     "treatments.counts:patient_records treatments.counts:treatments",
     "only a legacy function runs it": "treatments.drop_unfounded:treatments",
-    "once when a process starts": "roles_in_use.all:accounts",
+    "once when a process starts": "roles_in_use.all:accounts roles_in_use.all:change_requests "
+    "roles_in_use.all:registrations",
     "a daily job counts the state's supervisors": "roster_reminders.count_rosters:delegate_links",
     "only tests run it": "inbox.counts:inbox",
 }
