@@ -29,7 +29,7 @@ async def explain_lost_purpose(tx: Transaction, request: Request, today: date) -
 
 async def is_report_retrievable(tx: Transaction, request_id: str, today: date) -> bool:
     """Return whether an approved report has not been retrieved, and its investigator can retrieve it today."""
-    request = await requests.get(tx, request_id)
+    request = await requests.peek(tx, request_id)
     if request is None or request.state != "approved" or request.collect_until is None or request.collect_until < today:
         return False
     account = await accounts.get(tx, request.requester_id)

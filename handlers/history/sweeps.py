@@ -34,7 +34,7 @@ async def history_expiry(context: Context) -> AsyncIterator[None]:
 
 
 async def _remind_if_due(context: Context, request_id: str) -> None:
-    request = await requests.get(context.tx, request_id)
+    request = await requests.peek(context.tx, request_id)
     assert request is not None, "requests are never deleted"
     reminder_on = find_reminder_day(request, context.today, context.policy)
     if reminder_on is None or not await is_report_retrievable(context.tx, request_id, context.today):

@@ -94,8 +94,8 @@ async def _review_links(context: Context, review: DailyReview) -> AsyncIterator[
             if await has_delegate_left(context, request):
                 await change(context, partial(end_if_delegate_left, request=request))
             else:
-                ids = {"delegate_id": request.delegate_id, "supervisor_id": request.supervisor_id}
-                await review.review(partial(load_link_wait, **ids))
+                load = partial(load_link_wait, delegate_id=request.delegate_id, supervisor_id=request.supervisor_id)
+                await review.review(load)
         yield
 
 

@@ -134,6 +134,12 @@ async def get(tx: Transaction, request_id: str) -> Request | None:
     return None if row is None else request_from_row(row)
 
 
+async def peek(tx: Transaction, request_id: str) -> Request | None:
+    """Return a request without locking it, or None. This also works in a read-only transaction."""
+    row = await tx.row("history.peek", request_id=request_id)
+    return None if row is None else request_from_row(row)
+
+
 def request_from_row(row: Row) -> Request:
     """Return the request in a row."""
     return build_from_row(Request, row, patient_ids=tuple(json.loads(row["patient_ids"])))

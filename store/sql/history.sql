@@ -104,6 +104,12 @@ WHERE state IN ('received', 'approved') AND state = 'approved' AND no > :after A
 SELECT no, request_id FROM history_requests
 WHERE state IN ('received', 'approved') AND state = 'approved' AND no > :after ORDER BY no LIMIT :most
 
+-- name: peek
+SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
+    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
+    decision_reason, take_back_reason, taken_back_at
+FROM history_requests WHERE request_id = :request_id
+
 -- name: close_pending
 -- Rule 96: A request ends without an administrator's decision.
 UPDATE history_requests SET state = 'denied', decided_at = :decided_at, decision_reason = :reason

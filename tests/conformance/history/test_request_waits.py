@@ -36,7 +36,7 @@ async def days(store):
 
 
 async def load_state(days):
-    return (await days.bench.store.read(lambda tx: requests.get(tx, "P-1"))).state
+    return (await days.bench.store.read(lambda tx: requests.peek(tx, "P-1"))).state
 
 
 async def test_a_request_is_a_task_until_it_is_decided(days):
