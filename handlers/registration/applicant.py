@@ -48,6 +48,7 @@ from messages.registration import (
 from messages.values.sentences import join_with_and
 from store.accounts import delegates
 from store.accounts.accounts import Account
+from store.accounts.delegates import SupervisorLink
 from store.registration import documents, registrations
 from store.registration.registrations import Registration
 
@@ -286,8 +287,7 @@ async def store_information(context: HandlerContext[RegistrationInformationSuppl
     earlier_links = await delegates.list_supervisors(context.tx, registration.registration_id)
     registration = await _request_links(context, registration, supervisors)
     saved = await save_registration(context, replace(registration, applicant=form))
-    already_asked = {link.supervisor_id for link in earlier_links if link.is_open}
-    await _ask_supervisors(context, saved, already_asked=already_asked)
+    await _ask_supervisors(context, saved, earlier_links=earlier_links)
     context.publish("registration.information_supplied", {"registration_id": registration.registration_id})
     return DONE
 
@@ -337,13 +337,14 @@ async def withdraw(context: HandlerContext[RegistrationWithdrawn]) -> Done:
 
 
 async def _ask_supervisors(
-    context: AnyContext, registration: Registration, *, already_asked: Collection[str] = ()
+    context: AnyContext, registration: Registration, *, earlier_links: Collection[SupervisorLink] = ()
 ) -> None:
     """Email the supervisors who must still decide. Wait with it until the address is verified (rule 13)."""
     if registration.verified_at is None:
         return
     links = await delegates.list_supervisors(context.tx, registration.registration_id)
-    new_links = [link for link in links if link.state == "asked" and link.supervisor_id not in already_asked]
-    notices.send_supervisor_requests(context, registration, new_links)
+    new_links = [link for link in links if link.state == "asked" and link.is_open and link not in earlier_links]
+    asked_before = {link.supervisor_id for link in earlier_links}
+    notices.send_supervisor_requests(context, registration, new_links, asked_before=asked_before)
     if new_links and registration.state != "documents":  # Only then has the applicant been emailed too.
         await record_announced_expiry(context, registration)

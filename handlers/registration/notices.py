@@ -6,7 +6,7 @@ emailed to a stranger.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from datetime import timedelta
 
 from pydantic import JsonValue
@@ -94,17 +94,29 @@ def send_documents_request(
     )
 
 
-def send_supervisor_requests(context: AnyContext, registration: Registration, links: Sequence[SupervisorLink]) -> None:
-    """Ask each supervisor for approval. Tell the applicant, unless the email about missing documents does so (rule 7)."""
+def send_supervisor_requests(
+    context: AnyContext,
+    registration: Registration,
+    links: Sequence[SupervisorLink],
+    *,
+    asked_before: Container[str] = (),
+) -> None:
+    """Ask each supervisor for approval. Tell the applicant, unless the email about missing documents does so (rule 7).
+
+    ``asked_before`` has the IDs of the supervisors who had an earlier request, so that this one needs another key.
+    """
     template_vars = _deadline_variables(context, registration)
     if registration.state in WAITS_ON_PROGRAMME:
         del template_vars["expires_on"]
     for link in links:
+        occasion = registration.registration_id
+        if link.supervisor_id in asked_before:
+            occasion = _revision_key(registration)
         context.notify(
             "registration.supervisor_asked",
             link.email,
             template_vars | {"name": link.name, "delegate_name": registration.name},
-            occasion=_revision_key(registration),
+            occasion=occasion,
         )
     if links and registration.state != "documents":  # In that state, the registration waits for documents.
         supervisors: list[JsonValue] = [link.name for link in links]

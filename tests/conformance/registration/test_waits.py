@@ -218,6 +218,13 @@ async def test_a_supervisor_who_refused_can_be_asked_three_times_in_all(days):
     await days.accept(names(ALEX))
 
 
+async def test_a_supervisor_who_has_left_is_not_asked_along_with_the_next_one(days):
+    await apply_as_delegate(days)
+    await days.accept(leaves("SAM"), names(ALEX))
+    assert days.bench.sent == [(ASKED, ALEX), ("registration.waits_for_supervisor", ROBIN)]
+    assert days.bench.mails[1].facts["supervisors"] == ["Alex Example"]
+
+
 async def test_a_late_supervisor_gets_the_full_time(days):
     await apply_as_delegate(days)
     await days.until(27)

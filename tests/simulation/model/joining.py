@@ -260,6 +260,8 @@ class Joining:
         asked = [other for other in supervisors if self.book.links[(one.registration_id, other)] == "asked"]
         for other in asked:
             self.book.ask(at, (one.registration_id, other))
+        asked = [other for other in asked if self.book.accounts[other].state == "active"]
+        for other in asked:
             self.book.expect(at, "registration.supervisor_asked", self.book.accounts[other].email)
         if asked and one.state != "documents":
             self.book.expect(at, "registration.waits_for_supervisor", one.email)
