@@ -54,7 +54,7 @@ async def load_link_wait(context: Context, delegate_id: str, supervisor_id: str)
         is_stranded=is_stranded,
     )
     delegate = await accounts.get(context.tx, delegate_id)
-    if delegate is not None and delegate.state not in ("active", "suspended"):
+    if delegate is not None and delegate.state != "active":  # A suspended delegate could neither search nor ask again.
         return None
     if delegate is not None and context.programme.roles.named(delegate.role).is_delegate:
         remind = _tell_delegate if is_stranded else _remind_supervisor

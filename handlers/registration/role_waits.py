@@ -24,14 +24,14 @@ from store.registration.waits import WaitRecord
 
 
 async def load_role_wait(context: Context, change_id: str) -> Wait | None:
-    """Return the wait of a role change, or None if it has ended or awaits an administrator."""
+    """Return the wait of a role change, or None if it has ended, awaits an administrator, or its user cannot sign in."""
     request = await change_requests.get(context.tx, change_id)
     if request is None or request.state != "open":
         return None
     account = await accounts.get(context.tx, request.account_id)
     assert account is not None, "accounts are never deleted"
     missing = await load_missing_items(context, account, request)
-    if not missing.texts:
+    if not missing.texts or account.state != "active":
         return None
     return Wait(
         key=name_role_wait(request),
@@ -46,7 +46,7 @@ async def load_role_wait(context: Context, change_id: str) -> Wait | None:
 
 
 async def restart_role_wait(context: Context, request: ChangeRequest) -> None:
-    """Keep the time for which a request awaits an administrator from counting, in case it becomes incomplete again."""
+    """Keep the time for which a request does not wait for its user from counting, in case it does so again."""
     await waits.put(context.tx, name_role_wait(request), WaitRecord(since=context.now))
 
 

@@ -16,8 +16,10 @@ from messages.account import (
     AccountChangeDecided,
     AccountDeactivated,
     AccountDeaNumberRequested,
+    AccountEligibilityKept,
     AccountEmailChangeConfirmed,
     AccountEmailChangeStarted,
+    AccountProfileChanged,
     AccountReinstated,
     AccountRoleRequested,
 )
@@ -354,6 +356,14 @@ async def test_a_role_change_ends_with_its_account(days):
     assert await days.until(8) == []
 
 
+async def test_a_role_change_pauses_while_its_user_is_suspended(days):
+    await request_role(days, "supervisor")
+    await days.accept(suspension())
+    assert await days.until(35) == []
+    await days.accept(returns("REG-1"))
+    assert await days.until(42) == [(36, LINK_ASKED, SAM), (42, INCOMPLETE, ROBIN)]
+
+
 async def test_the_time_with_the_administrators_does_not_count_against_a_role_change(days):
     await days.accept(await request_role(days, "supervisor"))
     await days.until(40)
@@ -371,6 +381,18 @@ async def test_an_additional_dea_number_is_the_administrators_task_until_it_ends
     approval = AccountChangeDecided(account_id="SAM", change_id="C-1", decision="approve", administrator=ADMINISTRATOR)
     await days.accept(leaves("SAM") if has_left else approval)
     assert await days.tasks(CHANGES) == []
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+async def test_a_reported_retirement_is_the_administrators_task_until_it_is_decided(days, has_left):
+    title = "Users who may no longer be eligible"
+    await days.accept(AccountProfileChanged(account_id="SAM", employment="retired"))
+    assert await days.until(8) == []
+    assert await days.tasks(title) == ["SAM: retired (reported 8 days ago)"]
+    await days.accept(
+        leaves("SAM") if has_left else AccountEligibilityKept(account_id="SAM", administrator=ADMINISTRATOR)
+    )
+    assert await days.tasks(title) == []
 
 
 @pytest.mark.parametrize("is_link_used", [False, True])

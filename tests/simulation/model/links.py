@@ -88,6 +88,8 @@ class Links:
                     self.book.expect(at, "registration.supervisor_asked", supervisor.email)
             elif not delegate.is_open:
                 self.book.links[place] = "ended"
+            elif delegate.state == "suspended":
+                continue
             elif (step := wait.step(local_day(at), is_stranded=is_stranded)) == "expire":
                 self.book.links[place] = "ended"
                 self.book.expect(at, "delegate.link_decided", delegate.email)
