@@ -17,7 +17,7 @@ from handlers.reviews.projection import CountResult, build_policy_fingerprint, c
 from handlers.reviews.rule_start import apply_rule_start, find_rule_start
 from handlers.reviews.treatments import apply_reviews
 from store.contract import Transaction
-from store.reviews import similar_names
+from store.patients import similar_names
 from store.reviews.reviews import Review
 from store.reviews.treatments import PatientRecord, RecountMark, Treatment
 

@@ -19,9 +19,8 @@ from handlers.patients.model import ComparisonResult, ValueFrequencies, compare
 from handlers.patients.persons import LoadedPatient, load_patients
 from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Transaction
-from store.patients import patients, proposals
-from store.reviews import similar_names
-from store.reviews.similar_names import Link
+from store.patients import patients, proposals, similar_names
+from store.patients.similar_names import Link
 
 
 class _Candidate(NamedTuple):

@@ -17,10 +17,10 @@ from handlers.patients.name_variants import build_index_variant, build_name_vari
 from handlers.patients.names import encode_name_sounds
 from handlers.patients.normalization import build_identity
 from store.contract import Transaction
-from store.patients import identities
+from store.patients import identities, similar_names
 from store.patients.identities import Identity, IdentityRow
-from store.reviews import similar_names, treatments
-from store.reviews.similar_names import Link, Name
+from store.patients.similar_names import Link, Name
+from store.reviews import treatments
 
 _SIMILAR_LEVELS: Final = frozenset({"slip", "nickname", "word"})
 
@@ -51,7 +51,7 @@ async def link_searched_names(tx: Transaction, names: Sequence[Name]) -> None:
 
 
 async def _link_similar(tx: Transaction, candidates: Iterable[tuple[Identity, Name]]) -> None:
-    links = set()
+    links: set[Link] = set()
     for identity, name in candidates:
         if not identity.is_animal and _is_similar(identity, name):
             # Every sex is linked, so that a twin brother's records are seen too.

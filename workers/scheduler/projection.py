@@ -35,8 +35,8 @@ from store.accounts import prescriber_numbers
 from store.contract import Conflict, Store, Transaction
 from store.dispensing import unprojected_patients
 from store.engines.server import require_server
-from store.patients import proposals, rekeying
-from store.reviews import projection_progress, similar_names, spans, treatments
+from store.patients import proposals, rekeying, similar_names
+from store.reviews import projection_progress, spans, treatments
 from store.reviews.projection_progress import Horizon, Progress
 from store.reviews.reviews import Review
 from store.reviews.spans import Position
