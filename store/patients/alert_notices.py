@@ -158,6 +158,9 @@ def _covers(
         return False
     if not _is_same_period(alert.raised_on, date.fromisoformat(notice.last_on), risk):
         return False
+    # A corrected record has taken the alert away, and the risk begins only after its last day. So it rests on other fills.
+    if own_risk is None and notice.last_on < risk.first_on.isoformat():
+        return False
     current_day = alert.raised_on
     if own_risk is None and new_days:  # A late or voided record has moved it to the nearest day without a stored alert.
         current_day = min(new_days, key=lambda day: (abs(day - alert.raised_on), day))
@@ -197,9 +200,11 @@ def _complete_legacy_alert(alert: StoredAlert, risks: Mapping[date, Risk]) -> St
         return alert
     doses = [0]
     is_silent = bool(notice.is_quiet)
+    last_on = raised_on
     for day, risk in risks.items():
         if not _is_same_period(raised_on, raised_on, risk):
             continue
+        last_on = max(last_on, risk.first_on)
         # The old email also counts for the dose at the start of the period, and for all doses up to its own day.
         if risk.predates_upgrade or day <= max(raised_on, risk.first_on):
             doses.append(risk.mme_tenths)
@@ -208,7 +213,7 @@ def _complete_legacy_alert(alert: StoredAlert, risks: Mapping[date, Risk]) -> St
     completed = notice._replace(
         is_quiet=int(is_silent),
         continued_on=raised_on.isoformat(),
-        last_on=raised_on.isoformat(),
+        last_on=last_on.isoformat(),
         notified_mme_tenths=max(doses),
         was_certain=int(not notice.is_doubtful and not notice.has_doubted_fill),
         is_unsent=int(is_silent or notice.is_unsent),

@@ -86,9 +86,16 @@ class Alerts:
         for crossing in [crossing for crossing in self.noticed_on if crossing[0] == patient]:
             previous[crossing] = (self.noticed_on.pop(crossing), self._risks.pop(crossing))
         for rule in RULES:
-            for (day, number), risk in _find_risks(lines, rule).items():
+            risks = _find_risks(lines, rule)
+            for (day, number), risk in risks.items():
                 crossing = (patient, rule, day, number)
-                self.noticed_on[crossing], self._risks[crossing] = self._decide(crossing, risk, previous, today)
+                # An alert that the records no longer show says nothing about a risk that begins after it.
+                relevant = {
+                    earlier: (noticed_on, earlier_risk)
+                    for earlier, (noticed_on, earlier_risk) in previous.items()
+                    if earlier[2:] in risks or earlier_risk.last_on >= risk.first_on
+                }
+                self.noticed_on[crossing], self._risks[crossing] = self._decide(crossing, risk, relevant, today)
 
     def _decide(
         self, crossing: Crossing, risk: Risk, previous: Mapping[Crossing, tuple[date, Risk]], today: date
