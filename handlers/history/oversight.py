@@ -19,11 +19,13 @@ from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.program.policy import Policy
 from messages.history import Criteria
 from messages.history_report import Access, PostedAlert
-from store.contract import Transaction, parse_timestamp
+from store.contract import Transaction, format_db_timestamp, parse_timestamp
 from store.fill_rows import read_fill_patient
 from store.history import releases, searches
 from store.history.searches import Search, Span
 from store.patients import alerts, patients
+from store.reviews import corrections
+from store.reviews.corrections import Correction
 
 _ACCESS_MAX: Final = 2000
 _NO_SUFFIX: Final = "-"
@@ -36,10 +38,11 @@ async def load_accesses(
 ) -> tuple[Access, ...]:
     """Return who got the fills of these patient IDs, newest first. Patients do not learn of open investigations (rule 104)."""
     all_ids = await _find_equivalent_ids(tx, people)
-    keys = _extract_patient_keys(all_ids)
+    followed = await _load_corrections(tx, all_ids)
+    keys = _list_stored_keys(all_ids, followed)
     accesses_by_seq = {}  # A merged patient's report is logged under each of its keys, but is one access.
     for row in await releases.load_by_patient_keys(tx, keys, limit=_ACCESS_MAX * len(keys)):
-        if not _matches_any_id(row["patient_id"], all_ids):
+        if not _is_about_patient(row["patient_id"], row["released_at"], all_ids, followed):
             continue
         # The column is set if the release belongs to an investigation that is still open.
         if is_for_patient and row["open_cases"]:
@@ -68,7 +71,8 @@ async def find_patient_searches(
         persons = [Person(typed.last_name, typed.first_name, born_on, sex, typed.zip or "") for sex in _SEX_CODES]
         all_ids = {patient_key(person) for person in persons}
 
-    keys = sorted(_extract_patient_keys(all_ids))
+    followed = await _load_corrections(tx, all_ids) if people else []
+    keys = sorted(_list_stored_keys(all_ids, followed))
     birth_dates = sorted({variant.born_on for variant in name_variants})
 
     async def read(step: Span) -> list[Search]:
@@ -77,6 +81,8 @@ async def find_patient_searches(
             for search in await searches.by_key(tx, key, step):
                 if _matches_any_id(search.patient_id, all_ids):
                     searches_by_seq[search.seq] = search
+                elif _is_about_patient(search.patient_id, format_db_timestamp(search.asked_at), (), followed):
+                    searches_by_seq.setdefault(search.seq, _hide_former_spelling(search, name_variants))
         for birth_date in birth_dates:
             for search in await searches.by_birth_date(tx, birth_date, step):
                 if people and search.patient_ids:  # The search released a report, which shows who was meant.
@@ -123,6 +129,11 @@ async def _hide_other_names(
     return shown
 
 
+def _hide_former_spelling(search: Search, own_variants: Set[NameVariant]) -> Search:
+    """Remove the typed names from a search that found a spelling that was corrected since. It may be another person's name."""
+    return search if _list_typed_variants(search) <= own_variants else replace(search, criteria="", other_names="")
+
+
 def _list_typed_variants(search: Search) -> set[NameVariant]:
     names = typed_names(search)
     return {_build_name_variant(name.last_name, name.first_name, name.date_of_birth.isoformat()) for name in names}
@@ -156,6 +167,7 @@ def _has_similar_name(search: Search, name_variants: Collection[NameVariant]) ->
 async def posted_alerts(tx: Transaction, people: Collection[str], policy: Policy) -> tuple[PostedAlert, ...]:
     """Return the alerts that users posted about these patient IDs, newest first (rule 28)."""
     all_ids = await _find_equivalent_ids(tx, people)
+    followed = await _load_corrections(tx, all_ids)
     return tuple(
         PostedAlert(
             posted_at=parse_timestamp(row["posted_at"]).astimezone(policy.zone),
@@ -163,8 +175,9 @@ async def posted_alerts(tx: Transaction, people: Collection[str], policy: Policy
             concern=row["concern"],
             text=row["text"],
         )
-        for row in await alerts.load_by_patient_keys(tx, _extract_patient_keys(all_ids))
-        if _matches_any_id(row["patient_key"] + row["part"], all_ids)  # The column "part" is the ID's suffix.
+        for row in await alerts.load_by_patient_keys(tx, _list_stored_keys(all_ids, followed))
+        # The column "part" is the ID's suffix.
+        if _is_about_patient(row["patient_key"] + row["part"], row["posted_at"], all_ids, followed)
     )
 
 
@@ -181,6 +194,22 @@ async def _find_equivalent_ids(tx: Transaction, patient_ids: Collection[str]) ->
     # Its ``ids`` are all IDs that may ever have referred to these patients.
     ownership = await load_record_set(tx, patient_ids)
     return {*patient_ids, *merged_ids, *ownership.ids}
+
+
+async def _load_corrections(tx: Transaction, all_ids: Collection[str]) -> list[Correction]:
+    """Return the corrections that bring something along to these patients, and not to a namesake."""
+    followed = await corrections.load_followed(tx, _extract_patient_keys(all_ids))
+    return [one for one in followed if _matches_any_id(one.patient_key + one.part, all_ids)]
+
+
+def _list_stored_keys(all_ids: Iterable[str], followed: Iterable[Correction]) -> set[str]:
+    """Return the patients' own keys, and those from before the corrections."""
+    return _extract_patient_keys(all_ids) | {correction.former_key for correction in followed}
+
+
+def _is_about_patient(patient_id: str, stored_at: str, all_ids: Iterable[str], followed: Iterable[Correction]) -> bool:
+    """Return whether something that was stored under an ID at a time is about the patients, or follows a correction to them."""
+    return _matches_any_id(patient_id, all_ids) or any(one.covers(patient_id, stored_at) for one in followed)
 
 
 def _extract_patient_keys(patient_ids: Iterable[str]) -> set[str]:

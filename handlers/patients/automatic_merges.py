@@ -1,7 +1,7 @@
 """Merge patients whose records clearly belong to one person, if the site has turned that on (rule 117).
 
 The projection calls this when the search for duplicates has caught up, so all possible matches of a patient are known. Each
-pending match is checked once, and again when it changes. A match that is not merged stays pending for an administrator.
+pending match is checked once, and again when its records change. A match that is not merged stays pending for an administrator.
 ``merge_rule.py`` has the rule, and ``merge_rechecks.py`` undoes a merge that no longer satisfies it.
 """
 
@@ -22,7 +22,7 @@ from store.contract import Transaction
 from store.operations import audit
 from store.operations.audit import AuditEntry, AuditKeys
 from store.operations.recording import Recording
-from store.patients import patients, proposals
+from store.patients import alerts, patients, proposals
 from store.patients.patients import SYSTEM, Decision
 from store.patients.proposals import Proposal
 
@@ -73,6 +73,7 @@ async def apply_check(tx: Transaction, check: MergeCheck, *, audit_keys: AuditKe
     target_id = max(sorted(keys), key=lambda patient_id: len(keys[patient_id]))
     decision = Decision(by=SYSTEM, reason=_REASON, now=now, seq=-check.match.no)
     recording_tx = Recording(tx, audit_keys.first)
+    await _keep_known_alerts(tx, check.patient_ids)
     await merge_patients(recording_tx, check.patient_ids - {target_id}, target_id, decision)
     await proposals.mark_merge_checked(tx, check.match.no, check.rare_homes)
     entry = AuditEntry(
@@ -128,16 +129,27 @@ async def _load_cluster(tx: Transaction, patient_ids: Set[str]) -> set[str]:
 
 
 async def _is_left_to_administrators(tx: Transaction, patient_ids: Collection[str]) -> bool:
-    """Return whether one of these patients was ever separated or has an open mix-up, or two of them were ever declined."""
+    """Return whether an administrator has separated one of these patients or declined two of them, or must decide a mix-up."""
     unmerged_ids = {key for keys in (await patients.load_keys(tx, patient_ids)).values() for key in keys}
     keys = unmerged_ids | {unmerged_id[:KEY_DIGITS] for unmerged_id in unmerged_ids}
-    if any(decision.act in _SEPARATING_ACTS for decision in await patients.load_decisions(tx, keys)):
+    decisions = await patients.load_decisions(tx, keys)
+    if any(decision.act in _SEPARATING_ACTS and not decision.is_automatic for decision in decisions):
         return True
     for proposal in await proposals.load_by_keys(tx, keys):
-        if proposal.is_mix and proposal.state == "open":
+        if _is_reported_mix_up(proposal):
             return True
-        # A declined match that new evidence has reopened still has its decision.
-        was_declined = proposal.state != "merged" and proposal.decided_at is not None
-        if was_declined and {proposal.patient_id, proposal.other_id} <= keys:
+        if {proposal.patient_id, proposal.other_id} <= keys and await proposals.was_declined(tx, proposal):
             return True
     return False
+
+
+def _is_reported_mix_up(proposal: Proposal) -> bool:
+    """Return whether a pending mix-up rests on more than the records. Whether those still show namesakes is checked anyway."""
+    is_only_from_records = proposal.is_models_mix_up and not proposal.text and proposal.decided_by in (None, SYSTEM)
+    return proposal.is_mix and proposal.state == "open" and not is_only_from_records
+
+
+async def _keep_known_alerts(tx: Transaction, patient_ids: Collection[str]) -> None:
+    """If these patients were merged before, let the alerts that ended with that merge return without another email."""
+    if not (await patients.find_former_ids(tx, patient_ids)).isdisjoint(patient_ids):
+        await alerts.continue_alerts(tx, await alerts.find_continuations(tx, sorted(patient_ids), patient_ids))

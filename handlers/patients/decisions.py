@@ -30,7 +30,7 @@ from store.contract import Transaction
 from store.patients import alerts, identities, patients, proposals
 from store.patients.patients import Decision
 from store.patients.proposals import Proposal, State
-from store.reviews import treatments
+from store.reviews import corrections, treatments
 
 _STATE_TEXTS: Final = {
     "open": "is still pending",
@@ -106,6 +106,7 @@ async def split(context: HandlerContext[PatientSplit]) -> Done:
 async def _finish_split(context: HandlerContext[Any], affected_ids: Set[str]) -> Done:
     """Count the patients again, and return those who are separate now."""
     await proposals.record_unmerge(context.tx, sorted(affected_ids), _build_decision(context))
+    await corrections.drop_between(context.tx, affected_ids)
     await treatments.mark_for_recount(context.tx, affected_ids)
     current_ids = {await patients.find_patient_id(context.tx, patient_id) for patient_id in affected_ids}
     sorted_ids: list[JsonValue] = [*sorted(current_ids)]
@@ -134,6 +135,8 @@ async def merge_declined(context: HandlerContext[PatientMergeDeclined]) -> Done:
         await proposals.decide(context.tx, number, "declined", _build_decision(context))
     # For alerts, the records of namesakes now count together, and those of two patients no longer do.
     affected_keys = [key for person in persons for key in keys[person]]
+    if not proposal.is_mix:
+        await corrections.drop_between(context.tx, affected_keys)
     await treatments.mark_for_recount(context.tx, affected_keys)
     await proposals.request_check(context.tx, affected_keys)
     return DONE

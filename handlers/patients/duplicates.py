@@ -18,8 +18,9 @@ from typing import Final
 
 from handlers.patients import model
 from handlers.patients.blocking_keys import BlockingKeyScan, KeyAndZip, scan_for_blocking_keys
+from handlers.patients.corrections import FormerKey, find_former_keys, store_former_keys
 from handlers.patients.keys import Person, patient_key, short_zip
-from handlers.patients.match_evidence import find_outdated_matches, update_outdated_matches
+from handlers.patients.match_evidence import find_changed_matches, find_outdated_matches, update_outdated_matches
 from handlers.patients.model import ComparisonResult, ValueFrequencies, compare, compare_patients, may_reach
 from handlers.patients.name_variants import build_index_variant
 from handlers.patients.names import encode_name_sounds, encode_sound
@@ -74,6 +75,10 @@ class Comparison:
     """The scores of the pairs that the matching model proposed."""
     outdated: Sequence[Proposal] = ()
     """The matches that the records have ended, or have opened again."""
+    changed: Sequence[Proposal] = ()
+    """The pending matches whose records have changed, so that they may now satisfy the merge rule."""
+    former_keys: Sequence[FormerKey] = ()
+    """The keys from which pharmacies have moved prescriptions to another spelling."""
 
 
 async def compare_new(tx: Transaction) -> Comparison:
@@ -87,7 +92,9 @@ async def compare_new(tx: Transaction) -> Comparison:
     start = await spans.position(tx, "proposals")
     progress = await projection_progress.progress(tx)
     # A span is a range of records. It ends no later than ``passed_seq``, the last message that the projection has read.
-    span = await spans.next_span(tx, start, upto=progress.passed_seq, limit=_RECORDS_MAX)
+    # Patients seem to have no records until a rebuild has read them.
+    last_seq = progress.passed_seq if progress.rebuild_to is None else 0
+    span = await spans.next_span(tx, start, upto=last_seq, limit=_RECORDS_MAX)
     has_records = span.end != start
     shared_prescriptions = await _find_shared_prescriptions(tx, span) if has_records else {}
     scan = await scan_for_blocking_keys(tx, span) if has_records else BlockingKeyScan()
@@ -105,6 +112,8 @@ async def compare_new(tx: Transaction) -> Comparison:
         end=span.end,
         bits=scores,
         outdated=await find_outdated_matches(tx, span, scan.people) if has_records else (),
+        changed=await find_changed_matches(tx, span, scan.people) if has_records else (),
+        former_keys=await find_former_keys(tx, span, {key for key, _zip in scan.people}) if has_records else (),
     )
 
 
@@ -157,6 +166,8 @@ def plan_writes(result: Comparison, *, now: datetime) -> Iterator[Callable[[Tran
     """Yield the transactions that store a batch. Only the last one advances the search, and the others are idempotent."""
     for start in range(0, len(result.outdated), _PROPOSALS_MAX):
         yield partial(update_outdated_matches, matches=result.outdated[start : start + _PROPOSALS_MAX], now=now)
+    for start in range(0, len(result.former_keys), _PROPOSALS_MAX):
+        yield partial(store_former_keys, former_keys=result.former_keys[start : start + _PROPOSALS_MAX])
     merge_proposals = sorted(result.found.items())
     # A proposal to separate namesakes has no second ID.
     split_proposals = [((patient_id, ""), evidence) for patient_id, evidence in result.noticed.namesakes]
@@ -187,6 +198,7 @@ async def _store_progress(tx: Transaction, result: Comparison) -> None:
     # ``clues`` are the blocking keys that are not stored yet.
     await blocking_keys.add_blocking_keys(tx, result.noticed.clues)
     await proposals.request_recheck(tx, result.noticed.number_holders)
+    await proposals.mark_unchecked(tx, result.changed)
     await identities.mark_compared(tx, result.sounds)
     await spans.save_position(tx, "proposals", result.end or Position(result.upto + 1))
 

@@ -33,9 +33,7 @@ _REASON: Final = "The records that suggested this match were corrected or voided
 
 async def find_outdated_matches(tx: Transaction, span: Span, new_people: Collection[KeyAndZip]) -> list[Proposal]:
     """Return the matches that a range of records ends or opens again. ``new_people`` are the patients of its active records."""
-    replaced = [Person(*row) for row in await proposals.load_replaced_patients(tx, span)]
-    corrected_people = {(patient_key(person), short_zip(person.zip)) for person in replaced}
-    open_matches = await _load_matches(tx, corrected_people, "open")
+    open_matches = await _load_matches(tx, await _load_corrected_people(tx, span), "open")
     ended_matches = [match for match in await _load_matches(tx, new_people, "ended") if match.decided_by == SYSTEM]
     unsupported = [match for match in open_matches if not await is_supported(tx, match)]
     return unsupported + [match for match in ended_matches if await is_supported(tx, match)]
@@ -45,11 +43,22 @@ async def update_outdated_matches(tx: Transaction, matches: Iterable[Proposal], 
     """End the open matches, and open the ended ones. Their patients' alerts are then counted separately, or together."""
     for match in matches:
         if match.state == "open":
-            await proposals.decide(tx, match.no, "ended", Decision(by=SYSTEM, reason=_REASON, now=now, seq=0))
+            await proposals.end_match(tx, match.no, Decision(by=SYSTEM, reason=_REASON, now=now, seq=0))
         else:
             await proposals.reopen_ended(tx, match.no, now=now)
         current_ids = await patients.find_patient_ids(tx, [match.patient_id, match.other_id])
         await treatments.mark_for_recount(tx, set(current_ids.values()))
+        await proposals.request_check(tx, current_ids.values())  # This match may have kept another from being merged.
+
+
+async def find_changed_matches(tx: Transaction, span: Span, new_people: Collection[KeyAndZip]) -> Sequence[Proposal]:
+    """Return the pending matches whose patients have gained, changed or lost a record in a range of records."""
+    return await _load_matches(tx, {*new_people, *await _load_corrected_people(tx, span)}, "open")
+
+
+async def _load_corrected_people(tx: Transaction, span: Span) -> set[KeyAndZip]:
+    replaced = [Person(*row) for row in await proposals.load_replaced_patients(tx, span)]
+    return {(patient_key(person), short_zip(person.zip)) for person in replaced}
 
 
 async def _load_matches(tx: Transaction, people: Collection[KeyAndZip], state: proposals.State) -> Sequence[Proposal]:

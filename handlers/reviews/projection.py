@@ -32,7 +32,7 @@ from store.contract import Row, Transaction
 from store.fill_rows import FILL_COLUMNS
 from store.patients import alerts, patients, proposals
 from store.patients.alerts import AlertEvidence, Crossing
-from store.reviews import projection_progress, reviews, treatments
+from store.reviews import corrections, projection_progress, reviews, treatments
 from store.reviews.reviews import Review
 from store.reviews.treatments import PatientRecord, RecordKey, RecountMark, Treatment, compute_duty, to_month_number
 
@@ -154,6 +154,9 @@ async def count_new(
     if merged_or_split or has_alerts:
         recount_from = _first_days(record for record in records if has_alerts or record.patient_key in merged_or_split)
         recount_from |= dict.fromkeys(reviewed_keys & merged_or_split, _FROM_FIRST_RECORD)
+    # A review that is reported late may be of a spelling that a pharmacy has corrected since.
+    for correction in await corrections.load_by_former_keys(tx, reviewed_keys):
+        recount_from[correction.patient_key] = _FROM_FIRST_RECORD
 
     new_records = ((record.patient_key, record) for record in records if record.patient_key not in recount_from)
     # This keeps the records that create a duty to review, each as a patient, a record and its DEA schedule.

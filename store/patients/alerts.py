@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
+from itertools import product
 from types import MappingProxyType
 from typing import Literal, NamedTuple
 
@@ -63,6 +64,16 @@ class AlertEvidence(NamedTuple):
     fills: Literal["new", "earlier", "continued"] = "new"
     has_doubted_fill: bool = False
     risk: Risk | None = None
+
+
+class Continuation(NamedTuple):
+    """A clinical alert that looks new, but repeats one that its prescriber knew before it ended."""
+
+    crossing: Crossing
+    current: NotificationState
+    ended: Crossing
+    known: NotificationState
+    """The state in which the other alert ended."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -193,9 +204,43 @@ async def replace_crossings(
             )
 
     for crossing in sorted(old_notices.keys() - new_notices.keys()):
-        await tx.run("alerts.drop_clinical", **crossing._asdict())
+        await _end_alert(tx, crossing, old_notices[crossing])
     changed = sorted(new_notices.items() - old_notices.items())
     await tx.insert_all("alerts.put_clinical", [(*crossing, *notice) for crossing, notice in changed])
+
+
+async def _end_alert(tx: Transaction, crossing: Crossing, notice: NotificationState) -> None:
+    """Delete an alert. If its prescriber knew of it, keep its state, because a correction may bring it back."""
+    await tx.run("alerts.drop_clinical", **crossing._asdict())
+    if _is_known(notice):
+        await tx.run("alerts.drop_ended", **crossing._asdict())
+        await tx.run("alerts.add_ended", **crossing._asdict(), **notice._asdict())
+
+
+def _is_known(notice: NotificationState) -> bool:
+    return not notice.is_unsent or notice.viewed_on >= notice.noticed_on
+
+
+async def find_continuations(
+    tx: Transaction, former_ids: Iterable[str], patient_ids: Collection[str]
+) -> list[Continuation]:
+    """Return these patients' unannounced alerts that have the rule, day and prescriber of an ended alert of ``former_ids``."""
+    rows = [row for former_id in former_ids for row in await tx.rows("alerts.ended_of", patient_id=former_id)]
+    ended = _read_notices(rows)
+    current = await _load_notices(tx, patient_ids) if ended else {}
+    continuations = {}
+    for (crossing, notice), (ended_crossing, known) in product(current.items(), ended.items()):
+        if not _is_known(notice) and crossing == ended_crossing._replace(patient_id=crossing.patient_id):
+            continuations[crossing] = Continuation(crossing, notice, ended_crossing, known)
+    return list(continuations.values())
+
+
+async def continue_alerts(tx: Transaction, continuations: Iterable[Continuation]) -> None:
+    """Give alerts the state of those that they repeat. The caller has their patients recounted, which finds any news in them."""
+    for crossing, _current, ended, known in continuations:
+        await tx.run("alerts.drop_ended", **ended._asdict())
+        await tx.run("alerts.drop_clinical", **crossing._asdict())
+        await tx.insert_all("alerts.put_clinical", [(*crossing, *known)])
 
 
 async def copy_crossings(tx: Transaction, patient_id: str, other_id: str) -> None:
@@ -207,7 +252,10 @@ async def copy_crossings(tx: Transaction, patient_id: str, other_id: str) -> Non
 
 async def _load_notices(tx: Transaction, patient_ids: Collection[str]) -> dict[Crossing, NotificationState]:
     """Return all stored clinical alerts of these patients, each with the state of its notification."""
-    rows = await tx.rows("alerts.clinical_of", patients=json.dumps(sorted(patient_ids)))
+    return _read_notices(await tx.rows("alerts.clinical_of", patients=json.dumps(sorted(patient_ids))))
+
+
+def _read_notices(rows: Iterable[Row]) -> dict[Crossing, NotificationState]:
     # Each row has the fields of a ``Crossing``, and then those of a ``NotificationState``.
     key_length = len(Crossing._fields)
     return {Crossing._make(row[:key_length]): NotificationState._make(row[key_length:]) for row in rows}

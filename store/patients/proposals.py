@@ -203,9 +203,13 @@ async def mark_checked(tx: Transaction, no: int) -> None:
 
 async def request_check(tx: Transaction, patient_ids: Iterable[str]) -> None:
     """Have the pending matches of these patients checked again, because an obstacle to their merge may be gone."""
-    for proposal in await load_by_keys(tx, patient_ids):
-        if proposal.state == "open" and not proposal.is_mix:
-            await tx.run("proposals.set_checked", no=proposal.no, is_checked=0)
+    await mark_unchecked(tx, await load_matches(tx, set(patient_ids), "open"))
+
+
+async def mark_unchecked(tx: Transaction, matches: Iterable[Proposal]) -> None:
+    """Have these matches checked again for an automatic merge."""
+    for match in matches:
+        await tx.run("proposals.set_checked", no=match.no, is_checked=0)
 
 
 async def request_recheck(tx: Transaction, patient_ids: Collection[str]) -> None:
@@ -277,6 +281,19 @@ async def count_pending(tx: Transaction, from_at: datetime, to_at: datetime) -> 
 async def decide(tx: Transaction, no: int, state: State, decision: Decision) -> bool:
     """Store a decision about an open proposal. Return False if it is not open."""
     return await tx.run("proposals.decide", no=no, state=state, **_build_decision_columns(decision)) == 1
+
+
+async def end_match(tx: Transaction, no: int, decision: Decision) -> None:
+    """End a pending match that the records no longer suggest, without forgetting that an administrator once declined it."""
+    await tx.run("proposals.keep_refusal", no=no, system=SYSTEM)
+    await decide(tx, no, "ended", decision)
+
+
+async def was_declined(tx: Transaction, match: Proposal) -> bool:
+    """Return whether an administrator has declined a match or undone its merge, and has not merged its patients since."""
+    if match.state == "merged" or match.decided_by is None:
+        return False
+    return match.decided_by != SYSTEM or await tx.row("proposals.was_declined", no=match.no) is not None
 
 
 async def reopen_ended(tx: Transaction, no: int, *, now: datetime) -> None:

@@ -69,6 +69,20 @@ SELECT passed_seq FROM projections WHERE name = 'earlier_alerts'
 DELETE FROM clinical_alerts
 WHERE patient_id = :patient_id AND rule = :rule AND raised_on = :raised_on AND prescriber = :prescriber
 
+-- name: add_ended
+INSERT INTO ended_alerts (patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill,
+    continued_on, last_on, notified_mme_tenths, was_certain, is_unsent, viewed_on)
+VALUES (:patient_id, :rule, :raised_on, :prescriber, :noticed_on, :is_doubtful, :is_quiet, :has_doubted_fill,
+    :continued_on, :last_on, :notified_mme_tenths, :was_certain, :is_unsent, :viewed_on)
+
+-- name: ended_of
+SELECT patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill, continued_on, last_on,
+    notified_mme_tenths, was_certain, is_unsent, viewed_on
+FROM ended_alerts WHERE patient_id = :patient_id
+
+-- name: drop_ended
+DELETE FROM ended_alerts WHERE patient_id = :patient_id AND rule = :rule AND raised_on = :raised_on AND prescriber = :prescriber
+
 -- name: noticed
 -- Rule 29: How many clinical alerts were found for each prescriber on each day, page by page.
 SELECT prescriber, noticed_on, count(*) AS alerts, CAST(sum(is_doubtful) AS bigint) AS doubtful,

@@ -83,8 +83,14 @@ CROSS JOIN LATERAL (SELECT * FROM patient_proposals WHERE patient_id = one.id OR
 WHERE p.state = :state AND p.other_id <> ''
 
 -- name: reopen_ended
--- The last decision stays, so the match is never merged automatically. An administrator may have declined it before it ended.
-UPDATE patient_proposals SET state = 'open', found_at = :found_at WHERE no = :no AND state || '' = 'ended'
+UPDATE patient_proposals SET state = 'open', is_checked = 0, found_at = :found_at WHERE no = :no AND state || '' = 'ended'
+
+-- name: keep_refusal
+-- A pending match has an administrator's decision only if it was declined, and new evidence has reopened it.
+UPDATE patient_proposals SET was_declined = 1 WHERE no = :no AND decided_by <> :system
+
+-- name: was_declined
+SELECT no FROM patient_proposals WHERE no = :no AND was_declined = 1
 
 -- name: replaced_patients
 -- The patients of the versions that a span revised or voided. Duplicates are stored with the revision 0.

@@ -6,7 +6,8 @@ from itertools import count
 
 from handlers.program.policy import Policy
 from messages.history import HistoryCopyRequested, HistoryPatientAudited, Period
-from tests.helpers.databases import rows
+from store.statements import migrations, split_script
+from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE
 from workers.scheduler.projection import TreatmentsProjection
 
@@ -26,18 +27,26 @@ async def settle(office, *, is_on=True, **settings):
     return len(await rows(office.store, "SELECT patient_key FROM patient_aliases"))
 
 
+async def repeat_migration(office, number, *, skipped_statements):
+    """Run a migration again, without its first statements, which change the schema."""
+    engine = "postgres" if "Postgres" in type(office.store).__name__ else "sqlite"
+    script = next(script for name, script in migrations(engine) if name.startswith(number))
+    for statement in [*split_script(script)][skipped_statements:]:
+        await change(office.store, statement)
+
+
 def _describe(last_name):
     return {"first_name": "Nora", "last_name": last_name, "date_of_birth": date.fromisoformat(BORN_ON)}
 
 
-async def request_copy(office, last_name):
+async def request_copy(office, last_name, **details):
     """Return the own copy of a patient named Nora, as the administrator JO gets it."""
     return await office.open(
         HistoryCopyRequested,
         requester="JO",
         request_id=f"P-COPY-{next(_NUMBERS)}",
         identity_document={"kind": "passport", "sha256": "0" * 64},
-        patient=_describe(last_name),
+        patient=_describe(last_name) | details,
     )
 
 

@@ -11,7 +11,7 @@ UNCHECKED = {
     "password_resets paused processes publishers roster_reminders sealings second_factors sessions sign_ins sweeps_begun",
     "rows are replaced when they are computed or set again": "clinical_alerts dispenser_numbers dispenser_submitters "
     "further_contacts missed_reviews patient_aliases patient_records projection_late reporting_gaps stale_patients "
-    "treatments unread_persons",
+    "treatments unread_persons ended_alerts patient_corrections",
     "rows are replaced when a file is loaded": "covered_drugs drugs other_products unmonitored_products",
     "only a migration adds rows": "attempt_log_start audit_heads earlier_messages journal_comparison journal_coverage "
     "journal_head oldest_release projections",

@@ -4,11 +4,13 @@ from datetime import date, timedelta
 
 import pytest
 
-from messages.patient import PatientMerged, PatientMergeDeclined
+from messages.patient import PatientMerged, PatientMergeDeclined, PatientMergeUndone
+from store.operations import audit
+from store.operations.audit import AuditEntry
 from store.patients import proposals
 from store.reviews import projection_progress
 from tests.helpers.databases import change, rows
-from tests.helpers.merges import BORN_ON, DECISION, ELSEWHERE, LICENSE, settle
+from tests.helpers.merges import BORN_ON, DECISION, ELSEWHERE, LICENSE, repeat_migration, settle
 from tests.helpers.records import NOW, bring, record
 
 OWN_LICENSE = LICENSE | {"id": "907722651"}
@@ -57,7 +59,7 @@ async def test_strangers_are_separated_when_the_evidence_is_gone(office, number,
     assert [fill.prescription_number for fill in answer.report.fills] == ["1"]
 
 
-async def test_a_pair_that_still_looks_alike_waits_and_is_never_merged_again(office):
+async def test_a_pair_that_still_looks_alike_waits_until_the_records_support_a_merge_again(office):
     await merge_by_mistake(office)
     await report(office, "3", "void", **STRANGER, **LICENSE)
     assert await settle(office) == 0
@@ -65,9 +67,78 @@ async def test_a_pair_that_still_looks_alike_waits_and_is_never_merged_again(off
     assert "same identity number" not in match.evidence
     assert any(fact.startswith("automatic merge undone") for fact in match.evidence)
     await report(office, "4", **STRANGER, **LICENSE)
-    await office.store.write(projection_progress.start_rebuild)
+    assert await settle(office) == 1
+    assert [merged.no for merged in await load_matches(office, "merged")] == [match.no]
+
+
+async def merge_spellings(office, **settings):
+    """Let two spellings with 60 MME/day each be merged."""
+    await report(office, "1", quantity="120", middle_name="ANN", **LICENSE)
+    await report(office, "2", quantity="120", last_name="FENELLY", middle_name="ANN", **LICENSE)
+    assert await settle(office, **settings) == 1
+
+
+async def resend(office, status, quantity="120"):
+    await report(office, "2", status, quantity, last_name="FENELLY", middle_name="ANN", **LICENSE)
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    [{"id": "048371927"}, {"id": "907722651"}, {"middle_name": "ANNE"}, {"last_name": "FENNELLY JR"}],
+    ids=["digit", "other number", "middle name", "suffix"],
+)
+@pytest.mark.parametrize("remedy", ["revise", "void"])
+async def test_a_right_merge_returns_when_the_wrong_record_is_corrected(office, wrong, remedy):
+    await merge_spellings(office)
+    await report(office, "3", **LICENSE | wrong)
     assert await settle(office) == 0
-    assert [pending.no for pending in await load_matches(office, "open")] == [match.no]
+    await report(office, "3", remedy, **LICENSE)
+    assert await settle(office) == 1
+
+
+@pytest.mark.parametrize(("quantity", "is_news"), [("120", False), ("110", False), ("300", True)])
+async def test_merging_again_repeats_no_alert_unless_the_dose_has_risen(office, quantity, is_news):
+    await merge_spellings(office, alert_daily_mme=90)
+    await change(office.store, "UPDATE clinical_alerts SET is_unsent = 0")
+    await resend(office, "void")
+    assert await settle(office, alert_daily_mme=90) == 0
+    office.now += timedelta(days=1)
+    await resend(office, "new", quantity)
+    assert await settle(office, alert_daily_mme=90) == 1
+    assert await rows(office.store, "SELECT is_unsent FROM clinical_alerts") == [(is_news,)]
+
+
+async def test_an_administrators_undo_of_a_repeated_merge_stands(office):
+    await merge_spellings(office)
+    for status, merged_keys in (("void", 0), ("new", 1)):
+        await resend(office, status)
+        assert await settle(office) == merged_keys
+    (match,) = await load_matches(office, "merged")
+    await office.send(PatientMergeUndone(proposal=match.no, **DECISION))
+    for status in ("void", "new"):
+        await resend(office, status)
+        assert await settle(office) == 0
+
+
+@pytest.mark.parametrize("is_from_0_8_0", [False, True])
+@pytest.mark.parametrize("is_declined", [False, True])
+async def test_a_refusal_outlasts_the_end_of_its_match(office, is_declined, is_from_0_8_0):
+    await report(office, "1", **LICENSE)
+    await report(office, "2", quantity="120", last_name="FENELLY")
+    await settle(office, is_on=False)
+    (match,) = await load_matches(office, "open")
+    if is_declined:
+        await office.send(PatientMergeDeclined(proposal=match.no, **DECISION))
+        entry = AuditEntry(actor="portal", act=PatientMergeDeclined.kind, outcome="done", record=str(match.no))
+        await office.store.write(lambda tx: audit.append(tx, [entry], now=NOW, keys=office.programme.audit_keys))
+    for status, state in (("revise", "open"), ("void", "ended"), ("new", "open")):  # The ID number is new evidence.
+        await resend(office, status)
+        await settle(office, is_on=False)
+        assert len(await load_matches(office, state)) == 1
+    if is_from_0_8_0:
+        await change(office.store, "UPDATE patient_proposals SET was_declined = 0, is_checked = 1")
+        await repeat_migration(office, "0451", skipped_statements=1)
+    assert await settle(office) == (not is_declined)
 
 
 async def test_a_corrected_spelling_leaves_no_task_and_the_other_spellings_stay(office):

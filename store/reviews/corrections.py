@@ -1,0 +1,82 @@
+"""Store which prescriptions a pharmacy has moved to another spelling of the same person (rules 104, 105).
+
+The projection computes these rows from the versions of the records. ``handlers/patients/corrections.py`` has the rule.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from store.contract import Row, Transaction
+from store.reviews.spans import Span
+
+Prescription = tuple[str, str]
+"""A dispenser and a prescription number."""
+
+
+class Correction(NamedTuple):
+    """A prescription that was reported under ``former_key``, and is now under ``patient_key``."""
+
+    former_key: str
+    dispenser: str
+    prescription_number: str
+    patient_key: str
+    part: str
+    """The suffix of an ID that tells the patient from any namesake under ``patient_key``."""
+    former_parts: str
+    """The suffixes that the patient's ID may have had under the former key, separated by spaces."""
+    followed_until: str = ""
+    """Whatever was stored under the former key up to this time counts for the patient. If it is empty, nothing does."""
+
+    @property
+    def prescription(self) -> Prescription:
+        """Return the prescription that was moved."""
+        return self.dispenser, self.prescription_number
+
+    def covers(self, patient_id: str, stored_at: str) -> bool:
+        """Return whether something that was stored under an ID at a time follows this correction."""
+        former_ids = [self.former_key + part for part in ("", *self.former_parts.split())]
+        return patient_id in former_ids and stored_at <= self.followed_until
+
+
+async def find_changed_prescriptions(tx: Transaction, span: Span) -> set[Prescription]:
+    """Return the prescriptions in a range of the record stream that have ever had a record revised or voided."""
+    return {(dispenser, number) for dispenser, number in await tx.rows("corrections.prescriptions", **span.parameters)}
+
+
+async def load_versions(tx: Transaction, prescriptions: Collection[Prescription]) -> Sequence[Row]:
+    """Return the current and earlier records of these prescriptions. Only an earlier one has a time in "superseded_at"."""
+    if not prescriptions:
+        return ()
+    return await tx.rows("corrections.versions", prescriptions=json.dumps(sorted(prescriptions)))
+
+
+async def load_by_former_keys(tx: Transaction, keys: Collection[str]) -> list[Correction]:
+    """Return the corrections that moved a prescription away from these keys."""
+    rows = await tx.rows("corrections.from_keys", keys=json.dumps(sorted(keys))) if keys else ()
+    return [Correction._make(row) for row in rows]
+
+
+async def load_followed(tx: Transaction, keys: Iterable[str]) -> list[Correction]:
+    """Return the corrections that bring something along to these keys."""
+    return [Correction._make(row) for key in keys for row in await tx.rows("corrections.followed_to", patient_key=key)]
+
+
+async def replace(tx: Transaction, former_key: str, corrections: Iterable[Correction]) -> None:
+    """Replace all corrections of a former key."""
+    await tx.run("corrections.drop", former_key=former_key)
+    await tx.insert_all("corrections.add", sorted(correction[:] for correction in corrections))
+
+
+async def drop_between(tx: Transaction, keys: Collection[str]) -> None:
+    """Forget the corrections from one of these keys to another, because they belong to different people."""
+    for correction in await load_by_former_keys(tx, keys):
+        if correction.patient_key in keys:
+            await tx.run("corrections.drop", former_key=correction.former_key)
+
+
+async def load_review_rows(tx: Transaction, days: Mapping[str, str]) -> Sequence[Row]:
+    """Return the reviews of former keys under their corrected keys. ``days`` has the first day to include for each of those."""
+    return await tx.rows("corrections.reviews", days=json.dumps(days))

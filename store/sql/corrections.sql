@@ -1,0 +1,67 @@
+-- name: prescriptions
+-- The prescriptions of which a span revised or voided a record, or added a record after an earlier correction.
+-- Duplicates are stored with the revision 0. Unlike EXISTS, LIMIT forces one index search for each record.
+SELECT dispenser, prescription_number FROM dispensation_versions
+WHERE (superseded_by_seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
+    AND (superseded_by_seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number) AND revision > 0
+UNION
+SELECT dispenser, prescription_number FROM dispensations AS d
+WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
+    AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
+    AND (SELECT 1 FROM dispensation_versions AS v
+        WHERE v.dispenser = d.dispenser AND v.prescription_number = d.prescription_number AND v.revision > 0 LIMIT 1) = 1
+
+-- name: versions sqlite
+-- Every version of these prescriptions' records that was ever active. superseded_at is empty if it still is.
+SELECT {v.fill}, v.original, v.superseded_at FROM json_each(:prescriptions) AS k CROSS JOIN dispensation_versions AS v
+WHERE v.dispenser = k.value ->> 0 AND v.prescription_number = k.value ->> 1 AND v.state = 'active' AND v.revision > 0
+UNION ALL
+SELECT {d.fill}, d.original, '' FROM json_each(:prescriptions) AS k CROSS JOIN dispensations AS d
+WHERE d.dispenser = k.value ->> 0 AND d.prescription_number = k.value ->> 1 AND d.state = 'active'
+
+-- name: versions postgres
+SELECT {v.fill}, v.original, v.superseded_at FROM jsonb_array_elements(CAST(:prescriptions AS jsonb)) AS k(value)
+CROSS JOIN LATERAL (SELECT * FROM dispensation_versions
+    WHERE dispenser = k.value ->> 0 AND prescription_number = k.value ->> 1 OFFSET 0) AS v
+WHERE v.state = 'active' AND v.revision > 0
+UNION ALL
+SELECT {d.fill}, d.original, '' FROM jsonb_array_elements(CAST(:prescriptions AS jsonb)) AS k(value)
+CROSS JOIN LATERAL (SELECT * FROM dispensations
+    WHERE dispenser = k.value ->> 0 AND prescription_number = k.value ->> 1 OFFSET 0) AS d
+WHERE d.state = 'active'
+
+-- name: from_keys sqlite
+SELECT former_key, dispenser, prescription_number, patient_key, part, former_parts, followed_until FROM patient_corrections
+WHERE former_key IN (SELECT value FROM json_each(:keys))
+
+-- name: from_keys postgres
+SELECT former_key, dispenser, prescription_number, patient_key, part, former_parts, followed_until FROM patient_corrections
+WHERE former_key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:keys AS jsonb))))
+
+-- name: followed_to
+SELECT former_key, dispenser, prescription_number, patient_key, part, former_parts, followed_until FROM patient_corrections
+WHERE patient_key = :patient_key AND followed_until <> ''
+
+-- name: add
+INSERT INTO patient_corrections (former_key, dispenser, prescription_number, patient_key, part, former_parts, followed_until)
+VALUES (:former_key, :dispenser, :prescription_number, :patient_key, :part, :former_parts, :followed_until)
+
+-- name: drop
+DELETE FROM patient_corrections WHERE former_key = :former_key
+
+-- name: reviews sqlite
+-- The reviews that follow corrections to these keys, with the columns of reviews.since.
+SELECT DISTINCT c.patient_key, c.part, r.reviewed_on, r.prescriber_dea, r.prescriber_npi,
+    r.prescriber_others || coalesce((SELECT ' ' || number_key FROM held_credentials WHERE account_id = r.prescriber_id AND credential = 'dea'), '') AS prescriber_others
+FROM json_each(:days) AS k CROSS JOIN patient_corrections AS c CROSS JOIN reviews AS r
+WHERE c.patient_key = k.key AND (r.patient_key = c.former_key OR (r.also_key = c.former_key AND r.also_key <> ''))
+    AND r.reviewed_on >= k.value AND r.reviewed_at <= c.followed_until
+
+-- name: reviews postgres
+SELECT DISTINCT c.patient_key, c.part, r.reviewed_on, r.prescriber_dea, r.prescriber_npi,
+    r.prescriber_others || coalesce((SELECT ' ' || number_key FROM held_credentials WHERE account_id = r.prescriber_id AND credential = 'dea'), '') AS prescriber_others
+FROM jsonb_each_text(CAST(:days AS jsonb)) AS k
+CROSS JOIN LATERAL (SELECT * FROM patient_corrections WHERE patient_key = k.key OFFSET 0) AS c
+CROSS JOIN LATERAL (SELECT * FROM reviews
+    WHERE patient_key = c.former_key OR (also_key = c.former_key AND also_key <> '') OFFSET 0) AS r
+WHERE r.reviewed_on >= k.value AND r.reviewed_at <= c.followed_until
