@@ -5,8 +5,9 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, NamedTuple
+from unittest.mock import ANY
 
 
 class Difference(NamedTuple):
@@ -21,7 +22,10 @@ class Difference(NamedTuple):
 
 
 class RightDifference(NamedTuple):
-    """``path`` is a regular expression for the whole path of a difference."""
+    """``path`` is a regular expression for the whole path of a difference.
+
+    If it has a group named ``subject``, the difference is right only for the subjects that the story has excused.
+    """
 
     name: str
     path: str
@@ -44,8 +48,8 @@ RIGHT_DIFFERENCES = (
     ),
     RightDifference(
         "late mark",
-        r"(report|prescriptions) of .*\.fills\[\w+\]\.marks\[late\]",
-        "A fill whose correct record arrived after the deadline was reported late (rule 40).",
+        r"(report|prescriptions) of .*\.fills\[(?P<subject>\w+)\]\.marks\[late\]",
+        "A record that arrived under its key after the deadline, for the first time or after a void, was late (rule 40).",
         values=(None, "late"),
     ),
     RightDifference(
@@ -65,25 +69,42 @@ RIGHT_DIFFERENCES = (
         "The list is in the order in which the errors were opened.",
     ),
     RightDifference(
-        "viewed alert",
-        r"alerts of .*\.is_viewed",
-        "An alert is viewed if the report was opened after the notification (rule 29). A mistake that hides or adds a risk "
-        "moves the notification to the other side of a prescriber's search.",
+        "alert that was raised late",
+        r"alerts of [^:]*: \[(?P<subject>.+) \S+\]\.is_viewed",
+        "An alert is viewed if the report was opened after the notification (rule 29). If a mistake hid the risk, the "
+        "prescriber may have searched before the alert existed.",
+        values=(True, False),
+    ),
+    RightDifference(
+        "access under a merge",
+        r"accesses in the report of \S+ (?P<subject>\S+) \S+: \[[^]]*\]",
+        "While two strangers were merged, a report on one of them also showed the other's fills (rule 119).",
+        values=(None, ANY),
+    ),
+    RightDifference(
+        "search without a report",
+        r"accesses in the [^:]*: \[(?P<subject>[^]]*)\]",
+        "A mistake hid the patient's only fills from this search, so nobody saw them.",
+        values=(ANY, None),
     ),
 )
 """The only differences that may remain after a remedy. Add one only if showing the same on both sites would be untrue.
 
 Three records of the past are right to differ too, and no view reads them: the audit trail (rule 60), the list of a pharmacy's
-submissions (rule 50), and the emails that were sent before the last morning, which nobody can take back.
+submissions (rule 50), and the emails that were sent before the last morning, which nobody can take back. But an alert that
+one site has announced must have been announced on the other too.
 """
 
 _ROW_NAMES = ("prescription_number", "problem", "key", "account_id", "dispenser", "number", "code", "to", "name")
 """The first of these fields that a row has names the row in a path."""
 
 
-def find_reason(difference: Difference) -> RightDifference | None:
+def find_reason(difference: Difference, excused: Mapping[str, Collection[str]]) -> RightDifference | None:
     for right in RIGHT_DIFFERENCES:
-        if re.fullmatch(right.path, difference.path) and right.values in (None, (difference.clean, difference.faulty)):
+        match = re.fullmatch(right.path, difference.path)
+        if match is None or right.values not in (None, (difference.clean, difference.faulty)):
+            continue
+        if "subject" not in match.groupdict() or match["subject"] in excused.get(right.name, ()):
             return right
     return None
 

@@ -14,8 +14,8 @@ from tests.correction.differences import compare, find_reason
 from tests.correction.mistakes import Mistake
 from tests.correction.site import Site, open_site
 from tests.correction.story import LAST_DAY, Action, Step, Story, Where
-from tests.correction.views import list_views
-from tests.simulation.story.script import moment
+from tests.correction.views import list_views, read_arrivals
+from tests.simulation.story.script import ZONE, moment
 
 _REQUIRED_CONTENT = {
     "a daily dose": r"report of .*'mme_per_day'",
@@ -27,6 +27,8 @@ _REQUIRED_CONTENT = {
     "a due review": r"reviews_due of .*'due_on'",
     "a missed review": r"prescriptions of .*'no_matching_search'",
     "a clinical alert": r"alerts of .*'raised_on'",
+    "an announced alert": r"announced alerts .*daily_mme",
+    "an access in a patient's copy": r"accesses in .*'role'",
     "an active account": r"accounts.*'state': 'active'",
     "a pharmacy's missing day": r"missing_days of .*'missing_from'",
     "a pharmacy's open error": r"open_errors of .*'prescription_number'",
@@ -52,6 +54,8 @@ async def play(seed: int, mistakes: Mapping[str, Mistake], clean_url: str, fault
     clean = await _play_site(story, "clean", clean_url, folder)
     faulty = await _play_site(story, "faulty", faulty_url, folder)
 
+    _excuse_delays(story, clean, faulty)
+
     result = Result()
     for symptom in story.symptoms:
         differences = compare("", clean[symptom], faulty[symptom])
@@ -67,11 +71,21 @@ async def play(seed: int, mistakes: Mapping[str, Mistake], clean_url: str, fault
             result.problems.append(f"The story did not produce {content}.")
     for view in views:
         for difference in compare(f"{view}: ", clean[view], faulty[view]):
-            if right := find_reason(difference):
+            if right := find_reason(difference, story.excused):
                 result.right_differences[right.name] += 1
             else:
                 result.problems.append(str(difference))
     return result
+
+
+def _excuse_delays(story: Story, clean: Mapping[Any, Any], faulty: Mapping[Any, Any]) -> None:
+    """Name the records that a mistake delayed, and the searches that found nothing because of one."""
+    for number, arrived_on in faulty["arrivals"].items():
+        if arrived_on > clean["arrivals"].get(number, arrived_on):
+            story.excused["late mark"].add(number)
+    for searched_at, has_report in faulty["review outcomes"].items():
+        if not has_report:
+            story.excused["search without a report"].add(searched_at.astimezone(ZONE).isoformat())
 
 
 async def _play_site(story: Story, where: Where, store_url: str, folder: Path) -> dict[Any, Any]:
@@ -90,4 +104,6 @@ async def _play_site(story: Story, where: Where, store_url: str, folder: Path) -
         for step in sorted(steps, key=lambda step: step.at):
             site.clock.now = step.at
             await step.action(site)
+        seen["arrivals"] = await read_arrivals(site)
+        seen["review outcomes"] = site.review_outcomes
     return seen

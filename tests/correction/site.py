@@ -65,7 +65,7 @@ def _settings() -> Settings:
         publishers={PORTAL: ("*", "import.*"), GATEWAY: ("dispensation.*",), VENDOR: ("dispensation.*",)},
         speaks_for={PORTAL: GROUPS},
         administrators=(CHIEF, DEPUTY),
-        programme={**POLICY, "alert_prescribers": 3, "alert_dispensers": 2},
+        programme={**POLICY, "alert_prescribers": 3, "alert_dispensers": 2, "merge_same_patients": True},
     )
 
 
@@ -102,6 +102,8 @@ class Site:
         vault = Vault(_settings().private_keys(), hasher=QUICK_HASHER)
         self.programme = programme = replace(factory.build_programme(_settings()), vault=vault)
         self.emails: list[tuple[datetime, Mail]] = []
+        self.review_outcomes: dict[datetime, bool] = {}
+        """The time of each search that the story makes for a prescriber, and whether it returned a report."""
         self._replies: list[str] = []
         self._request_numbers = count(1)
         self._processor = Processor(store, programme, clock, threads, Limits(), send_privately=self._keep_reply)
@@ -167,13 +169,6 @@ class Site:
         """Bring the projection up to date, including its search for possible patient matches."""
         while await self._projection.run_once() or not await self._projection.is_done():
             pass
-
-    async def merge_automatically(self) -> None:
-        """Project once with automatic merges. They are otherwise off, so that other mistakes stay visible."""
-        policy = self.programme.policy.model_copy(update={"merge_same_patients": True})
-        self._projection.programme = replace(self.programme, policy=policy)
-        await self.project()
-        self._projection.programme = self.programme
 
     async def run_jobs(self) -> None:
         """Run the scheduled jobs that are due, and send everything that waits in the outbox."""

@@ -6,9 +6,11 @@ A *record* is a dictionary of ASAP fields, including those of its pharmacy and o
 from __future__ import annotations
 
 import random
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
+from functools import partial
 from itertools import count, groupby
 from typing import Any, Literal, NamedTuple
 
@@ -23,7 +25,17 @@ from tests.helpers.asap_writer import Dispensing, write_transaction
 from tests.helpers.vendor import spreadsheet
 from tests.simulation.sent import Line
 from tests.simulation.stage import load_drugs
-from tests.simulation.story.cast import LICENSED, PHARMACIST, PHYSICIAN, Cast, Dispenser, Patient, Person, with_npi
+from tests.simulation.story.cast import (
+    ADMIN,
+    LICENSED,
+    PHARMACIST,
+    PHYSICIAN,
+    Cast,
+    Dispenser,
+    Patient,
+    Person,
+    with_npi,
+)
 from tests.simulation.story.filing import BAD_NDC, asap_values
 from tests.simulation.story.joining import form
 from tests.simulation.story.script import ZONE, moment, on
@@ -118,6 +130,8 @@ class Story:
     delegate: Person = field(init=False)
     pharmacist: Person = field(init=False)
     """Reads the patient reports that are compared. A prescriber's search would be a review, and so change the site."""
+    administrator: Person = field(init=False)
+    """Requests the patients' own copies."""
     pharmacies: list[Dispenser] = field(init=False)
     negligent_pharmacy: Dispenser = field(init=False)
     """On both sites, it skips a day and never corrects a rejected record."""
@@ -136,6 +150,8 @@ class Story:
     steps: list[Step] = field(default_factory=list)
     mistakes: list[str] = field(default_factory=list)
     symptoms: list[Symptom] = field(default_factory=list)
+    excused: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """The subjects to which a right difference applies, by the name of that difference."""
     _numbers: Any = field(default_factory=lambda: count(1))
 
     def __post_init__(self) -> None:
@@ -144,6 +160,7 @@ class Story:
         self.prescribers = [self.cast.person(PHYSICIAN) for _ in range(4)]
         self.delegate = self.cast.person(LICENSED, self.prescribers[0])
         self.pharmacist = self.cast.person(PHARMACIST)
+        self.administrator = self.cast.person(ADMIN)
         self.free_accounts = self.chance.sample([*self.prescribers, self.delegate], 5)
         self.pharmacies = self.cast.dispensers[:5]
         self.free_pharmacies, self.negligent_pharmacy = self.pharmacies[2:4], self.pharmacies[4]
@@ -191,6 +208,33 @@ class Story:
         }  # fmt: skip
         return Fill(patient, prescriber, pharmacy, day, record)
 
+    def make_record(
+        self, patient: Patient, home: Record, prescriber: Person, pharmacy: Dispenser, day: int, **drug: Any
+    ) -> Record:
+        """Return a record of a patient who is not in the cast. ``home`` has the ID number, middle name, address and phone."""
+        person = {
+            "PAT07": patient.last_name, "PAT08": patient.first_name, "PAT18": f"{patient.born_on:%Y%m%d}", "PAT19": patient.gender
+        }  # fmt: skip
+        return self.make_fill(self.patients[0], prescriber, pharmacy, day, **drug).record | person | home
+
+    def review(self, prescriber: Person, patient: Patient, day: int, faulty_spelling: Patient | None = None) -> None:
+        """Let a prescriber or a delegate search for a patient. Each search has its own second, by which a log names it."""
+        is_delegated = prescriber in self.delegate.supervisors and self.chance.random() < 0.5
+        user = self.delegate if is_delegated else prescriber
+        fields = {"on_behalf_of": prescriber.registration_id} if is_delegated else {}
+
+        async def review(site: Site, spelling: Patient) -> None:
+            answer = await search(site, user, spelling, **fields)
+            if "rejected" in answer:
+                raise StepFailed(f"A search of {user.registration_id} on day {day} was rejected: {answer}")
+            site.review_outcomes[site.clock.now] = bool(answer.get("report"))
+
+        delay = timedelta(seconds=len(self.searches))
+        for where, spelling in (("clean", patient), ("faulty", faulty_spelling or patient)):
+            step = self.do(day, "10:00", partial(review, spelling=spelling), where)
+            step.at += delay
+            self.searches += [(user, step), (prescriber, step)]
+
     # The clean story.
 
     def _open_the_site(self) -> None:
@@ -200,7 +244,7 @@ class Story:
                 **form(person).model_dump(exclude_none=True), account_id=person.registration_id, email=person.email,
                 role=person.role, state="active", approved_on=on(-400),
             )
-            for person in (*self.prescribers, self.delegate, self.pharmacist)
+            for person in (*self.prescribers, self.delegate, self.pharmacist, self.administrator)
         ]  # fmt: skip
         self.do(-1, "07:00", i.ImportAccounts(rows=tuple(accounts)))
         link = i.ImportedLink(
@@ -241,6 +285,7 @@ class Story:
     ) -> list[Fill]:
         """Add a patient's fills and reviews. Return the fills of the story's first days."""
         self.patients.append(patient)
+        self.excused["alert that was raised late"].add(patient.last_name)  # Any of these fills may get a wrong value.
         is_imported = len(self.patients) % 2 == 0
         prescribers, first_pharmacy = self.chance.sample(self.prescribers, len(courses)), self.chance.randrange(2)
         current_fills = []
@@ -250,7 +295,7 @@ class Story:
             day = self.chance.choice(MISTAKE_DAYS)
             current_fills.append(self.make_fill(patient, prescriber, pharmacy, day, **drug))
             if is_reviewed:
-                self._review(prescriber, patient, self.chance.choice((day - 1, day - 1, day, 7)))
+                self.review(prescriber, patient, self.chance.choice((day - 1, day - 1, day, 7)))
             for _ in range(course.earlier_fills):
                 day -= self.chance.randint(27, 32)
                 (self.extract if is_imported else self.fills).append(
@@ -258,19 +303,6 @@ class Story:
                 )
         self.fills += current_fills
         return current_fills
-
-    def _review(self, prescriber: Person, patient: Patient, day: int) -> None:
-        is_delegated = prescriber in self.delegate.supervisors and self.chance.random() < 0.5
-        user = self.delegate if is_delegated else prescriber
-        fields = {"on_behalf_of": prescriber.registration_id} if is_delegated else {}
-
-        async def review(site: Site) -> None:
-            answer = await search(site, user, patient, **fields)
-            if "rejected" in answer:
-                raise StepFailed(f"A search of {user.registration_id} on day {day} was rejected: {answer}")
-
-        step = self.do(day, "10:00", review)
-        self.searches += [(user, step), (prescriber, step)]
 
     def _report_fills(self) -> None:
         self.import_step = self.do(-1, "08:00", import_fills([as_row(fill) for fill in self.extract]))

@@ -9,7 +9,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from tests.correction.mistakes import accounts, files, imports, licenses, mail, merges, records, registry, sales
+from tests.correction.mistakes import (
+    accounts,
+    alerts,
+    files,
+    imports,
+    licenses,
+    mail,
+    merges,
+    records,
+    registry,
+    sales,
+    spellings,
+)
 from tests.correction.story import Story
 
 Mistake = Callable[[Story], None]
@@ -17,7 +29,11 @@ Mistake = Callable[[Story], None]
 FAMILIES: tuple[tuple[Mapping[str, Mistake], int], ...] = (
     (records.MISTAKES, 10),
     (files.MISTAKES, 2),
-    (merges.MISTAKES, 1),  # These add searches, so they come before the mistakes that keep a user from searching.
+    (alerts.MISTAKES, 1),
+    # The next three add searches, so they come before the mistakes that keep a user from searching.
+    (merges.MISTAKES, 1),
+    (spellings.TYPOS, 1),
+    (spellings.PARTED_MERGES, 1),
     (accounts.MISTAKES, 1),
     (registry.MISTAKES, 1),
     (imports.MISTAKES, 1),

@@ -9,9 +9,10 @@ from functools import partial
 from handlers.patients.keys import Person, patient_key
 from messages.patient import PatientMerged, PatientSplit
 from tests.correction.site import Site
-from tests.correction.story import TRAMADOL, Fill, Record, Story, search
+from tests.correction.story import TRAMADOL, Record, Story
 from tests.correction.views import report_of
 from tests.simulation.story.cast import Patient
+from tests.simulation.story.cast import Person as Prescriber
 from tests.simulation.story.script import CHIEF
 
 _PATIENT = Patient("VANDERHOLT", "IMOGEN", date(1958, 4, 12), "F")
@@ -23,31 +24,27 @@ _HOMES = {
 _DECISION = {"administrator": CHIEF, "reason": "The pharmacy was asked."}
 
 
-def _make_fill(story: Story, patient: Patient, day: int) -> Fill:
-    prescriber = story.prescribers[patient == _STRANGER]
-    fill = story.make_fill(
-        story.patients[0], prescriber, story.pharmacies[0], day, ndc=TRAMADOL, days=10, quantity="20"
+def _make_record(story: Story, patient: Patient, day: int) -> Record:
+    drug = {"ndc": TRAMADOL, "days": 10, "quantity": "20"}
+    return story.make_record(
+        patient, _HOMES[patient], _get_prescriber(story, patient), story.pharmacies[0], day, **drug
     )
-    person = {
-        "PAT07": patient.last_name,
-        "PAT08": patient.first_name,
-        "PAT18": f"{patient.born_on:%Y%m%d}",
-        "PAT19": "F",
-    }
-    return fill._replace(patient=patient, record=fill.record | person | _HOMES[patient])
+
+
+def _get_prescriber(story: Story, patient: Patient) -> Prescriber:
+    return story.prescribers[patient == _STRANGER]
 
 
 def _treat_strangers(story: Story, wrong_fields: dict[Patient, Record]) -> tuple[int, list[Record]]:
     """Let each patient's prescriber search and prescribe while they are merged. Return the remedy day and the revisions."""
     remedy_day = story.choose_remedy_day(2)
-    right = {patient: _make_fill(story, patient, -9).record for patient in _HOMES}
+    right = {patient: _make_record(story, patient, -9) for patient in _HOMES}
     story.new_file(-1, "09:10", list(right.values()), "clean")
     story.new_file(-1, "09:10", [right[patient] | wrong_fields.get(patient, {}) for patient in right], "faulty")
     for patient in _HOMES:
-        fill = _make_fill(story, patient, 2)
-        step = story.do(1, "10:30", partial(search, user=fill.prescriber, patient=patient))
-        story.searches.append((fill.prescriber, step))
-        story.new_file(remedy_day, "15:00", [fill.record], "both")
+        story.review(_get_prescriber(story, patient), patient, 1)
+        story.new_file(remedy_day, "15:00", [_make_record(story, patient, 2)], "both")
+        story.excused["access under a merge"].add(patient.last_name)
         story.patients.append(patient)
     story.expect_symptom(remedy_day, report_of(_PATIENT), rf"\.report\.fills\[{right[_STRANGER]['DSP02']}\]")
     return remedy_day, [right[patient] | {"DSP01": "01"} for patient in wrong_fields]
@@ -55,7 +52,6 @@ def _treat_strangers(story: Story, wrong_fields: dict[Patient, Record]) -> tuple
 
 def _report_wrong_ids(story: Story, wrong_fields: dict[Patient, Record]) -> None:
     remedy_day, revisions = _treat_strangers(story, wrong_fields)
-    story.do(-1, "09:15", Site.merge_automatically, "faulty")
     story.new_file(remedy_day, "14:00", revisions, "faulty")
 
 

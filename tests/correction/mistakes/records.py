@@ -201,6 +201,8 @@ def _mistype(story: Story, slip: _Slip) -> None:
     file.records[file.records.index(right)] = wrong
     if slip.is_rejected:
         file.rejected += 1
+    if "DSP17" in wrong_fields:  # By its wrong date sold, the record arrived late, and no revision removes that mark.
+        story.excused["late mark"].add(right["DSP02"])
 
     if slip.is_rejected or "DSP01" in wrong_fields:  # Nothing was stored.
         corrections = [right]
