@@ -33,15 +33,16 @@ def _revise(record: Record) -> Record:
 def _misspell(story: Story, wrong_fields: Record, *, is_resent: bool = False) -> None:
     """The patient's only pharmacy has a typo in all of her records, and the prescriber searches as it spells her."""
     prescriber, pharmacy = story.prescribers[2], story.pharmacies[0]
-    drug = {"ndc": OXYMORPHONE, "days": 30, "quantity": "120"}
-    right = [story.make_record(_PATIENT, _HOME, prescriber, pharmacy, day, **drug) for day in (-32, -2)]
+    make_record = partial(story.make_record, _PATIENT, _HOME, prescriber, pharmacy, 0, days=30, quantity="120")
+    right = [make_record(ndc=ndc) for ndc in (OXYMORPHONE, TRAMADOL)]
     wrong = [record | wrong_fields for record in right]
-    story.new_file(-1, "09:10", right, "clean")
-    story.new_file(-1, "09:10", wrong, "faulty")
+    story.new_file(0, "15:00", right, "clean")
+    story.new_file(0, "15:00", wrong, "faulty")
     misspelled = replace(
         _PATIENT, last_name=wrong[0]["PAT07"], first_name=wrong[0]["PAT08"], born_on=date.fromisoformat(wrong[0]["PAT18"])
     )  # fmt: skip
-    story.review(prescriber, _PATIENT, _REVIEW_DAY, faulty_spelling=misspelled)
+    for day in (-1, _REVIEW_DAY):
+        story.review(prescriber, _PATIENT, day, faulty_spelling=misspelled)
     story.patients.append(_PATIENT)
 
     remedy_day = story.choose_remedy_day(_REVIEW_DAY)
