@@ -108,6 +108,8 @@ class Alerts:
         """Send each prescriber one email for crossings of earlier days, once and up to a week late (rule 29)."""
         today = local_day(at)
         for account in self.book.accounts.values():
+            if account.role == "Veterinarian":  # rule 56
+                continue
             days = [
                 on
                 for crossing, on in self.noticed_on.items()
