@@ -15,6 +15,7 @@ from messages.values.identifiers import prescribing_number
 from store.contract import Row, Transaction, format_db_timestamp
 from store.fields import full_name, run_with_attribute_parameters
 from store.paging import SortColumn, paged
+from store.reviews import corrections
 from store.reviews.additional_dea_numbers import format_reported_number
 
 
@@ -135,7 +136,8 @@ async def insert(
 
 async def load_reviews_by_start_day(tx: Transaction, days: Mapping[str, str]) -> list[Review]:
     """Return the reviews of some patients. ``days`` maps each patient key to the first day to include."""
-    return [review_from_row(row) for row in await tx.rows("reviews.since", days=json.dumps(days))]
+    own_rows = await tx.rows("reviews.since", days=json.dumps(days))
+    return [review_from_row(row) for row in (*own_rows, *await corrections.load_review_rows(tx, days))]
 
 
 def review_from_row(row: Row) -> Review:
