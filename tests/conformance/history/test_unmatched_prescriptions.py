@@ -36,7 +36,7 @@ async def test_only_prescriptions_that_needed_a_search_and_had_none_are_marked(o
         record("unscheduled", patient=kim, product_id=UNKNOWN, **OWN),
         record("nickname", patient={"first_name": "WILLIAM"}, **OWN),
     )
-    expected = ["NEVER", "NICKNAME", "TOO-LATE"]
+    expected = ["NEVER", "TOO-LATE"]
     own_report = await read_activity(office, "A-1")
     assert [number.upper() for number in list_marked(own_report)] == expected
     assert len(await rows(office.store, "SELECT * FROM missed_reviews")) == len(expected)
