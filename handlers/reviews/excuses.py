@@ -1,10 +1,11 @@
 """Find the searches that excuse a missed review, because they were for the right person under another spelling (rule 107).
 
 An excuse only withholds an accusation. Twins' names can differ as little as a typo does, so it moves no due date. It is also
-withheld itself in two cases:
+withheld itself in these cases:
 
 - The search listed the patient as a choice. Opening that report would have been a review.
 - A similar searched name has records of its own, and they do not show the same person.
+- The records in the report have since been voided, or corrected to another name. They may have been a twin's.
 """
 
 from __future__ import annotations
@@ -37,15 +38,18 @@ async def load_excusing_days(tx: Transaction, patient_ids: Collection[str]) -> d
     links = await similar_names.load_links(tx, patient_ids) if patient_ids else None
     if not links:
         return {}
-    candidates = _build_candidates(links, await load_patients(tx, {key for link in links for key in link}))
+    people = await load_patients(tx, {key for link in links for key in link})
+    candidates = _build_candidates(links, people)
     doubted_ids = {one.patient.decided_id for one in candidates if await _may_be_confused(tx, one)}
     candidates = [one for one in candidates if one.patient.decided_id not in doubted_ids]
     if not candidates:
         return {}
     offers = await similar_names.load_offers(tx, {id_ for one in candidates for id_ in _list_ids(one.patient)})
     reviews = await similar_names.load_reviews(tx, {key for one in candidates for key in one.searched_keys})
+    keys_with_records = {entry.key for person in people for entry in person.entries}
+    reviews = [one for one in reviews if not one.is_report or one.review.patient_key in keys_with_records]
     days = defaultdict(set)
-    for candidate, (seq, review) in product(candidates, reviews):
+    for candidate, (seq, _, review) in product(candidates, reviews):
         if review.patient_key not in candidate.searched_keys:
             continue
         if offers.isdisjoint((patient_id, seq) for patient_id in _list_ids(candidate.patient)):

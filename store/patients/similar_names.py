@@ -30,6 +30,15 @@ class Link(NamedTuple):
     searched_key: str
 
 
+class SearchReview(NamedTuple):
+    """A review, and the message that made it."""
+
+    seq: int
+    is_report: bool
+    """Whether the user got a patient report. Otherwise the search found nobody with the name, or it was made elsewhere."""
+    review: Review
+
+
 async def add_searched_names(tx: Transaction, names: Iterable[Name], *, seq: int) -> None:
     """Store the names that no earlier message had."""
     for name in sorted(set(names)):  # A fixed order prevents deadlocks.
@@ -73,10 +82,10 @@ async def load_links(tx: Transaction, patient_ids: Collection[str]) -> set[Link]
     return {Link._make(row) for row in rows}
 
 
-async def load_reviews(tx: Transaction, keys: Collection[str]) -> list[tuple[int, Review]]:
-    """Return the reviews under these keys, each with the sequence number of its message."""
+async def load_reviews(tx: Transaction, keys: Collection[str]) -> list[SearchReview]:
+    """Return the reviews under these keys."""
     rows = await tx.rows("similar_names.reviews", keys=json.dumps(sorted(keys)))
-    return [(row["seq"], review_from_row(row[1:])) for row in rows]
+    return [SearchReview(row["seq"], row["reports"] > 0, review_from_row(row[2:])) for row in rows]
 
 
 async def load_offers(tx: Transaction, patient_ids: Collection[str]) -> set[tuple[str, int]]:
