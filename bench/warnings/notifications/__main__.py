@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import tempfile
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 from random import Random
@@ -81,10 +82,14 @@ def _prepare_version(code: Path, database: Path, drugs: Path) -> Version:
 def _run_prescribers(version: Version, baseline: Version | None, arguments: argparse.Namespace) -> list[Measure]:
     census = Census(arguments.names, Random(arguments.seed))
     script, practices = write_prescriber_year(census, packages_in(arguments.drugs))
-    transcript = version.play(script)
+    with (
+        ThreadPoolExecutor() as pool
+    ):  # Both versions run under the same load, so that their CPU times can be compared.
+        baseline_run = pool.submit(baseline.play, script) if baseline else None
+        transcript = version.play(script)
     measures = [*measure_missed_reviews(practices, transcript), measure_misspellings(practices, transcript)]
-    if baseline:
-        measures += compare_with_baseline(practices, transcript, baseline.play(script))
+    if baseline_run:
+        measures += compare_with_baseline(practices, transcript, baseline_run.result())
     return measures + measure_reminders(practices, transcript)
 
 

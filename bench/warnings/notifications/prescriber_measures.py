@@ -50,7 +50,7 @@ def measure_missed_reviews(practices: Sequence[Practice], transcript: Transcript
         shortfall = sum(max(month.unreviewed - month.listed, 0) for month in months)
         if unreviewed:
             overlooked.add(behavior.name, shortfall, unreviewed)
-        if behavior.searches is Searches.UNDER_ANOTHER_SPELLING:
+        if behavior.searches in (Searches.UNDER_ANOTHER_SPELLING, Searches.WITHOUT_OPENING_ANOTHER_SPELLING):
             realistic.add(behavior.name, excess, reviewed)
         elif (reviewed or excess) and behavior.searches is not Searches.ALWAYS_BUT_PHARMACY_MISSPELLS:
             exact.add(behavior.name, excess, reviewed)
