@@ -315,6 +315,6 @@ async def change_account_address(context: Context, account: Account, link: SentL
         await contact_access.put_vacancy(context.tx, account.email, context.now)
         template_vars["is_pharmacy_contact"] = 1
     await contact_access.end_vacancy(context.tx, link.new_email)
-    await contact_access.forget_confirmation(context.tx, link.new_email, account.account_id)
+    await contact_access.end_confirmation(context.tx, link.new_email, account.account_id)
     context.notify("account.email_changed", account.email, template_vars)
     context.publish("account.email_changed", {"account_id": account.account_id})

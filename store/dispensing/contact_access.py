@@ -63,7 +63,7 @@ async def put_vacancy(tx: Transaction, address: str, now: datetime) -> None:
 
 
 async def end_vacancy(tx: Transaction, address: str) -> None:
-    """Forget that an account has moved away from an address."""
+    """Store that a move away from an address needs no further attention."""
     await tx.run("contact_access.end_vacancy", address_key=normalize_address(address))
 
 
@@ -80,6 +80,6 @@ async def confirm(tx: Transaction, address: str, account_id: str, situation: str
     )
 
 
-async def forget_confirmation(tx: Transaction, address: str, account_id: str) -> None:
-    """Delete what was confirmed about one holder of an address."""
-    await tx.run("contact_access.forget_confirmation", address_key=normalize_address(address), account_id=account_id)
+async def end_confirmation(tx: Transaction, address: str, account_id: str) -> None:
+    """Store that what was confirmed about one holder of an address no longer applies."""
+    await tx.run("contact_access.end_confirmation", address_key=normalize_address(address), account_id=account_id)

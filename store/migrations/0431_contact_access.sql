@@ -1,8 +1,9 @@
--- The addresses of pharmacies' contacts from which an account has moved away, until an administrator confirms them (rule 61).
+-- The addresses of pharmacies' contacts from which an account has moved away (rule 61). A row is open until that is settled.
 -- moved_at is NULL for a move before release 0.9.0. Such a mailbox keeps the access that it had.
 CREATE TABLE vacated_contacts (
     address_key TEXT PRIMARY KEY,
-    moved_at TEXT
+    moved_at TEXT,
+    is_open BIGINT NOT NULL DEFAULT 1
 );
 
 -- What an administrator knew about each current or former holder of a contact's address when confirming that contact.

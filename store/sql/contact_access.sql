@@ -21,14 +21,14 @@ SELECT max(changed_at) AS lost_at FROM account_history
 WHERE account_id = :account_id AND what IN ('suspended', 'revoked', 'deactivated')
 
 -- name: vacancy
-SELECT moved_at FROM vacated_contacts WHERE address_key = :address_key
+SELECT moved_at FROM vacated_contacts WHERE address_key = :address_key AND is_open = 1
 
 -- name: put_vacancy
 INSERT INTO vacated_contacts (address_key, moved_at) VALUES (:address_key, :moved_at)
-ON CONFLICT (address_key) DO UPDATE SET moved_at = excluded.moved_at
+ON CONFLICT (address_key) DO UPDATE SET moved_at = excluded.moved_at, is_open = 1
 
 -- name: end_vacancy
-DELETE FROM vacated_contacts WHERE address_key = :address_key
+UPDATE vacated_contacts SET is_open = 0 WHERE address_key = :address_key AND is_open = 1
 
 -- name: confirmations
 SELECT account_id, situation FROM contact_confirmations WHERE address_key = :address_key
@@ -37,5 +37,5 @@ SELECT account_id, situation FROM contact_confirmations WHERE address_key = :add
 INSERT INTO contact_confirmations (address_key, account_id, situation) VALUES (:address_key, :account_id, :situation)
 ON CONFLICT (address_key, account_id) DO UPDATE SET situation = excluded.situation
 
--- name: forget_confirmation
-DELETE FROM contact_confirmations WHERE address_key = :address_key AND account_id = :account_id
+-- name: end_confirmation
+UPDATE contact_confirmations SET situation = '' WHERE address_key = :address_key AND account_id = :account_id
