@@ -124,7 +124,11 @@ async def _check_suspended(tx: Transaction, newest: LicenseList, today: date) ->
 
 async def find_absence_alert(tx: Transaction, policy: Policy, roles: Roles, now: datetime) -> OperatorAlert | None:
     """Return an alert if the recent lists lack many accounts' registrations."""
-    overdue = select_overdue_accounts(policy, roles, policy.local_date(now))
+    today = policy.local_date(now)
+    newest = await license_lists.get_newest(tx)
+    if newest is None or (newest.listed_on or date.min) < today - unverified_registrations.ABSENT_AFTER:
+        return None  # Lists that have stopped have an alert of their own.
+    overdue = select_overdue_accounts(policy, roles, today)
     unverified = await unverified_registrations.find_accounts(tx, policy, roles, now, overdue=overdue)
     count = sum(account.is_absent for account in unverified)
     if count < _ABSENT_ACCOUNTS_MIN:

@@ -61,6 +61,12 @@ async def test_when_the_lists_stop_an_alert_fires_and_the_absent_accounts_stay_t
     assert (await alerts_on(bench, 400), await listed(bench, TO_VERIFY)) == ([], [])
 
 
+async def test_a_short_list_that_is_the_last_one_raises_one_alert_at_a_time(bench):
+    await load_list(bench, licenses(NAMES[:1], 0), on=0)
+    assert await alerts_on(bench, 30) == [("licenses_missing", "today")]
+    assert await alerts_on(bench, 35) == [("licenses_stale", "today")]
+
+
 async def test_an_undated_list_causes_neither_tasks_nor_an_alert(bench):
     await load_list(bench, licenses(NAMES[:1], None), on=0)
     assert (await alerts_on(bench, 100), await listed(bench, TO_VERIFY)) == ([], [])
