@@ -1,7 +1,7 @@
 """Decide from the evidence whether a rejected or bounced email is the fault of the site (this installation) or of its address.
 
-The site is at fault if the mail server accepts nobody, if a large share of the recipients begin to fail, or if the status
-names the sender. Such failures are a *wave*. Only onsets show that nobody is accepted or that a share is large, so addresses
+The site is at fault if the mail server accepts nobody, if a large share of the recipients begin to fail, if several begin
+to block us, or if the status names our own address or quota. Such failures are a *wave*. Only onsets are counted, so addresses
 that have been dead for months never add up to a wave, and one that has worked since the last outage is new evidence.
 """
 
@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from math import ceil
 
+from handlers.operations.mail_blocks import count_blocked_recipients
 from messages.mail import UNDEFINED_STATUS, is_about_sender, is_about_sender_alone, is_mailbox_gone
 from store.contract import Transaction
 from store.messaging import mail_failures, outbox
@@ -25,10 +26,7 @@ _EARLIEST = datetime(2000, 1, 1, tzinfo=UTC)
 _WAVE_RECIPIENTS_MIN = 6
 """A practice that closes can take five mailboxes with it."""
 _BLOCKED_RECIPIENTS_MIN = 5
-"""Fewer recipients who block the sender on one day are their own spam filters, which a large site meets every day."""
-_SMALL_SITE_RECIPIENTS_MIN = 2
-_RECENT_EMAILS = 500
-"""The recipients of this many emails tell a site with a handful of users from any other."""
+"""Fewer recipients who begin to block us on one day are a closed practice or their own spam filters."""
 _SHARE_OF_BUSIEST_DAY = 0.02
 """Addresses that were in use do not die at this rate, but a hospital's mail server can fail for that many."""
 _SHARE_OF_SAME_PERIOD = 0.25
@@ -54,21 +52,38 @@ class Finding:
 
 
 async def find_site_fault(
-    tx: Transaction, failure: Failure, earlier: Sequence[Failure], *, failures_max: int
+    tx: Transaction,
+    failure: Failure,
+    earlier: Sequence[Failure],
+    *,
+    failures_max: int = 0,  # noqa: ARG001 - programs for 0.8.0 pass it
 ) -> Finding | None:
     """Return why a stored failure is the site's fault, or None if it counts against its address.
 
     ``earlier`` has the address's other failures, newest first.
     """
-    if finding := await _check_nobody_accepted(tx, failure):
+    if finding := await _check_block(tx, failure) or await _check_nobody_accepted(tx, failure):
         return finding
-    if is_about_sender(failure.status) and (finding := await _check_sender(tx, failure, earlier, failures_max)):
-        return finding
+    if is_about_sender_alone(failure.status):
+        return Finding("sender", failure.failed_at, failure.__eq__)
     if failure.onset is not None:
         return await _check_large_share(tx, failure)
-    if earlier[0].cause is not None and await _is_wave_still_likely(tx, failure):
+    if earlier and earlier[0].cause is not None and await _is_wave_still_likely(tx, failure):
         return Finding("continued", failure.failed_at, failure.__eq__)
     return None
+
+
+def is_block(status: str) -> bool:
+    """Return whether a status says that the recipient's side refuses our emails. A closed practice often says the same."""
+    return is_about_sender(status) and not is_about_sender_alone(status)
+
+
+async def _check_block(tx: Transaction, failure: Failure) -> Finding | None:
+    if failure.onset is None or not is_block(failure.status):
+        return None
+    day = _surround(failure.failing_since, _DAY)
+    onsets = await mail_failures.count_sudden_onsets(tx, failure.status, day, limit=_BLOCKED_RECIPIENTS_MIN)
+    return _build_finding("sender", failure.status, day) if onsets >= _BLOCKED_RECIPIENTS_MIN else None
 
 
 async def _check_nobody_accepted(tx: Transaction, failure: Failure) -> Finding | None:
@@ -80,27 +95,8 @@ async def _check_nobody_accepted(tx: Transaction, failure: Failure) -> Finding |
         until=await mail_failures.find_delivery(tx, "after", failure.attempted_at) or failure.failed_at + _DAY,
     )
     onsets = await mail_failures.list_onsets(tx, gap, limit=_WAVE_RECIPIENTS_MIN)
-    if len(onsets) >= _WAVE_RECIPIENTS_MIN or await _is_half_of_site(tx, onsets.count("working")):
+    if len(onsets) >= _WAVE_RECIPIENTS_MIN:
         return Finding("nobody_accepted", gap.since, lambda other: other.attempted_at in gap)
-    return None
-
-
-async def _is_half_of_site(tx: Transaction, recipients: int) -> bool:
-    if recipients < _SMALL_SITE_RECIPIENTS_MIN:
-        return False
-    return 2 * recipients >= await mail_failures.count_recent_recipients(tx, emails=_RECENT_EMAILS)
-
-
-async def _check_sender(
-    tx: Transaction, failure: Failure, earlier: Sequence[Failure], failures_max: int
-) -> Finding | None:
-    day = _surround(failure.failed_at, _DAY)
-    recipients = await mail_failures.count_recipients(tx, failure.status, day, limit=_BLOCKED_RECIPIENTS_MIN)
-    if recipients >= _BLOCKED_RECIPIENTS_MIN:
-        return Finding("sender", day.since, lambda other: other.status == failure.status and other.failed_at in day)
-    blocks = [other for other in (failure, *earlier) if other.cause is None and is_about_sender(other.status)]
-    if is_about_sender_alone(failure.status) or await keeps_failing(tx, blocks, failures_max):
-        return Finding("sender", failure.failed_at, failure.__eq__)
     return None
 
 
@@ -112,20 +108,14 @@ async def _check_large_share(tx: Transaction, failure: Failure) -> Finding | Non
         return None  # This spares most failures the counting of a week's emails.
     # Emails in progress count too. Otherwise the first few unknown mailboxes of a large mailing would be a wave.
     in_progress = await outbox.count_emails_in_progress(tx, failure.failed_at)
-
-    def build_finding(period: Period) -> Finding:
-        return Finding(
-            "large_share", period.since, lambda other: other.status == failure.status and other.failing_since in period
-        )
-
     needed = _compute_share(await _count_busiest_day(tx, failure.failed_at) + in_progress, _SHARE_OF_BUSIEST_DAY)
     if await mail_failures.count_sudden_onsets(tx, failure.status, day, limit=needed) >= needed:
-        return build_finding(day)
+        return _build_finding("large_share", failure.status, day)
     for period in (day, _surround(failure.failing_since, _HOUR)):
         emails = await outbox.count_sent_emails(tx, period.since, period.until) + in_progress
         needed = _compute_share(emails, _SHARE_OF_SAME_PERIOD)
         if await mail_failures.count_attempted_onsets(tx, failure.status, period, limit=needed) >= needed:
-            return build_finding(period)
+            return _build_finding("large_share", failure.status, period)
     return None
 
 
@@ -173,16 +163,24 @@ def is_about_mailbox(status: str | None) -> bool:
 
 
 async def count_wave_recipients(tx: Transaction, state: Status) -> dict[str, int]:
-    """Return the number of affected recipients for each status that has caused a wave in the last day.
+    """Return the number of affected recipients for each status that has caused a wave in the last day, or a block.
 
     ``state`` is not a bounce status, but a snapshot of the system's activity, which was taken at ``seen_at``.
     """
-    return {
-        excused.status or UNDEFINED_STATUS: min(excused.recipients, COUNTED_MAX)
+    recipients = {
+        excused.status or UNDEFINED_STATUS: excused.recipients
         for excused in await mail_failures.list_excused(tx, state.seen_at - _DAY)
         # A few dead addresses are caught in every outage. Their retries must not prolong its alert.
         if excused.has_finding or excused.recipients >= _WAVE_RECIPIENTS_MIN
     }
+    for status, number in (await count_blocked_recipients(tx, state.seen_at)).items():
+        recipients[status] = max(number, recipients.get(status, 0))
+    return {status: min(number, COUNTED_MAX) for status, number in recipients.items() if number}
+
+
+def _build_finding(cause: Cause, status: str, period: Period) -> Finding:
+    """Return a finding about the addresses that began to fail with a status in a period."""
+    return Finding(cause, period.since, lambda other: other.status == status and other.failing_since in period)
 
 
 def _surround(moment: datetime, distance: timedelta) -> Period:

@@ -1,8 +1,8 @@
 """Act on rejected and bounced emails: keep them if the site is at fault, and otherwise suppress addresses that do not work.
 
-A mailbox that does not exist is suppressed at once. Any other address is suppressed when it keeps failing, unless the status
-blames the sender. An email to a suppressed address is refused. It is not sent when someone restores the address, because it
-would be out of date.
+A mailbox that does not exist is suppressed at once, and any other address when it keeps failing. A suppression is a pause,
+which each further failure renews. An email that is due during the pause is refused. It is not sent afterward, because it would
+be out of date.
 """
 
 from __future__ import annotations
@@ -14,18 +14,21 @@ from handlers.context import HandlerContext
 from handlers.operations.bounce_waves import (
     BOUNCE_DELAY_MAX,
     WAVE_MEMORY,
+    Finding,
     find_site_fault,
     is_about_mailbox,
+    is_block,
     keeps_failing,
 )
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.policy import Policy
 from handlers.registry import handles
-from messages.mail import MailAddressRestored, MailBounced, is_about_sender, is_mailbox_gone
+from messages.mail import MailAddressRestored, MailBounced, is_mailbox_gone
 from messages.message import normalize_address
 from store.contract import Transaction
-from store.messaging import bounces, mail_failures
-from store.messaging.bounces import Bounce
+from store.messaging import address_pauses, bounces, mail_blocks, mail_failures
+from store.messaging.address_pauses import Pause
+from store.messaging.bounces import Bounce, SuppressedAddress
 from store.messaging.mail_failures import Cause, Failure, Onset
 
 _HISTORY_MAX = 200
@@ -63,20 +66,29 @@ async def apply_failure(
     await bounces.lock(tx)
     await bounces.record(tx, bounce)
     earlier = await mail_failures.list_for_address(tx, normalize_address(bounce.address), bounce.at, limit=_HISTORY_MAX)
-    failure = await _describe_failure(tx, bounce, earlier, is_amid_deliveries=is_amid_deliveries)
+    suppression = await bounces.find_suppression(tx, bounce.address)
+    failure = await _describe_failure(tx, bounce, earlier, suppression, is_amid_deliveries=is_amid_deliveries)
     await mail_failures.add(tx, failure)
-    finding = await find_site_fault(tx, failure, earlier, failures_max=policy.transient_bounces_max)
-    if finding is None:
-        if await _should_suppress(tx, bounce, [failure, *earlier], policy):
-            await bounces.suppress(tx, bounce)
-        return None
-    # The first failures of a wave were held against their addresses, because it could not be recognized yet.
-    for other in await mail_failures.list_unexcused(tx, finding.since - _CLOCK_TOLERANCE):
-        if finding.includes(other):
-            await mail_failures.excuse(tx, other, finding.cause, now)
-            if not other.is_rejection and other.attempted_at and other.failed_at - other.attempted_at <= _RESEND_WITHIN:
-                await mail_failures.requeue_bounced(tx, other, now)
-    return finding.cause
+    if suppression:
+        await address_pauses.begin(tx, Pause(failure.address_key, suppression.bounced_at, bounce.at))
+    if finding := await find_site_fault(tx, failure, earlier):
+        await _excuse_wave(tx, finding, now)
+        return finding.cause
+    if not suppression and await _should_suppress(tx, bounce, [failure, *earlier], policy):
+        await bounces.suppress(tx, bounce)
+    return None
+
+
+async def _excuse_wave(tx: Transaction, finding: Finding, now: datetime) -> None:
+    """Excuse all failures of a wave. The first were held against their addresses, because it could not be recognized yet."""
+    unexcused = await mail_failures.list_unexcused(tx, finding.since - _CLOCK_TOLERANCE)
+    for failure in filter(finding.includes, unexcused):
+        await mail_failures.excuse(tx, failure, finding.cause, now)
+        if finding.cause == "sender" and is_block(failure.status):
+            await mail_blocks.add(tx, failure)
+        is_prompt = failure.attempted_at is not None and failure.failed_at - failure.attempted_at <= _RESEND_WITHIN
+        if is_prompt and not failure.is_rejection:
+            await mail_failures.requeue_bounced(tx, failure, now)
 
 
 async def record_recovery(tx: Transaction, address: str, now: datetime) -> None:
@@ -89,7 +101,12 @@ async def record_recovery(tx: Transaction, address: str, now: datetime) -> None:
 
 
 async def _describe_failure(
-    tx: Transaction, bounce: Bounce, earlier: Sequence[Failure], *, is_amid_deliveries: bool
+    tx: Transaction,
+    bounce: Bounce,
+    earlier: Sequence[Failure],
+    suppression: SuppressedAddress | None,
+    *,
+    is_amid_deliveries: bool,
 ) -> Failure:
     """Find out which email has failed, and whether the address had worked until then."""
     address_key = normalize_address(bounce.address)
@@ -100,7 +117,11 @@ async def _describe_failure(
     attempted_at = bounce.at if is_rejection else _find_bounced_email(bounce.at, unbounced_times, bounced_times)
     tried_at = attempted_at or bounce.at
     delivered_at = next((sent_at for sent_at in unbounced_times if sent_at < tried_at), None)
-    is_repeat = bool(earlier) and _is_still_failing(earlier[0], delivered_at, bounce.at)
+    failing_since = None
+    if earlier and (suppression or _is_still_failing(earlier[0], delivered_at, bounce.at)):
+        failing_since = earlier[0].failing_since
+    elif suppression:  # Releases before 0.8.0 stored no failures.
+        failing_since = suppression.bounced_at
     return Failure(
         address_key,
         bounce.status or "",
@@ -108,8 +129,8 @@ async def _describe_failure(
         is_amid_deliveries=is_amid_deliveries,
         failed_at=bounce.at,
         attempted_at=attempted_at,
-        failing_since=earlier[0].failing_since if is_repeat else tried_at,
-        onset=None if is_repeat else _classify_onset(delivered_at, tried_at),
+        failing_since=failing_since or tried_at,
+        onset=None if failing_since else _classify_onset(delivered_at, tried_at),
     )
 
 
@@ -140,13 +161,8 @@ def _classify_onset(delivered_at: datetime | None, tried_at: datetime) -> Onset:
 
 async def _should_suppress(tx: Transaction, bounce: Bounce, failures: Sequence[Failure], policy: Policy) -> bool:
     """Decide about an address whose newest failure is not the site's fault."""
-    if is_about_sender(bounce.status or ""):
-        return False
     is_gone = bounce.act == "permanent"
-    if suppression := await bounces.find_suppression(tx, bounce.address):
-        # Urgent emails still go to a suppressed address. Administrators hear of it again only if the mailbox is now gone.
-        return is_gone and suppression.status is not None and not is_mailbox_gone(suppression.status)
-    strikes = [failure for failure in failures if failure.cause is None and not is_about_sender(failure.status)]
+    strikes = [failure for failure in failures if failure.cause is None]
     since = bounce.at - timedelta(days=policy.transient_bounce_days)
     soft_bounces = sum(is_about_mailbox(strike.status) and strike.failed_at > since for strike in strikes)
     if is_gone or (is_about_mailbox(bounce.status) and soft_bounces >= policy.transient_bounces_max):

@@ -20,6 +20,7 @@ class EntryLink:
     address_key: str
     """The normalized email address to which the link was sent."""
     secret_hash: str
+    requested_at: datetime | None = None
 
 
 async def count_requests(tx: Transaction, address: str, since: datetime) -> int:

@@ -1,6 +1,6 @@
 """Store bounced emails, and which addresses are suppressed because of them.
 
-A suppressed address (also called marked or stopped) gets only urgent emails until it is restored.
+A suppressed address (also called marked or stopped) gets only urgent emails during its pauses (``address_pauses.py``).
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ from typing import Literal
 from messages.message import normalize_address
 from store.contract import Row, Transaction, format_db_timestamp
 from store.fields import build_from_row, read_count, run_with_attribute_parameters
+from store.messaging import address_pauses
+from store.messaging.address_pauses import Pause
 from store.operations.audit import Operator, record_operator_action
 
 
@@ -38,7 +40,7 @@ class Bounce:
 
 @dataclass(frozen=True, slots=True)
 class SuppressedAddress:
-    """An address that gets only urgent emails, with the bounce that stopped it."""
+    """An address that has not proved to work since the bounce that stopped it."""
 
     no: int
     address: str
@@ -58,9 +60,12 @@ async def record(tx: Transaction, bounce: Bounce) -> None:
 
 
 async def suppress(tx: Transaction, bounce: Bounce) -> bool:
-    """Suppress an address. Return False if a later event has already decided about it."""
+    """Suppress an address, and begin its first pause. Return False if a later event has already decided about it."""
     key = normalize_address(bounce.address)
-    return await run_with_attribute_parameters(tx, "bounces.mark", bounce, address_key=key, bounced_at=bounce.at) > 0
+    if not await run_with_attribute_parameters(tx, "bounces.mark", bounce, address_key=key, bounced_at=bounce.at):
+        return False
+    await address_pauses.begin(tx, Pause(key, suppressed_at=bounce.at, failed_at=bounce.at))
+    return True
 
 
 async def restore(tx: Transaction, address: str, now: datetime) -> bool:
@@ -68,6 +73,15 @@ async def restore(tx: Transaction, address: str, now: datetime) -> bool:
     return bool(
         await tx.run("bounces.restore", address_key=normalize_address(address), restored_at=format_db_timestamp(now))
     )
+
+
+async def restore_if_reached(tx: Transaction, address: str, *, emailed_at: datetime, now: datetime) -> None:
+    """Restore an address that is known to have received an email, unless it has failed since that email."""
+    key = normalize_address(address)
+    if await run_with_attribute_parameters(
+        tx, "bounces.restore_if_reached", address_key=key, emailed_at=emailed_at, now=now
+    ):
+        await record(tx, Bounce(address, "restored", now, seq=0, actor="system", text="An email was delivered."))
 
 
 async def select_suppressed(tx: Transaction, keys: Collection[str]) -> frozenset[str]:

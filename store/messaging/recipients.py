@@ -1,8 +1,7 @@
 """Decide which emails in the outbox may be sent now.
 
-An address that is suppressed because of bounces gets no email, except for a recheck. No recipient gets more emails of one type in
-an hour than the limit. Emails over the limit are sent later, in order. Urgent notifications are always sent, and before all
-others.
+A suppressed address gets no email during its pause, except for a recheck. No recipient gets more emails of one type in an hour
+than the limit. Emails over the limit are sent later, in order. Urgent notifications are always sent, and before all others.
 
 A ``SendingOutcome`` is the new state of a leased email.
 """
@@ -17,9 +16,10 @@ from datetime import datetime, timedelta
 
 from messages.message import normalize_address
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
-from store.messaging import bounces, outbox
+from store.messaging import address_pauses, mail_order, outbox
 from store.messaging.alert_order import withhold_outdated_alerts
 from store.messaging.mail_failures import RECHECK_REPLY
+from store.messaging.mail_queue import Lease
 from store.messaging.outbox import LeasedMessage, SendingOutcome
 
 _HOUR = timedelta(hours=1)
@@ -53,11 +53,13 @@ async def lease_mails(
     limit: int,
     first: Collection[str] = (),
     lease_others: Callable[[Transaction, int], Awaitable[list[LeasedMessage]]] | None = None,
+    keeps_order: bool = False,
 ) -> list[LeasedMessage]:
     """Reserve the emails that are due and may be sent. The same transaction refuses or delays the others.
 
     Urgent notifications, and those named in ``first``, are reserved before all others. ``lease_others`` then reserves up to
-    a given number of further emails. Without it, they are the oldest.
+    a given number of further emails. Without it, they are the oldest. With ``keeps_order``, the others bring the earlier
+    emails to their addresses with them, even beyond the limit.
     """
     priority_names = rules.urgent.union(first)
     for _ in range(_LEASES_MAX):
@@ -71,7 +73,13 @@ async def lease_mails(
             leased += await outbox.lease(
                 tx, channel="mail", now=now, leased_until=leased_until, leased_by=leased_by, limit=room
             )
-        outcomes = await _withhold_by_recipient(tx, rules, leased, now)
+        if not leased:
+            break
+        paused = await address_pauses.select_paused(tx, {normalize_address(mail.destination) for mail in leased}, now)
+        if keeps_order:
+            ordered = [mail for mail in leased if mail.name not in priority_names and not _is_paused(mail, paused)]
+            leased = await mail_order.complete_lease(tx, leased, ordered, Lease(leased_by, now, leased_until))
+        outcomes = await _withhold_by_recipient(tx, rules, leased, paused, now)
         # An email about an operator alert is discarded if it is out of date, or delayed behind the previous one.
         outcomes += await withhold_outdated_alerts(tx, leased, now)
         # If both withhold an email, the second outcome counts.
@@ -79,27 +87,30 @@ async def lease_mails(
         # This stores their new states and ends their leases.
         await outbox.settle_all(tx, list(withheld.values()), leased_by, now)
         sendable = [mail for mail in leased if mail.no not in withheld]
-        if sendable or not leased:
+        if sendable:
             return sorted(sendable, key=lambda mail: mail.no)
     return []
 
 
+def _is_paused(mail: LeasedMessage, paused: Collection[str]) -> bool:
+    return normalize_address(mail.destination) in paused and mail.reply != RECHECK_REPLY
+
+
 async def _withhold_by_recipient(
-    tx: Transaction, rules: RecipientRules, leased: Sequence[LeasedMessage], now: datetime
+    tx: Transaction, rules: RecipientRules, leased: Sequence[LeasedMessage], paused: Collection[str], now: datetime
 ) -> list[SendingOutcome]:
     """Return the results for emails that may not be sent now: refused, or due later."""
     non_urgent = [(normalize_address(mail.destination), mail) for mail in leased if mail.name not in rules.urgent]
     if not non_urgent:
         return []
     recipients = {recipient for recipient, _ in non_urgent}
-    suppressed = await bounces.select_suppressed(tx, recipients)
     recent = await _count_recent_mails(tx, recipients, now)
     counts = Counter({key: mails.number for key, mails in recent.items()})
     # The stored counts include the leased emails. Subtract them, because the loop adds them back one by one.
     counts.subtract((normalize_address(mail.destination), mail.name) for mail in leased)
     outcomes: list[SendingOutcome] = []
     for recipient, mail in non_urgent:
-        if recipient in suppressed and mail.reply != RECHECK_REPLY:
+        if _is_paused(mail, paused):
             reason = f"{outbox.UNDELIVERABLE_PREFIX}earlier emails to this address bounced"
             outcomes.append(SendingOutcome(mail.no, state="refused", attempts=mail.attempts, due_at=now, reply=reason))
             continue

@@ -2,13 +2,19 @@
 -- The address accepts no email. Changes 0 rows if it was restored after this bounce.
 INSERT INTO bounced_addresses (address_key, address, state, status, bounced_at)
 VALUES (:address_key, :address, 'bounced', :status, :bounced_at)
-ON CONFLICT (address_key) DO UPDATE SET state = 'bounced', status = excluded.status, bounced_at = excluded.bounced_at
+ON CONFLICT (address_key) DO UPDATE SET state = 'bounced', status = excluded.status, bounced_at = excluded.bounced_at,
+    failed_at = NULL, resumes_at = NULL
 WHERE bounced_addresses.bounced_at < excluded.bounced_at
     AND (bounced_addresses.restored_at IS NULL OR bounced_addresses.restored_at < excluded.bounced_at)
 
 -- name: restore
 -- The address accepts email again. Changes 0 rows if it was not marked.
 UPDATE bounced_addresses SET state = 'restored', restored_at = :restored_at WHERE address_key = :address_key AND state = 'bounced'
+
+-- name: restore_if_reached
+-- Changes 0 rows if the address has failed since the email that reached it.
+UPDATE bounced_addresses SET state = 'restored', restored_at = :now
+WHERE address_key = :address_key AND state = 'bounced' AND coalesce(failed_at, bounced_at) <= :emailed_at
 
 -- name: lock sqlite
 -- Bounces are counted one after another. SQLite has one writer, so it needs no lock.

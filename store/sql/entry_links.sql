@@ -10,7 +10,7 @@ INSERT INTO entry_links (link_id, address_key, secret_hash, state, requested_at,
 VALUES (:link_id, :address_key, :secret_hash, 'open', :requested_at, :expires_at)
 
 -- name: open
-SELECT address_key, secret_hash FROM entry_links WHERE link_id = :link_id AND state = 'open' AND expires_at > :now
+SELECT address_key, secret_hash, requested_at FROM entry_links WHERE link_id = :link_id AND state = 'open' AND expires_at > :now
 
 -- name: use
 -- A link works once. Changes 0 rows if it was used or replaced before.

@@ -1,7 +1,7 @@
 """A relay, a mail server that rejects chosen recipients, and what operators and administrators see of them."""
 
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from handlers.digest import DigestContext
@@ -70,6 +70,16 @@ class Site:
         for address in addresses:
             bounce = Bounce(address, "permanent" if is_mailbox_gone(status) else "transient", self.now, 1, status)
             await self.store.write(partial(apply_bounce, bounce=bounce, policy=Policy(), now=self.now))
+
+    async def deliver(self, addresses, status_by_address):
+        """Send each address an email, and bounce what the server accepts for the given ones. Return who received one."""
+        self.server.accepted = []
+        await self.send(*addresses)
+        self.now += timedelta(minutes=1)
+        for address in self.server.accepted:
+            if address in status_by_address:
+                await self.bounce(status_by_address[address], address)
+        return set(self.server.accepted) - set(status_by_address)
 
     async def states(self):
         return dict(await rows(self.store, "SELECT state, count(*) FROM outbox GROUP BY state"))

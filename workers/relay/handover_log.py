@@ -55,11 +55,18 @@ class HandoverLog:
         self._group = _Group()
         self._held: set[int] = set()
         """The emails whose leases are being renewed."""
+        self._retry_times: dict[int, datetime] = {}
+        """When those emails of the current batch are due again that were not sent, and were not given up."""
         self._committing: asyncio.Task[PmpError | None] | None = None
 
     def hold(self, numbers: Iterable[int]) -> None:
         """Remember the leased emails. ``keep_renewing_leases`` keeps them until each is settled or released."""
         self._held = set(numbers)
+        self._retry_times = {}
+
+    def find_retry_time(self, numbers: Iterable[int]) -> datetime | None:
+        """Return when these settled or released emails will be tried again, or None if none of them will."""
+        return max((self._retry_times[number] for number in numbers if number in self._retry_times), default=None)
 
     async def mark(self, number: int) -> None:
         """Mark an email as handed over and renew its lease. Return after the commit.
@@ -83,6 +90,8 @@ class HandoverLog:
         self._group.outcomes.append(outcome)
         self._group.corrections += acquitted
         self._held.discard(outcome.no)
+        if outcome.state in ("due", "unknown"):
+            self._retry_times[outcome.no] = outcome.due_at
         self._commit_soon()
 
     def release(self, numbers: Iterable[int]) -> None:
@@ -91,6 +100,7 @@ class HandoverLog:
         self._group.released += numbers
         self._held.difference_update(numbers)
         if numbers:
+            self._retry_times |= dict.fromkeys(numbers, self._clock())
             self._commit_soon()
 
     async def written(self) -> None:

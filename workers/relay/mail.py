@@ -14,32 +14,37 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
+from operator import attrgetter
 from typing import assert_never
 
 import structlog
 from pydantic import JsonValue
 
+from handlers.operations.address_pauses import restore_reached_addresses, schedule_earlier_suppressions
 from handlers.operations.bounces import record_recovery
+from handlers.operations.mail_blocks import end_finished_blocks
 from handlers.operations.mail_quota import SCHEDULED_TEMPLATES
 from handlers.program.policy import Policy
 from messages import errors
 from messages.errors import Invalid, MailerMisconfigured, RecipientRefused, Transient, UnknownKind
-from messages.mail import UNDEFINED_STATUS
+from messages.mail import UNDEFINED_STATUS, is_about_sender
 from notifier.catalog import Template
 from notifier.render import Mail, Notice, Renderer
 from notifier.transport import Accepted, Refused, SendResult, ServerMisconfigured, Temporary, Transport, Unknown
 from store.contract import Store, Transaction
 from store.messaging import mail_failures, outbox
+from store.messaging.mail_order import build_waiting_outcome
 from store.messaging.mail_queue import QUOTA_REPLY, Lease
 from store.messaging.outbox import LeasedMessage, SendingOutcome, State
 from store.messaging.recipients import RecipientRules, lease_mails
 from workers.infrastructure.logs import list_frames
+from workers.relay.address_lines import AddressLines, Email
 from workers.relay.handover_log import HandoverLog, LeaseLost
 from workers.relay.link_expiry import has_expired_link
 from workers.relay.mail_batch import Batch
 from workers.relay.mail_queue import MailQueue
 from workers.relay.refusals import Refusals, find_mailbox_status
-from workers.relay.rejections import Rejection, build_undeliverable_outcome, is_recheck, judge_rejection
+from workers.relay.rejections import Rejection, Verdict, build_undeliverable_outcome, is_recheck, reach_verdict
 from workers.relay.reminders import check_reminders, is_reminder
 from workers.relay.throttling import Throttle, add_jitter
 
@@ -65,15 +70,31 @@ _AWAITED_TEMPLATES = frozenset(
     }
 )
 """A user is waiting for these emails. They have priority like urgent ones, but per-recipient limits still apply."""
+_TICKET_SUMMARY = "ticket.steps"
+"""It leads with the newest step, so it must not combine different tickets."""
 _URGENT_POLL_SECONDS = 0.05
 """How often a relay that is sending polls for urgent emails."""
 _SLEEP_MAX_SECONDS = 1.0
 """A longer backoff is left to the service loop, which calls again every second."""
+_REVIEW_INTERVAL = timedelta(minutes=10)
+"""How often all suppressed and blocked addresses are read, to find those that work again."""
+_LAST_CHANCE = timedelta(hours=1)
+"""This close to its deadline, an email stops waiting for an earlier one. Arriving out of order is better than not at all."""
 
 
-async def _make_due_again(tx: Transaction, now: datetime) -> None:
+async def _make_due_again(tx: Transaction, now: datetime, *, reviews_addresses: bool) -> None:
+    if reviews_addresses:
+        await schedule_earlier_suppressions(tx, now)
+        await restore_reached_addresses(tx, now)
+        await end_finished_blocks(tx, now)
     await outbox.expire_leases(tx, now)
     await mail_failures.requeue_rechecks(tx, now)
+
+
+def _read_ticket_number(notice: LeasedMessage) -> str | None:
+    with suppress(ValueError, AttributeError):  # A damaged row is reported when it is rendered.
+        return str(notice.facts.get("number"))
+    return None
 
 
 @dataclass(slots=True)
@@ -101,6 +122,7 @@ class MailSender:
     _refusals: Refusals = field(init=False, default_factory=Refusals)
     _priority_templates: frozenset[str] = field(init=False)
     _queue: MailQueue = field(init=False)
+    _reviewed_at: datetime | None = field(init=False, default=None)
 
     def __post_init__(self) -> None:
         lease = timedelta(seconds=self.lease_seconds)
@@ -123,7 +145,7 @@ class MailSender:
         await asyncio.sleep(backoff_seconds)
         self._pace.rests_until = None  # The backoff is over.
         now = self.clock()
-        await self.store.write(partial(_make_due_again, now=now))
+        await self._update_outbox(now)
         await self._resend_or_hold(now)
         await self._queue.refresh(self.store, now)
         lease = Lease(self.leased_by, now, ends_at=now + timedelta(seconds=self.lease_seconds))
@@ -139,12 +161,20 @@ class MailSender:
                 # Emails with these templates are leased before all others.
                 first=self._priority_templates,
                 lease_others=partial(self._queue.lease, terms=lease),
+                keeps_order=True,
             )
         )
         if leased:
             self._queue.record_leased()
             await self._send_all(leased)
         return len(leased)
+
+    async def _update_outbox(self, now: datetime) -> None:
+        """Make emails due again whose lease or delay has ended. Every few minutes, also restore the addresses that work."""
+        is_review_due = self._reviewed_at is None or abs(now - self._reviewed_at) >= _REVIEW_INTERVAL
+        await self.store.write(partial(_make_due_again, now=now, reviews_addresses=is_review_due))
+        if is_review_due:
+            self._reviewed_at = now
 
     async def _send_all(self, leased: Sequence[LeasedMessage]) -> None:
         """Send each email or release its lease. A failure is raised only after the other running sends have ended."""
@@ -154,8 +184,8 @@ class MailSender:
         try:
             # ``most`` is the configured maximum of concurrent sends.
             concurrency = min(self._pace.most, len(batch.waiting))
-            senders = (self._run_sender(batch) for _ in range(concurrency))
-            failures = await asyncio.gather(*senders, self._yield_to_urgent(batch), return_exceptions=True)
+            senders = self._run_senders(batch, concurrency)
+            failures = await asyncio.gather(senders, self._yield_to_urgent(batch), return_exceptions=True)
             await self._judge_addresses(batch)
         except (asyncio.CancelledError, Exception):
             with suppress(Transient):
@@ -181,24 +211,28 @@ class MailSender:
                 notice.due_at or notice.created_at,
             )
         )
-        emails = deque(self._group_by_list(notices))
-        return Batch(emails, deadline=asyncio.get_running_loop().time() + _BATCH_SECONDS)
+        emails = [sorted(parts, key=attrgetter("no")) for parts in self._group_by_list(notices)]
+        lines = AddressLines(urgent=self._priority_templates)
+        startable = deque(lines.line_up(emails))
+        return Batch(startable, deadline=asyncio.get_running_loop().time() + _BATCH_SECONDS, lines=lines)
 
     async def _close_batch(self, renewing: asyncio.Task[None], batch: Batch) -> None:
         """Release the emails that were not started or judged, and wait until all results are committed."""
         renewing.cancel()
-        unsent_emails = (*batch.skipped, *batch.waiting, *(rejection.notices for rejection in batch.rejections))
+        unjudged_emails = [rejection.notices for rejection in batch.rejections]
+        unsent_emails = (*batch.skipped, *batch.waiting, *batch.lines.waiting, *unjudged_emails)
         self.handovers.release(notice.no for email in unsent_emails for notice in email)
         await self.handovers.written()
 
     async def _yield_to_urgent(self, batch: Batch) -> None:
         """Stop the batch when an urgent email is due. The next batch begins with it."""
-        while batch.has_next():
+        while batch.has_more():
             with suppress(TimeoutError):
                 async with asyncio.timeout(_URGENT_POLL_SECONDS):
                     await batch.nothing_to_start.wait()
                     return
-            if batch.has_next() and batch.next_template not in self._priority_templates:
+            is_urgent_next = batch.has_next() and batch.next_template in self._priority_templates
+            if batch.has_more() and not is_urgent_next:
                 with suppress(Transient):  # The next handover mark will notice the outage, too.
                     if await self.store.read(lambda tx: outbox.is_any_due(tx, self._priority_templates, self.clock())):
                         batch.stop()
@@ -230,15 +264,24 @@ class MailSender:
         return leased.created_at + timedelta(days=template.deadline_days if template else _DEFAULT_DEADLINE_DAYS)
 
     def _group_by_list(self, leased: Sequence[LeasedMessage]) -> Iterable[Sequence[LeasedMessage]]:
-        """Group notices into emails. They share one if they have the same recipient and the same summary template."""
+        """Group notices into emails. They share one if they have the same recipient, summary template and ticket."""
         emails: dict[object, list[LeasedMessage]] = defaultdict(list)
         for notice in leased:
             template = self._find_template(notice.name)
             # ``listed_in`` names the template that combines several notices of this type into one email.
             summary_template = template is not None and template.listed_in
-            email_key = (summary_template, notice.destination.casefold()) if summary_template else notice.no
+            ticket = _read_ticket_number(notice) if summary_template == _TICKET_SUMMARY else None
+            email_key = (summary_template, notice.destination.casefold(), ticket) if summary_template else notice.no
             emails[email_key].append(notice)
         return emails.values()
+
+    async def _run_senders(self, batch: Batch, concurrency: int) -> None:
+        """Send the batch with several concurrent tasks. Raise the first failure after all of them have ended."""
+        failures = await asyncio.gather(*(self._run_sender(batch) for _ in range(concurrency)), return_exceptions=True)
+        batch.nothing_to_start.set()
+        for failure in failures:
+            if failure is not None:
+                raise failure
 
     async def _run_sender(self, batch: Batch) -> None:
         """Send emails from the batch, one after another. Several of these tasks run concurrently."""
@@ -247,15 +290,29 @@ class MailSender:
                 batch.send_finished.clear()
                 await batch.send_finished.wait()
                 continue
+            email = batch.waiting.popleft()
             try:
-                if notices := await self._update_reminders(batch.waiting.popleft()):
+                if notices := await self._update_reminders(email):
                     await self._send(notices, batch)
+                batch.finish(email, postponed=self._postpone_later_emails(email, batch))
             except Transient:
                 batch.stop()  # The store is unavailable.
                 raise
             finally:
                 batch.send_finished.set()
-        batch.nothing_to_start.set()
+
+    def _postpone_later_emails(self, email: Email, batch: Batch) -> list[Email]:
+        """If an email will be tried again, make the later ones to its address due at the same time. Return those."""
+        retry_at = self.handovers.find_retry_time(notice.no for notice in email)
+        if retry_at is None:
+            return []
+        postponed = []
+        for later_email in batch.lines.list_behind(email):
+            if retry_at + _LAST_CHANCE <= min(map(self._compute_deadline, later_email)):
+                postponed.append(later_email)
+                for notice in later_email:
+                    self.handovers.settle(build_waiting_outcome(notice, retry_at))
+        return postponed
 
     async def _update_reminders(self, notices: Sequence[LeasedMessage]) -> Sequence[LeasedMessage]:
         """Return the parts of one email that are true now, with current facts. Settle the other parts."""
@@ -330,17 +387,22 @@ class MailSender:
         while batch.rejections:
             await self.handovers.written()  # The earlier results are part of the evidence.
             rejection, now = batch.rejections[0], self.clock()
-            judge = partial(judge_rejection, rejection=rejection, policy=self.policy, now=now)
-            cause = await self.store.write(partial(judge, is_amid_deliveries=batch.has_accepted))
+            judge = partial(reach_verdict, rejection=rejection, policy=self.policy, now=now)
+            verdict = await self.store.write(partial(judge, is_amid_deliveries=batch.has_accepted))
             del batch.rejections[0]
             for notice in rejection.notices:
-                if cause is None:
-                    self.handovers.settle(build_undeliverable_outcome(notice, rejection, now))
-                    continue
-                retry = self._build_outcome(notice, Temporary(rejection.code, rejection.reply), rejection.notices[0].no)
-                if retry.state == "due" and cause != "nobody_accepted":
-                    retry = replace(retry, reply=mail_failures.RETRYING_PREFIX + retry.reply)
-                self.handovers.settle(retry)
+                self.handovers.settle(self._build_rejection_outcome(notice, rejection, verdict))
+
+    def _build_rejection_outcome(self, notice: LeasedMessage, rejection: Rejection, verdict: Verdict) -> SendingOutcome:
+        jitter_seed = rejection.notices[0].no
+        if verdict.needs_operator:
+            return self._build_outcome(notice, Refused(rejection.code, rejection.reply), jitter_seed)
+        if verdict.cause is None:
+            return build_undeliverable_outcome(notice, rejection, self.clock(), can_recheck=verdict.can_recheck)
+        retry = self._build_outcome(notice, Temporary(rejection.code, rejection.reply), jitter_seed)
+        if retry.state == "due" and verdict.cause != "nobody_accepted":
+            return replace(retry, reply=mail_failures.RETRYING_PREFIX + retry.reply)
+        return retry
 
     async def _transmit(self, mail: Mail, notices: Sequence[LeasedMessage]) -> SendResult:
         self._pace.in_work += 1
@@ -401,7 +463,8 @@ class MailSender:
         """Handle a refusal that concerns all our mail, or perhaps the address. Return False if it concerns only this email."""
         first = notices[0]
         status = find_mailbox_status(sent)
-        is_explained = isinstance(sent, Refused) and status not in (None, UNDEFINED_STATUS)
+        blames_address = status is not None and status != UNDEFINED_STATUS and not is_about_sender(status)
+        is_explained = isinstance(sent, Refused) and blames_address
         if not is_explained and (site_refusal := self._refusals.judge(notices, sent)):
             # These earlier emails met the same refusal before it was recognized as site-wide, so their results are corrected.
             corrections = [self._build_site_refusal_outcome(notice, sent, notice.no) for notice in site_refusal.charged]
@@ -424,7 +487,8 @@ class MailSender:
         if refused.name in self._priority_templates:
             # This email would be first in every batch. Only trying an ordinary one shows whether this one is the cause.
             batch.skip(self._priority_templates)
-        elif refused.name not in SCHEDULED_TEMPLATES:  # In the same way, this email would precede every reminder.
+        elif refused.name not in SCHEDULED_TEMPLATES or batch.lines.list_behind([refused]):
+            # In the same way, this email, or the one behind it, would precede every reminder.
             batch.skip({email[0].name for email in batch.waiting} - SCHEDULED_TEMPLATES)
         else:
             batch.stop()

@@ -6,9 +6,11 @@ import asyncio
 from collections import deque
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from itertools import takewhile
 
 from notifier.transport import Accepted, SendResult, ServerMisconfigured, Temporary
 from store.messaging.outbox import LeasedMessage
+from workers.relay.address_lines import AddressLines, Email
 from workers.relay.rejections import Rejection
 
 _CONNECTION_FAILURES_MAX = 8
@@ -33,18 +35,33 @@ class Batch:
     """They are judged when the batch ends, because the server rejects an email faster than it accepts one."""
     recovered_addresses: set[str] = field(default_factory=set)
     """The addresses whose recheck was accepted."""
+    lines: AddressLines = field(default_factory=AddressLines)
+    """An email joins ``waiting`` only when the earlier ones to its address are finished."""
 
     def has_next(self) -> bool:
         """Return False if no email is left, the time is up or the mail server does not work."""
+        return bool(self.waiting) and self._can_continue()
+
+    def has_more(self) -> bool:
+        """Return whether an email can start now, or once an earlier one to its address is finished."""
+        return bool(self.waiting or self.lines.waiting) and self._can_continue()
+
+    def _can_continue(self) -> bool:
         is_late = asyncio.get_running_loop().time() >= self.deadline
         is_server_unusable = self.is_misconfigured or self.connection_failures >= _CONNECTION_FAILURES_MAX
-        return bool(self.waiting) and not is_late and not is_server_unusable
+        return not is_late and not is_server_unusable
 
     @property
     def next_template(self) -> str:
         """Return the template name of the next email."""
         next_email = self.waiting[0]
         return next_email[0].name
+
+    def finish(self, email: Email, postponed: Sequence[Email]) -> None:
+        """Let the next email to the same address start, right after the urgent ones. ``postponed`` leave the line too."""
+        for next_email in self.lines.remove([email, *postponed]):
+            urgent_count = sum(1 for _ in takewhile(self.lines.is_urgent, self.waiting))
+            self.waiting.insert(urgent_count, next_email)
 
     def stop(self) -> None:
         """Start no more emails."""

@@ -1,12 +1,13 @@
 """Decide whether a mail server's refusal concerns one email or the whole site (all the mail that we send).
 
 Neither the SMTP step nor the text shows this: a daily quota is reported after the content, and a missing permission to relay is
-reported at the recipient. So a *streak* of the same codes for three different recipients counts as site-wide, unless the codes
-say that the mailbox does not exist. A site-wide refusal costs an email no attempt, and slows the relay down. Nothing here blames
-an address: ``rejections.py`` gets the refusals that might, and permanent ones with a status code go there directly.
+reported at the recipient. So a *streak* of the same codes for three different recipients counts as site-wide, or for five if the
+recipients themselves are rejected. A site-wide refusal costs an email no attempt, and slows the relay down. Nothing here blames
+an address: ``rejections.py`` gets the refusals that might, and permanent ones whose status blames the address go there directly.
 
-For example, emails to A and B get "550 5.7.1" and are treated as refused. When C gets it too, the refusal is site-wide, and A and
-B become due again. An email that keeps being refused while others are accepted in between is eventually blamed after all.
+For example, the content of emails to A and B gets "550 5.7.1", and they are treated as refused. When C gets it too, the refusal
+is site-wide, and A and B become due again. An email that keeps being refused while others are accepted in between is eventually
+blamed after all.
 
 An email is a sequence of *notices*, which are the outbox rows that it combines.
 """
@@ -18,13 +19,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from messages.mail import UNDEFINED_STATUS, correct_status, is_about_sender, is_mailbox_gone
+from messages.mail import UNDEFINED_STATUS, correct_status, is_about_sender_alone, is_mailbox_gone
 from notifier.transport import Refused, Temporary
 from store.messaging.outbox import ALL_RECIPIENTS_SUFFIX, LeasedMessage
 
 _STREAK_RECIPIENTS = 3
+_REJECTED_RECIPIENTS_MIN = 5
+"""A streak of permanently rejected recipients must be longer, because it could be one closed practice."""
 _ENHANCED_STATUS = re.compile(r"[45]\.(\d{1,3}\.\d{1,3})\b")
-_SYSTEM_OR_POLICY = ("3.", "4.5", "7.")  # RFC 3463 §3.4, §3.5, §3.8
+_SYSTEM = ("3.", "4.5")  # RFC 3463 §3.4, §3.5
+_SYSTEM_OR_POLICY = (*_SYSTEM, "7.")  # RFC 3463 §3.8
 _CODES_ABOUT_EMAIL = (552, 555)
 """Without a status, these say that the email is too large or has unsupported options."""
 _TEMPORARY_RECURRENCES_MAX = 3
@@ -82,7 +86,8 @@ class Refusals:
         if codes not in self._of_site and not _was_site_wide_before(first_notice, refusal, status):
             streak = self._rows.setdefault(codes, [])
             recipients = {notice.destination.casefold() for notice in (*streak, first_notice)}
-            if len(recipients) < _STREAK_RECIPIENTS:
+            is_recipient_rejected = isinstance(refusal, Refused) and not refusal.is_after_recipient
+            if len(recipients) < (_REJECTED_RECIPIENTS_MIN if is_recipient_rejected else _STREAK_RECIPIENTS):
                 streak += notices
                 return None
         self._of_site.add(codes)
@@ -120,7 +125,7 @@ def find_mailbox_status(refusal: Temporary | Refused) -> str | None:
         # After the content, Microsoft 365 reports the sender's own mailbox as full.
         if refusal.is_after_recipient and not is_mailbox_gone(status):
             return None
-    return None if is_about_sender(status) or status[2:].startswith(_SYSTEM_OR_POLICY) else status
+    return None if is_about_sender_alone(status) or status[2:].startswith(_SYSTEM) else status
 
 
 def _may_concern_address(refusal: Refused, status: str) -> bool:

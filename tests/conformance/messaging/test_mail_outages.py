@@ -63,14 +63,12 @@ async def test_an_outage_is_recognized_across_days_and_statuses(site):
 
 
 @pytest.mark.parametrize("way", ["rejection", "bounce"])
-@pytest.mark.parametrize(("users", "is_outage"), [(4, True), (5, False)])
-async def test_two_working_addresses_are_an_outage_only_at_a_tiny_site(site, way, users, is_outage):
-    await site.send(*PHARMACIES[:users])
+@pytest.mark.parametrize("reply", [UNKNOWN, "554 5.7.1 Relay access denied"])
+async def test_four_addresses_are_no_outage_even_at_a_tiny_site(site, way, reply):
+    await site.send(*PHARMACIES[:4])
     site.now += HOUR
-    await fail(site, way, PHARMACIES[:2])
-    assert (await site.suppressed(), await site.alerts()) == (
-        (set(), ALERT) if is_outage else (set(PHARMACIES[:2]), set())
-    )
+    await fail(site, way, PHARMACIES[:4], reply)
+    assert await site.alerts() == set()
 
 
 async def test_an_outage_that_is_too_short_to_recognize_ends_with_a_recheck(site):
@@ -153,18 +151,6 @@ async def test_an_address_that_fails_only_for_a_while_is_not_suppressed(site, pa
         await fail(site, "bounce", PHARMACIES[:1], "554 4.4.7 Expired", pause=HOUR)
         site.now += pause
     assert (await site.suppressed(), await site.alerts()) == (set(), set())
-
-
-async def test_a_recipient_who_keeps_blocking_us_is_an_alert_and_is_never_suppressed(site):
-    alerts = []
-    for _ in range(5):
-        await site.record_sent(people(7))
-        await fail(site, "bounce", PHARMACIES[:1], "554 5.7.1 Blocked")
-        alerts.append(await site.alerts())
-        site.now += DAY
-    assert (alerts, await site.suppressed()) == ([set()] * 4 + [ALERT], set())
-    await site.send()
-    assert (await site.alerts(), len(site.server.accepted)) == (set(), 6)
 
 
 async def test_a_dead_address_that_is_caught_in_an_outage_does_not_prolong_the_alert(site):

@@ -99,14 +99,19 @@ async def test_a_status_that_is_not_about_the_mailbox_does_not_stop_it_in_one_da
     assert (await _is_marked(bench), await _alerts(bench)) == (False, [])
 
 
-@pytest.mark.parametrize(("status", "recipients"), [("5.7.1", 5), ("4.7.0", 5), ("5.1.8", 1), ("5.1.90", 1)])
-async def test_a_status_that_blames_the_sender_is_an_alert_for_a_day(bench, status, recipients):
+@pytest.mark.parametrize(
+    ("status", "recipients", "is_block"),
+    [("5.7.1", 5, True), ("4.7.0", 5, True), ("5.1.8", 1, False), ("5.1.90", 1, False)],
+)
+async def test_a_status_that_blames_the_sender_is_an_alert_for_a_day_or_while_a_block_lasts(
+    bench, status, recipients, is_block
+):
     await _bounce(bench, status, _others(recipients - 1))
     assert await _alerts(bench) == []
     await _bounce(bench, status, [ROBIN] * 6)
     assert (await _alerts(bench), await bench.store.read(bounces.count_suppressed)) == ([status], 0)
     bench.now += timedelta(days=1)
-    assert await _alerts(bench) == []
+    assert await _alerts(bench) == ([status] if is_block else [])
 
 
 async def test_one_status_for_many_takes_back_its_strikes(bench):

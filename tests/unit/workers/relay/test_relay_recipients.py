@@ -61,11 +61,11 @@ async def test_the_outbox_says_why_a_marked_address_gets_no_mail(tmp_path: Path)
 
 
 async def test_a_refused_mail_does_not_mark_the_address(tmp_path: Path) -> None:
-    """The next email is tried."""
+    """The next email is tried, after a recheck of the first."""
     carrier = Carrier([Refused(550, "no such mailbox")] * 2)
     store, relay = await _relay(tmp_path / "pmp.db", carrier)
     try:
-        for number in range(3):
+        for number in range(2):
             staged = [OutgoingMessage("mail", "ticket.opened", BO, FACTS, key=f"k{number}")]
             await store.write(lambda tx, staged=staged: outbox.stage_all(tx, staged, NOW))  # type: ignore[misc]
             await relay.run_once()
@@ -73,7 +73,6 @@ async def test_a_refused_mail_does_not_mark_the_address(tmp_path: Path) -> None:
     finally:
         await store.close()
     assert [row[0] for row in Counted(store.path).rows("SELECT state FROM outbox ORDER BY no")] == [
-        "refused",
         "refused",
         "sent",
     ]

@@ -112,13 +112,13 @@ async def test_a_refusal_of_the_site_refuses_no_mail_and_needs_a_person_now(benc
 
 
 async def test_the_first_mails_of_a_row_are_due_again(bench):
-    bench.carrier.results = [Refused(554, "5.7.1 Relay access denied")] * 4
+    bench.carrier.results = [Refused(554, "5.7.1 Relay access denied")] * 6
     sender = bench.sender()
-    for number in (1, 2):
+    for number in range(1, 5):
         await bench.stage(number)
         await sender.run_once()
-    assert bench.states() == ["refused"] * 2
-    await bench.stage(3)
+    assert bench.states() == ["refused"] * 4
+    await bench.stage(5)
     await sender.run_once()
     assert results(bench) == {("due", 0)}
     bench.now += timedelta(seconds=61)

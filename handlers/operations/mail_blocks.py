@@ -1,0 +1,53 @@
+"""Decide how long the operator alert about a block lasts.
+
+Blocked addresses are paused like any others that keep failing, so the bounces become rare although nothing is repaired. A
+block therefore ends only when one of its addresses gets an email, or when nobody needs to reach any of them.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from store.contract import Transaction
+from store.messaging import mail_blocks
+from store.messaging.address_pauses import PAUSE_MAX
+from store.messaging.mail_blocks import BlockedAddress
+
+_BOUNCE_MARGIN = timedelta(days=1)
+"""An email counts as delivered if its bounce is overdue by this much, judging by the address's previous bounce."""
+_UNUSED_AFTER = 2 * PAUSE_MAX
+"""Nothing records that a pharmacy's former contact or an applicant has gone, but we stop writing to them."""
+
+
+async def count_blocked_recipients(tx: Transaction, now: datetime) -> dict[str, int]:
+    """Return for the status of each stored block how many recipients it still affects, which is 0 if it is over."""
+    addresses_by_status = defaultdict(list)
+    for address in await mail_blocks.list_addresses(tx):
+        addresses_by_status[address.status].append(address)
+    return {status: _count_affected(addresses, now) for status, addresses in addresses_by_status.items()}
+
+
+async def end_finished_blocks(tx: Transaction, now: datetime) -> None:
+    """Record the end of the blocks that are over, so that a later failure of one address does not revive them."""
+    for status, recipients in (await count_blocked_recipients(tx, now)).items():
+        if recipients == 0:
+            await mail_blocks.end(tx, status)
+
+
+def _count_affected(addresses: Sequence[BlockedAddress], now: datetime) -> int:
+    if any(_has_received_email(address, now) for address in addresses):
+        return 0
+    return sum(_is_needed(address, now) for address in addresses)
+
+
+def _has_received_email(address: BlockedAddress, now: datetime) -> bool:
+    bounce_delay = address.failed_at - address.attempted_at
+    return address.next_sent_at is not None and now >= address.next_sent_at + bounce_delay + _BOUNCE_MARGIN
+
+
+def _is_needed(address: BlockedAddress, now: datetime) -> bool:
+    if address.is_in_use:
+        return True
+    return not address.had_account and now < address.failed_at + _UNUSED_AFTER

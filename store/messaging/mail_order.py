@@ -1,0 +1,88 @@
+"""Lease an address's earlier emails together with a new one, so that the last email about a thing is the newest.
+
+An earlier email counts if it is due, is being sent, or will be retried. One that is scheduled for later, held, refused for good
+or delayed by a limit does not. ``workers/relay/address_lines.py`` keeps the order among the leased emails.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from datetime import datetime, timedelta
+from typing import Final
+
+from messages.message import normalize_address
+from store.contract import Transaction, format_db_timestamp
+from store.fields import collect_parameters
+from store.messaging import outbox
+from store.messaging.mail_failures import RECHECK_REPLY, RETRYING_PREFIX
+from store.messaging.mail_queue import QUOTA_REPLY, Lease
+from store.messaging.outbox import LeasedMessage, SendingOutcome
+
+_WAITING_REPLY: Final = f"{RETRYING_PREFIX}an earlier email to this address goes first"
+_OTHER_RELAY_WAIT: Final = timedelta(seconds=2)
+"""Looking again costs one query, and the other relay usually needs no longer than this."""
+
+
+async def complete_lease(
+    tx: Transaction, leased: Sequence[LeasedMessage], ordered: Collection[LeasedMessage], lease: Lease
+) -> list[LeasedMessage]:
+    """Add the emails that must precede those in ``ordered``, and give back those whose predecessor another relay has.
+
+    Return all emails that are leased afterward.
+    """
+    predecessors = await _find_predecessors(tx, leased, ordered, lease.now)
+    if not predecessors:
+        return list(leased)
+    wanted = {number for numbers in predecessors.values() for number in numbers}
+    added = await _lease_early(tx, wanted, lease)
+    # This includes an email that another relay is leasing at this moment, which still looks due to us.
+    unavailable = wanted - {mail.no for mail in added}
+    waiting = []
+    for mail in (*ordered, *added):
+        numbers = predecessors.get(normalize_address(mail.destination), ())
+        if any(number < mail.no and number in unavailable for number in numbers):
+            waiting.append(build_waiting_outcome(mail, lease.now + _OTHER_RELAY_WAIT))
+    await outbox.settle_all(tx, waiting, lease.relay, lease.now)
+    waiting_numbers = {outcome.no for outcome in waiting}
+    kept = [mail for mail in (*leased, *added) if mail.no not in waiting_numbers]
+    return sorted(kept, key=lambda mail: mail.no)
+
+
+def build_waiting_outcome(mail: LeasedMessage, until: datetime) -> SendingOutcome:
+    """Return the result of an email that waits for an earlier one. It keeps a reply that affects its next attempt."""
+    was_only_delayed = mail.reply.startswith("delayed:") and mail.reply != QUOTA_REPLY
+    reply = _WAITING_REPLY if was_only_delayed or not mail.reply else mail.reply
+    return SendingOutcome(mail.no, "due", mail.attempts, until, reply)
+
+
+async def _find_predecessors(
+    tx: Transaction, leased: Sequence[LeasedMessage], ordered: Collection[LeasedMessage], now: datetime
+) -> dict[str, list[int]]:
+    """Return for each address the numbers of the emails that are not leased here, and precede one in ``ordered``."""
+    newest_numbers: dict[str, int] = {}
+    for mail in ordered:
+        address = normalize_address(mail.destination)
+        newest_numbers[address] = max(mail.no, newest_numbers.get(address, 0))
+    if not newest_numbers:
+        return {}
+    rows = await tx.rows("mail_order.unsent", keys=json.dumps(sorted(newest_numbers)), now=format_db_timestamp(now))
+    leased_numbers = {mail.no for mail in leased}
+    predecessors = defaultdict(list)
+    for row in rows:
+        address = normalize_address(row["destination"])
+        if row["no"] not in leased_numbers and row["no"] < newest_numbers.get(address, 0):
+            predecessors[address].append(row["no"])
+    return predecessors
+
+
+async def _lease_early(tx: Transaction, numbers: Collection[int], lease: Lease) -> list[LeasedMessage]:
+    parameters = collect_parameters(
+        "mail_order.lease_early",
+        numbers=json.dumps(sorted(numbers)),
+        leased_until=lease.ends_at,
+        leased_by=lease.relay,
+        recheck_reply=RECHECK_REPLY,
+    )
+    return outbox.read_leased(await tx.rows("mail_order.lease_early", **parameters))

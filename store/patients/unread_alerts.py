@@ -1,0 +1,21 @@
+"""Count the clinical alerts whose patient report a prescriber has not viewed yet (rule 29)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import date
+
+from store.contract import Transaction
+from store.fields import build_from_row
+from store.patients.alerts import CrossingCount
+
+
+async def count(tx: Transaction, numbers: Iterable[str], *, raised_from: date, today: date) -> list[CrossingCount]:
+    """Return how many unread alerts were found for these DEA numbers and NPIs on each day before today."""
+    counts = []
+    for number in numbers:
+        rows = await tx.rows(
+            "unread_alerts.count", prescriber=number, raised_from=raised_from.isoformat(), today=today.isoformat()
+        )
+        counts += [build_from_row(CrossingCount, row) for row in rows]
+    return counts

@@ -1,0 +1,39 @@
+-- name: unsent sqlite
+-- The emails to these addresses that are being sent, are due, or will be retried. A scheduled email has no reply yet.
+SELECT no, destination FROM outbox INDEXED BY outbox_unsent_by_address
+WHERE channel = 'mail' AND state IN ('due', 'claimed', 'handed_over', 'unknown')
+    AND lower(destination) IN (SELECT value FROM json_each(:keys))
+    AND (state <> 'due' OR (reply IS NULL AND due_at <= :now) OR reply NOT LIKE 'delayed:%')
+UNION ALL
+SELECT no, destination FROM outbox INDEXED BY outbox_rechecks
+WHERE state = 'refused' AND reply LIKE 'undeliverable: will be retried: %'
+    AND lower(destination) IN (SELECT value FROM json_each(:keys))
+
+-- name: unsent postgres
+SELECT no, destination FROM outbox
+WHERE channel = 'mail' AND state IN ('due', 'claimed', 'handed_over', 'unknown')
+    AND lower(destination) = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:keys AS jsonb))))
+    AND (state <> 'due' OR (reply IS NULL AND due_at <= :now) OR reply NOT LIKE 'delayed:%')
+UNION ALL
+SELECT no, destination FROM outbox
+WHERE state = 'refused' AND reply LIKE 'undeliverable: will be retried: %'
+    AND lower(destination) IN (SELECT jsonb_array_elements_text(CAST(:keys AS jsonb)))
+
+-- name: lease_early sqlite
+-- Reserves these emails before their time. An early recheck does not use up one of the three that must outlast a weekend.
+UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :leased_by, settled_at = NULL,
+    attempts = CASE state WHEN 'refused' THEN attempts - 1 ELSE attempts END,
+    reply = CASE state WHEN 'refused' THEN :recheck_reply ELSE reply END
+WHERE no IN (SELECT value FROM json_each(:numbers))
+    AND (+state = 'due' OR (+state = 'refused' AND reply LIKE 'undeliverable: will be retried: %'))
+RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, due_at, reply, '' AS sender
+
+-- name: lease_early postgres
+UPDATE outbox SET state = 'claimed', leased_until = :leased_until, leased_by = :leased_by, settled_at = NULL,
+    attempts = CASE state WHEN 'refused' THEN attempts - 1 ELSE attempts END,
+    reply = CASE state WHEN 'refused' THEN :recheck_reply ELSE reply END
+WHERE no = ANY (ARRAY(
+    SELECT no FROM outbox WHERE no = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+        AND (state = 'due' OR (state = 'refused' AND reply LIKE 'undeliverable: will be retried: %')) IS TRUE
+    FOR UPDATE SKIP LOCKED))
+RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, due_at, reply, '' AS sender

@@ -1,0 +1,8 @@
+-- name: count
+-- Rule 29: A prescriber's open clinical alerts, as in lists.alerts, without those that cause no email.
+SELECT prescriber, noticed_on, count(*) AS alerts, CAST(sum(is_doubtful) AS bigint) AS doubtful,
+    CAST(sum(has_doubted_fill) AS bigint) AS with_doubted_fill
+FROM clinical_alerts
+WHERE prescriber = :prescriber AND CASE WHEN continued_on > raised_on THEN continued_on ELSE raised_on END >= :raised_from
+    AND viewed_on < noticed_on AND noticed_on || '' < :today AND is_quiet = 0
+GROUP BY prescriber, noticed_on
