@@ -21,7 +21,7 @@ WHERE state = 'bounced' AND resumes_at IS NULL ORDER BY bounced_at DESC, no DESC
 SELECT address_key FROM bounced_addresses b
 WHERE state = 'bounced' AND resumes_at <= :sent_by AND (
     SELECT settled_at FROM outbox
-    WHERE channel = 'mail' AND state = 'sent' AND lower(destination) = b.address_key AND settled_at >= b.resumes_at
+    WHERE channel = 'mail' AND state = 'sent' AND lower(destination) = lower(b.address_key) AND settled_at >= b.resumes_at
     ORDER BY settled_at LIMIT 1
 ) <= :sent_by
 

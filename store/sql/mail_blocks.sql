@@ -6,7 +6,7 @@ UPDATE mail_failures SET is_blocked = 1 WHERE address_key = :address_key AND fai
 SELECT status, failed_at, attempted_at,
     (
         SELECT settled_at FROM outbox
-        WHERE channel = 'mail' AND state = 'sent' AND lower(destination) = blocked.address_key
+        WHERE channel = 'mail' AND state = 'sent' AND lower(destination) = lower(blocked.address_key)
             AND settled_at > blocked.failed_at AND settled_at > blocked.attempted_at
         ORDER BY settled_at LIMIT 1
     ) AS next_sent_at,
@@ -17,7 +17,7 @@ SELECT status, failed_at, attempted_at,
     ) AS is_in_use,
     (
         (SELECT no FROM accounts WHERE email_key = blocked.address_key LIMIT 1) IS NOT NULL
-        OR (SELECT no FROM outbox WHERE name = 'account.email_changed' AND lower(destination) = blocked.address_key LIMIT 1) IS NOT NULL
+        OR (SELECT no FROM outbox WHERE name = 'account.email_changed' AND lower(destination) = lower(blocked.address_key) LIMIT 1) IS NOT NULL
     ) AS had_account
 FROM (
     SELECT status, address_key,

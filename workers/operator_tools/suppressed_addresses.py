@@ -1,4 +1,4 @@
-"""Find and restore suppressed ("stopped") addresses, which get only urgent emails because earlier ones bounced.
+"""Find and restore suppressed ("stopped") addresses, whose ordinary emails are paused because earlier ones bounced.
 
 The console and `pmp mail` share this. A bounce's status is an enhanced SMTP status code, such as 5.1.1. A bounce is soft if its
 status does not prove that the mailbox is gone.

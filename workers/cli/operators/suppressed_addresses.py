@@ -47,7 +47,7 @@ _Until = Annotated[str, Parameter(help="Only addresses that bounced before this 
 async def stopped(
     *, domain: _Domain = "", status: _Status = "", since: _Since = "", until: _Until = "", json: AsJson = False
 ) -> None:
-    """List suppressed email addresses, newest first. Because of bounces, they receive only urgent emails."""
+    """List suppressed email addresses, newest first. After each bounce, they receive only urgent emails for up to 30 days."""
     settings = load_site_settings()
     async with open_existing_store(settings) as store:
         matches = await _find_addresses(
