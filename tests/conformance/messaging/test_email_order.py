@@ -170,11 +170,12 @@ async def test_two_relays_that_lease_at_the_same_moment_do_not_split_an_address(
             await second_has_leased.wait()
         return leased
 
-    first = asyncio.create_task(site.store.write(lease_and_linger))
-    await first_has_leased.wait()
-    second = await site.store.write(lambda tx: lease(tx, "two"))
-    second_has_leased.set()
-    assert (len(await first), second) == (1, [])
+    async with asyncio.TaskGroup() as tasks:
+        first = tasks.create_task(site.store.write(lease_and_linger))
+        await first_has_leased.wait()
+        second = await site.store.write(lambda tx: lease(tx, "two"))
+        second_has_leased.set()
+    assert (len(first.result()), second) == (1, [])
 
 
 async def test_three_relays_and_random_delays_keep_every_order_and_send_each_email_once(site):
