@@ -76,6 +76,12 @@ RIGHT_DIFFERENCES = (
         values=(True, False),
     ),
     RightDifference(
+        "alert for a closed account",
+        r"announced alerts: \[.* (?P<subject>\S+)\]",
+        "An alert is emailed for a week. If the account was closed or suspended for that long, the alert is only listed.",
+        values=(ANY, None),
+    ),
+    RightDifference(
         "access under a merge",
         r"accesses in the report of \S+ (?P<subject>\S+) \S+: \[[^]]*\]",
         "While two strangers were merged, a report on one of them also showed the other's fills (rule 119).",

@@ -6,6 +6,7 @@ from functools import partial
 
 from messages import account as a
 from messages.message import Message
+from store.patients.alert_notices import EMAIL_PERIOD
 from tests.correction.story import MISTAKE_DAYS, Story
 from tests.simulation.story.script import CHIEF, moment, on
 
@@ -19,6 +20,8 @@ def _remove_access(story: Story, kind: type[Message], **fields: object) -> None:
     story.do(day, "12:00", kind(**decision, **fields), "faulty")
     story.expect_symptom(remedy_day, "accounts", rf"\[{person.registration_id}\]\.state")
     story.do(remedy_day, "12:00", a.AccountReinstated(**decision, reason=_REASON), "faulty")
+    if on(remedy_day + 1) - on(day) >= EMAIL_PERIOD:  # The next emails are sent in the morning after the remedy.
+        story.excused["alert for a closed account"].add(person.dea)
     # No remedy can make up for a search that the user could not make, so the user makes none on either site.
     for user, step in story.searches:
         if user == person and moment(day, "12:00") < step.at < moment(remedy_day, "12:00") and step in story.steps:
