@@ -77,7 +77,9 @@ async def audit_reports(office):
 
 
 async def is_reviewed(office):
-    return not await rows(office.store, "SELECT 1 FROM missed_reviews")
+    """Return whether a review counts. A search under a similar name could only excuse a missed one."""
+    query = "SELECT 1 FROM missed_reviews UNION SELECT 1 FROM treatments WHERE coalesce(reviewed_on, '') = ''"
+    return not await rows(office.store, query)
 
 
 async def list_open_alerts(office):

@@ -115,7 +115,7 @@ _SLIPS = {
     "PHA04": _Slip({"PHA04": "ANOTHER NAME"}, None),
     "PHA14": _Slip({"PHA14": "05"}, right={"DSP24": "02"}, follow_up=_deny_being_a_program),
     "PAT03": _Slip(_another_id, None, follow_up=_close_mix_up),
-    "PAT07": _Slip(_drop_a_letter("PAT07")),
+    "PAT07": _Slip(_drop_a_letter("PAT07"), f"{_ITS_FILL}|{_PATIENT}"),  # The system may merge the two spellings.
     "PAT07, another patient": _Slip(_another_patient),
     "PAT08": _Slip(_drop_a_letter("PAT08")),
     "PAT09": _Slip({"PAT09": "QUINCY"}, _PATIENT, follow_up=_close_mix_up),
