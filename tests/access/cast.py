@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Any, Literal, NamedTuple
 
@@ -109,8 +109,6 @@ class Account:
 
         self.standing = AccountStanding(ACTIVE)
         self.invalid_credentials: set[str] = set()
-        self.suspended_until: date | None = None
-        """The end of an administrator's suspension, which closing the account does not end."""
         self.change = Decided[ChangeRequest | None](None)
         self.has_reported_leaving = Decided(False)
 
@@ -172,7 +170,7 @@ class Account:
         """Return whether the account keeps its addresses from submitting for a pharmacy."""
         if self.standing.value.state != "deactivated":
             return not self.is_active
-        return today < (self.suspended_until or today) or "sanctioned" in self._assess_credentials(today).values()
+        return today < self.standing.suspended_until or "sanctioned" in self._assess_credentials(today).values()
 
     def _assess_credentials(self, today: date) -> dict[str, Validity]:
         required = [
@@ -204,7 +202,6 @@ class Account:
             for kind, validity in self._assess_credentials(today).items()
             if validity != "valid" and (validity != "unconfirmed" or kind in self.invalid_credentials)
         }
-        self.suspended_until = None if self.standing.value == ACTIVE else self.standing.value.until
 
 
 @dataclass(eq=False, repr=False)
@@ -216,6 +213,7 @@ class Pharmacy:
     """The portal is always a submitter too, because the contacts use it."""
     mailboxes: list[str]
     """The addresses that are or ever were its contact."""
+    extract_row: Decided[None] = field(default_factory=lambda: Decided(None))
 
     def __repr__(self) -> str:
         return self.name
@@ -286,7 +284,7 @@ class Cast:
         """Apply what follows from the decisions so far, and from today's date."""
         for account in self.accounts:
             account.update(today)
-            if self.is_on_roster(*account.addresses):
+            if self.roster.value is None or self.is_on_roster(*account.addresses):
                 account.is_kept_without_roster.value = False
             elif self.has_left_roster(account):  # A confirmation from before this roster is no answer to it.
                 account.is_kept_without_roster.no = max(account.is_kept_without_roster.no, self.roster.no)

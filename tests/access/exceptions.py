@@ -6,8 +6,9 @@ example because its sender's account is closed by now. Only ``superseded`` needs
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import date, datetime, timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from tests.access.credentials import Statement
@@ -46,7 +47,13 @@ def may_registration_have_expired(applied_on: date, today: date) -> bool:
     return today >= applied_on + timedelta(days=30)
 
 
-def counts_although_rejected(kind: str, code: str) -> bool:
+def counts_although_rejected(kind: str, body: Mapping[str, Any], code: str) -> bool:
     """Rule 20: A withdrawal that finds nothing to withdraw still supersedes an earlier message that would grant access."""
     codes = ("not_possible", "not_linked", "nothing_asked", "case_not_open", "no_factor")
-    return code in codes and kind not in ("account.reinstated", "account.renewal_recorded")
+    is_grant = kind in ("account.reinstated", "account.renewal_recorded") or body.get("decision") == "approve"
+    return code in codes and not is_grant
+
+
+def is_row_superseded(kind: str, code: str | None) -> bool:
+    """Rule 130: A row of an extract gives way as a whole to a later extract's row. A story's extracts have one row."""
+    return kind == "import.dispensers" and code == "superseded"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -130,11 +131,17 @@ class Story:
             is_told = (letter is prompt and answer.status == "accepted") or answer.code == "handler_failed"
             if not is_told:
                 self.tell(f"  {letter}: {answer.status} {answer.code or ''}".rstrip())
-            if answer.status == "refused":
+            status = "refused" if exceptions.is_row_superseded(answer.kind, answer.code) else answer.status
+            if status == "refused" and not self._was_overtaken(letter):
                 _check_rejection(letter, answer, is_prompt=letter is prompt)
-            _apply(letter, answer)
+            _apply(letter, answer.model_copy(update={"status": status}))
             self.cast.update(self.site.today)
             self.touched |= letter.concerns
+
+    def _was_overtaken(self, letter: Letter) -> bool:
+        """Return whether a message was held up until one that was sent later had decided the same value."""
+        later = (other for other in self.letters.values() if other.envelope.sent_at > letter.envelope.sent_at)
+        return letter.fate == "late" and any(other.decisions.keys() & letter.decisions.keys() for other in later)
 
 
 def _check_rejection(letter: Letter, answer: Answer, *, is_prompt: bool) -> None:
@@ -154,7 +161,7 @@ def _apply(letter: Letter, answer: Answer) -> None:
     for decided, value in letter.decisions.items():
         if is_accepted or (decided.counts_while_waiting and answer.status == "waiting"):
             decided.decide(value, letter.receipt)
-        elif exceptions.counts_although_rejected(answer.kind, answer.code):
+        elif exceptions.counts_although_rejected(answer.kind, json.loads(letter.envelope.body), answer.code):
             decided.reaffirm(letter.receipt)
     if is_accepted and letter.then:
         letter.then()

@@ -107,15 +107,28 @@ class AccountStanding(Decided[Standing]):
     reinstatement_no: int = 0
     last_decision: Standing = ACTIVE
     """This stays when a suspension ends by itself."""
+    suspension_no: int = 0
+    suspended_until: date = date.min
+    """The end of the last suspension, which deactivating the account does not end."""
 
     def is_superseded(self, value: Standing, receipt: Receipt) -> bool:
-        is_weaker = value.severity <= self.last_decision.severity
-        return receipt.no < self.reinstatement_no or (receipt.no < self.no and is_weaker)
+        if receipt.no < self.reinstatement_no:
+            return True
+        if self._is_ban(value):
+            return receipt.no < self.suspension_no and value.until <= self.suspended_until
+        return receipt.no < self.no and value.severity <= self.last_decision.severity
 
     def decide(self, value: Standing, receipt: Receipt) -> None:
         if self.is_superseded(value, receipt):
             return
-        self.value = self.last_decision = value
-        self.reaffirm(receipt)
         if value == ACTIVE:
-            self.reinstatement_no = receipt.no
+            self.reinstatement_no, self.suspended_until = receipt.no, date.min
+        elif value.state == "suspended":
+            self.suspension_no, self.suspended_until = max(self.suspension_no, receipt.no), value.until
+        if not self._is_ban(value):
+            self.value = self.last_decision = value
+        self.reaffirm(receipt)
+
+    def _is_ban(self, value: Standing) -> bool:
+        """Return whether a suspension comes after the account was deactivated, so that it only bars its user."""
+        return value.state == "suspended" and self.value.state == "deactivated"

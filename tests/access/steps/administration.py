@@ -76,9 +76,7 @@ def _is_in_question(story: Story, account: Account) -> bool:
 
 @step(AccountEligibilityKept, when=_is_in_question)
 async def keep_eligible(story: Story, account: Account) -> None:
+    """The message names no reason, so it answers every doubt that was raised before it arrives."""
     message = story.site.write(AccountEligibilityKept, account_id=account.account_id, administrator=CHIEF)
-    decisions = {
-        account.has_reported_leaving: False,
-        account.is_kept_without_roster: story.cast.has_left_roster(account),
-    }
+    decisions = {account.has_reported_leaving: False, account.is_kept_without_roster: True}
     await story.send(f"An administrator confirms that {account} is still eligible.", message, decisions)

@@ -42,6 +42,7 @@ async def import_pharmacy(story: Story, account: Account) -> None:
     pharmacy, contact = find_pharmacy(story, account), story.maybe(choose_contact(story, account))
     submitters = story.choose(*((submitter,) for submitter in pharmacy.submitters), ())
     decisions = {pharmacy.submitters[submitter]: FromExtract(True) for submitter in submitters}
+    decisions[pharmacy.extract_row] = None
     if contact:
         decisions[pharmacy.contact] = FromExtract(contact)
     message = story.site.write(
