@@ -14,7 +14,7 @@ from typing import Final, get_args
 from pydantic import JsonValue
 
 from handlers.accounts.holds import apply_list
-from handlers.accounts.license_scopes import find_reach
+from handlers.accounts.license_scopes import find_reach, share_license_status
 from handlers.accounts.numbers import check_numbers_unused, flag_patients_for_recount, has_lapsed_dea
 from handlers.accounts.precedence import Report, store_reports
 from handlers.accounts.states import compute_lapse_date
@@ -66,10 +66,12 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
     if not is_accepted and not is_new_number and not await _repeats_main_number(context, reports[0]):
         raise Refuse("superseded", _SUPERSEDED_TEXT, field="as_of", superseded_by=reports[0].overtaken_by)
 
+    if account is not None and is_new_number:
+        await _set_main_number(context, account.account_id, status)
+    await share_license_status(context, reach)
+
     changed_count = 0
     if account is not None:
-        if is_new_number:
-            await _set_main_number(context, account.account_id, status)
         held_credentials = await credentials.list_for_account(context.tx, account.account_id)
         changed_count += await update_credential_suspensions(context, held_credentials)
     changed_count += await _apply_changed_statuses(context)

@@ -26,6 +26,8 @@ class Reach:
     """The scopes of those that are in force for someone."""
     keeps_sanction: bool = False
     """Whether a sanction was left out, because the message may be about another person."""
+    account_ids: tuple[str, ...] = ()
+    """The accounts of the person whom the message names. Those without a status of their own get the first scope's."""
 
 
 async def find_reach(context: Context, status: CredentialStatus, account_id: str | None) -> Reach:
@@ -35,8 +37,7 @@ async def find_reach(context: Context, status: CredentialStatus, account_id: str
     await credentials.lock_all(context.tx, "license", [status.key])  # Messages about one number take turns.
     holders = await license_scopes.list_holders(context.tx, status.key)
     if account_id is not None:
-        scope = next((holder.scope for holder in holders if holder.account_id == account_id), "")
-        return Reach((scope or build_scope(account_id),))
+        return await _find_persons_reach(context, account_id, holders)
     own_statuses = await license_scopes.load_statuses(context.tx, status.key)
     scopes = []
     for scope, own_status in own_statuses.items():
@@ -47,6 +48,28 @@ async def find_reach(context: Context, status: CredentialStatus, account_id: str
     if not scopes or any(holder.scope == "" for holder in holders):
         scopes.append("")
     return Reach(tuple(scopes), keeps_sanction)
+
+
+async def _find_persons_reach(context: Context, account_id: str, holders: list[LicenseHolder]) -> Reach:
+    """Include the person's other accounts, because the licensing system may not know that someone has registered again."""
+    named = [holder for holder in holders if holder.account_id == account_id]
+    is_named_open = any(map(_is_open, named))
+    own_accounts = list(named)
+    for holder in holders:
+        is_other_person = is_named_open and _is_open(holder)
+        if holder in named or is_other_person:
+            continue
+        if await _is_same_licensee(context, holder.account_id, account_id):
+            own_accounts.append(holder)
+    scopes = tuple(dict.fromkeys(holder.scope for holder in own_accounts if holder.scope))
+    account_ids = {account_id, *(holder.account_id for holder in own_accounts)}
+    return Reach(scopes or (build_scope(account_id),), account_ids=tuple(sorted(account_ids)))
+
+
+async def share_license_status(context: Context, reach: Reach) -> None:
+    """Give the status that a message has stored for a person to all accounts of that person."""
+    for account_id in reach.account_ids:
+        await license_scopes.follow(context.tx, account_id, reach.scopes[0])
 
 
 async def inherit_license_status(context: Context, account_id: str) -> None:
@@ -65,10 +88,13 @@ async def _has_other_holder(context: Context, scope: str, holders: list[LicenseH
     for holder in holders:
         if holder.scope == scope:
             continue
-        is_open = holder.state in ("active", "suspended")
-        if is_open or not await _is_same_licensee(context, holder.account_id, get_owner_id(scope)):
+        if _is_open(holder) or not await _is_same_licensee(context, holder.account_id, get_owner_id(scope)):
             return True
     return False
+
+
+def _is_open(holder: LicenseHolder) -> bool:
+    return holder.state in ("active", "suspended")
 
 
 async def _is_same_licensee(context: Context, registration_id: str, other_id: str) -> bool:

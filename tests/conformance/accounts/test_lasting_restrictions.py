@@ -12,6 +12,8 @@ from handlers.rights.users import is_barred, resolve_actor
 from messages.account import AccountDeactivated, AccountReinstated
 from messages.credential import CredentialChanged
 from messages.list import ListPage, ListRequested
+from messages.session import SessionLaunched, UserIdentifier, session_hash
+from messages.values.identifier_systems import ACCOUNT
 from tests.helpers.account_life import LAPSED, ROBIN, account, csp, listed, suspension
 from tests.helpers.license_lists import add_accounts, day, evening, open_state, suspended
 from tests.helpers.vendor import account as imported
@@ -124,6 +126,18 @@ async def test_a_sanction_follows_its_holder_to_a_new_account(bench):
     assert await suspended(bench) == set()
 
 
+@pytest.mark.parametrize(("revoked_id", "renewed_id"), [("REG-1", "AGAIN"), ("AGAIN", "REG-1"), (None, "REG-1")])
+async def test_a_status_for_either_account_of_one_person_concerns_both(bench, revoked_id, renewed_id):
+    await bench.send(DEACTIVATE)
+    await bench.open_account("AGAIN", license_number=NUMBER, license_type="Dentist")
+    await add_pharmacist(bench)
+    others = set() if revoked_id else {"SAM"}
+    await bench.send(license_status("revoked", revoked_id))
+    assert await suspended(bench) == {"AGAIN", *others}
+    await bench.send(license_status("active", renewed_id))
+    assert await suspended(bench) == others
+
+
 @pytest.mark.parametrize("occasion", ["job", "renewal", "administrator"])
 async def test_a_suspension_ends_when_the_role_no_longer_needs_the_credential(bench, set_roles, occasion):
     await bench.send(csp("12345", status="lapsed"))
@@ -163,3 +177,15 @@ async def test_a_delegate_acts_only_while_the_supervisors_role_may_have_delegate
     set_roles("")
     assert (await ask(bench, resolve_actor, "DEL", "REG-1", field="requester")).acts_for == "REG-1"
     assert [mail.name for mail in await bench.sweep(day(201), "delegate_roster")] == ["delegate.roster_due"]
+
+
+async def test_a_delegate_launches_from_an_ehr_only_while_the_supervisors_role_may_have_delegates(bench, set_roles):
+    await bench.open_account(
+        "DEL", email="del@example.org", role="Prescriber Delegate - Unlicensed", supervisors=(ROBIN,)
+    )
+    user = {"ehr": "example", "subject": "u-1", "identifiers": (UserIdentifier(system=ACCOUNT, value="DEL"),)}
+    launch = SessionLaunched(session=session_hash("L-1"), request_id="L-1", **user)
+    set_roles("[profile.prescriber]\ndelegates = false")
+    assert (await bench.send(launch)).code == "supervisor_unclear"
+    set_roles("")
+    assert (await bench.send(launch)).result["on_behalf_of"] == "REG-1"
