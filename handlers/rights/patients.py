@@ -13,6 +13,7 @@ from handlers.program.roles import History
 from handlers.rights.users import Actor, has_full_access, require_active_account, resolve_actor
 from store.accounts import accounts
 from store.history import approvals, requests, role_changes
+from store.registration import agencies, registrations
 from store.reviews import reviews
 
 
@@ -103,15 +104,28 @@ async def check_earlier_request(context: AnyContext, account_id: str, request_id
         supervisor_id = request.on_behalf_of if account_id == request.requester_id else ""
         actor, report_access = await load_report_reader(context, account_id, supervisor_id or None)
         is_law_enforcement = not {request.audience, report_access}.isdisjoint(("investigator", "examiner"))
-        if is_law_enforcement and await role_changes.has_changed_since(context.tx, account_id, request_id):
-            text = "Your access to this request ended when your role changed. Please submit a new request (rule 97)."
-            raise Refuse("not_approved", text, field="request_id")
+        if is_law_enforcement:
+            await _check_same_position(context, account_id, request_id)
         await check_open_case(context, actor, report_access, request.case_number)
         if request.state == "denied" and request.answered_at is not None:
             raise Refuse("not_approved", "The approval of this request was taken back (rule 97).", field="request_id")
         if request.case_number and await approvals.is_case_reopened(context.tx, request_id):
             text = "This approval ended when the case was closed. Please submit a new request (rule 97)."
             raise Refuse("not_approved", text, field="request_id")
+
+
+async def _check_same_position(context: AnyContext, account_id: str, request_id: str) -> None:
+    """Refuse a user whose role or agency has changed since the request (rule 97)."""
+    registration = await registrations.get(context.tx, account_id)
+    own_agency = (registration and registration.applicant.agency_name) or ""
+    if await role_changes.has_changed_since(context.tx, account_id, request_id):
+        changed = "role"
+    elif await agencies.has_moved_since(context.tx, account_id, request_id, own_agency=own_agency):
+        changed = "agency"
+    else:
+        return
+    text = f"Your access to this request ended when your {changed} changed. Please submit a new request (rule 97)."
+    raise Refuse("not_approved", text, field="request_id")
 
 
 async def _check_training(context: AnyContext, actor: Actor) -> None:

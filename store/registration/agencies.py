@@ -135,6 +135,32 @@ async def keep_account_open(tx: Transaction, email: str, today: date, *, listed_
     return True
 
 
+async def has_moved_since(tx: Transaction, account_id: str, request_id: str, *, own_agency: str) -> bool:
+    """Return whether a user has left an agency for another one's list after this request for a report (rule 97).
+
+    A user who is on the list of the agency on the form has not moved, so correcting a wrong list restores the access.
+    """
+    entries = await _load_entries(tx, account_id)
+    for agency_key, dropped_on in _list_former_agencies(entries, normalise_agency(own_agency)).items():
+        if await tx.row(
+            "agencies.list_after_request", request_id=request_id, agency_key=agency_key, sent_on=dropped_on
+        ):
+            return True
+    return False
+
+
+def _list_former_agencies(entries: Sequence[Row], own_key: str) -> dict[str, str]:
+    """Return the date on which each agency dropped a person who went to another one."""
+    present_keys = {entry["agency_key"] for entry in entries if entry["dropped_on"] is None}
+    if own_key in present_keys:
+        return {}
+    drops = [entry for entry in entries if entry["agency_key"] not in present_keys]
+    last_drops = {entry["agency_key"]: entry["dropped_on"] for entry in sorted(drops, key=itemgetter("dropped_on"))}
+    if last_drops and not present_keys:  # An administrator decides about a person who is on no list (rule 8).
+        del last_drops[max(last_drops, key=last_drops.__getitem__)]
+    return last_drops
+
+
 async def _load_current_lists(tx: Transaction) -> dict[str, Row]:
     return {row["agency_key"]: row for row in await tx.rows("agencies.current_lists")}
 

@@ -74,6 +74,11 @@ SELECT agency_key, dropped_on, kept_on FROM agency_persons
 WHERE email_key = :email_key AND (kept_on IS NULL OR (
     SELECT 1 FROM account_history WHERE account_id = :account_id AND what = 'eligibility_kept' LIMIT 1) IS NOT NULL)
 
+-- name: list_after_request
+-- Whether the agency's list of this date was received after a request for a report.
+SELECT l.no FROM history_requests AS r CROSS JOIN agency_lists AS l
+WHERE r.request_id = :request_id AND l.agency_key = :agency_key AND l.sent_on = :sent_on AND l.seq > r.seq LIMIT 1
+
 -- name: add_omitted
 -- A person who was never on the agency's list gets the entry of one who was dropped, so that it can be marked as kept.
 INSERT INTO agency_persons (agency_key, email_key, name, listed_on, dropped_on)

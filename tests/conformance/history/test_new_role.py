@@ -137,3 +137,34 @@ async def test_a_role_that_an_earlier_release_approved_counts_by_its_time(office
     office.now += timedelta(minutes=1)
     await get_report(office, OFFICER, "LATER")
     assert (await reopen(office, "EARLIER"), await reopen(office, "LATER")) == ("not_approved", None)
+
+
+OWN, OTHER = "Own Agency", "Other Agency"
+
+
+@pytest.mark.parametrize("role", [OFFICER, EXAMINER])
+@pytest.mark.parametrize(
+    ("rosters", "code"),
+    [
+        ([(OWN, False), (OTHER, True)], "not_approved"),
+        ([(OTHER, True), (OWN, False)], "not_approved"),
+        ([(OWN, False)], None),
+        ([(OTHER, True), (OTHER, False)], None),
+        ([(OTHER, True), (OWN, False), (OWN, True)], None),
+    ],
+    ids=["dropped first", "listed first", "only dropped", "listed by mistake", "dropped by mistake"],
+)
+async def test_a_move_to_another_agencys_roster_closes_earlier_reports(office, role, rosters, code):
+    async def send_roster(agency, is_listed):
+        roster = agency_list(*["kim@example.org"] * is_listed, agency=agency, sent_on=office.now.date())
+        assert (await office.send(roster.model_copy(update=BY))).code is None
+
+    await hire(office, role)
+    form = Applicant(first_name="Sam", last_name="Sample", agency_name=OWN).model_dump_json()
+    await change(office.store, f"UPDATE registrations SET applicant = '{form}' WHERE registration_id = 'KIM'")
+    await send_roster(OWN, is_listed=True)
+    await get_report(office, role, "EARLIER")
+    for roster in rosters:
+        await send_roster(*roster)
+    await get_report(office, role, "LATER")
+    assert (await reopen(office, "EARLIER"), await reopen(office, "LATER")) == (code, None)
