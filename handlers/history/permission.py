@@ -18,7 +18,7 @@ from handlers.patients.matching import is_similar_name
 from handlers.patients.originals import read_original
 from handlers.program.roles import History
 from handlers.rights.patients import load_report_reader
-from handlers.rights.refused_queries import record_refused_query
+from handlers.rights.refused_queries import find_age_refusal, record_refused_query
 from handlers.rights.subjects import find_own_account_ids
 from handlers.rights.users import Actor
 from messages.asap.fields import PLACEHOLDERS
@@ -45,7 +45,6 @@ _REQUIRED_FIELDS: Final[Mapping[History, tuple[str, ...]]] = MappingProxyType(
 _PRESCRIBER_LAST_NAME: Final = "PRE05"
 """The code of that field in ASAP, the format in which pharmacies report."""
 _AGE_MAX_YEARS: Final = 120
-_REQUEST_AGE_MAX_SECONDS: Final = 30
 _RATE_LIMIT_MINUTES: Final = 10
 
 
@@ -230,15 +229,11 @@ def _validate_period(context: HandlerContext[Any], ends_on: date, days: int) -> 
 
 def check_can_answer(context: HandlerContext[Any]) -> None:
     """Refuse a request whose answer would reach nobody (rule 110)."""
-    envelope = context.envelope
-    if not envelope.reply_to:
+    if not context.envelope.reply_to:
         raise Refuse(
             "no_reply_to",
             "The reply_to property is missing. Set it so that the report can be delivered.",
             field="reply_to",
         )
-    if envelope.sent_at and context.now - envelope.sent_at > timedelta(seconds=_REQUEST_AGE_MAX_SECONDS):
-        raise Refuse(
-            "too_old",
-            f"The request is more than {_REQUEST_AGE_MAX_SECONDS} seconds old. Resend it with a new request_id.",
-        )
+    if refusal := find_age_refusal(context):
+        raise refusal

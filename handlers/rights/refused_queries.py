@@ -20,12 +20,24 @@ HARMLESS_REFUSAL_CODES = frozenset({
 """Refusals of a mistyped or malformed request. They are recorded, but create no task for administrators."""
 _REFUSALS_PER_CASE = 3
 _WINDOW_DAYS = 7
+_REQUEST_AGE_MAX_SECONDS = 30
+
+
+def find_age_refusal(context: HandlerContext[Any]) -> Refuse | None:
+    """Return the refusal of a request for which nobody waits any longer, or None (rule 110)."""
+    sent_at = context.envelope.sent_at
+    if sent_at is None or context.now - sent_at <= timedelta(seconds=_REQUEST_AGE_MAX_SECONDS):
+        return None
+    text = f"The request is more than {_REQUEST_AGE_MAX_SECONDS} seconds old. Resend it with a new request_id."
+    return Refuse("too_old", text)
 
 
 async def record_refused_query(
     context: HandlerContext[Any], refusal: Refuse, requester: str, on_behalf_of: str | None
 ) -> Refuse:
     """Store a refused query without the patient. Every third suspicious one in seven days opens a case (rules 24, 116)."""
+    if context.message.rights.is_query:  # The user may have had the permission when a delayed query was sent.
+        refusal = find_age_refusal(context) or refusal
     await reviews.log_refusal(
         context.tx,
         requester_id=requester,
