@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import date, datetime, time
+from datetime import date, datetime, time, timedelta
 from typing import TYPE_CHECKING, Any, Generic
 
 from pydantic import JsonValue
@@ -147,6 +147,12 @@ class HandlerContext(Context, Generic[M, P]):
     def received_on(self) -> date:
         """Return the calendar day on which the message first arrived. Deadlines count from it (rules 40, 41)."""
         return self.policy.local_date(self.received_at)
+
+    @property
+    def sent_by(self) -> datetime:
+        """Return the latest moment at which the message can have been sent. Its own timestamp has only whole seconds."""
+        sent_at = self.envelope.sent_at
+        return min(sent_at + timedelta(seconds=1), self.received_at) if sent_at else self.received_at
 
 
 AnyContext = HandlerContext[Any, Any]

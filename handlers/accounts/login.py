@@ -306,6 +306,6 @@ async def accept_terms(context: HandlerContext[AccountTermsAccepted]) -> Done:
             "This version of the terms of use has not been published.",
             waits_for=f"terms:{message.version}",
         )
-    accepted_at = min(message.accepted_at, context.now)
+    accepted_at = min(message.accepted_at, context.received_at)
     await terms.accept(context.tx, message.account_id, message.version, accepted_at=accepted_at, now=context.now)
     return DONE

@@ -181,7 +181,7 @@ async def set_password(context: HandlerContext[AccountPasswordSet, PasswordChang
     if isinstance(new_password, Refuse):
         raise new_password
     _check_unchanged(account, new_password)
-    set_at = min(context.message.set_at or context.now, context.now)
+    set_at = min(context.message.set_at or context.received_at, context.received_at)
     set_on = context.policy.local_date(set_at)
     if set_on < account.password_set_on:
         raise Refuse("superseded", "A newer password has already been set.", field="set_at")

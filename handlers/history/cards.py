@@ -37,7 +37,7 @@ _Loading = HandlerContext[CardRosterReceived] | HandlerContext[CardListLoaded]
 async def roster_received(context: HandlerContext[CardRosterReceived]) -> Done:
     """Store the cards. The store has no numbers and no names."""
     listed_cards, batch = _read_batch(context)
-    await cards.put_all(context.tx, listed_cards, as_of=batch.counts_from)
+    await cards.put_all(context.tx, listed_cards, as_of=batch.counts_from, seq=context.seq)
     await cards.record_list(context.tx, batch)
     return Done({"cards": len(listed_cards)})
 
@@ -58,7 +58,7 @@ async def list_loaded(context: HandlerContext[CardListLoaded]) -> Done:
             f"This list would deactivate or change the date of birth on {ended:,} of {len(valid_before):,} valid cards."
         )
         raise Refuse("ends_many_cards", text, field="cards")
-    await cards.put_all(tx, listed_cards, as_of=batch.counts_from)
+    await cards.put_all(tx, listed_cards, as_of=batch.counts_from, seq=context.seq)
     await cards.record_list(
         tx, replace(batch, total=message.total, administrator=message.administrator, source=message.source)
     )
@@ -76,16 +76,17 @@ async def unlisted_ended(context: HandlerContext[CardUnlistedEnded]) -> Done:
             "This card list is incomplete or is not the most recent one. Upload the complete, current list.",
             field="as_of",
         )
-    return Done(EndedCards(ended=await cards.end_unlisted(context.tx, newest, today=context.today)).as_json())
+    ended = await cards.end_unlisted(context.tx, newest, today=context.today, seq=context.seq)
+    return Done(EndedCards(ended=ended).as_json())
 
 
 def _read_batch(context: _Loading) -> tuple[list[tuple[Card, date]], CardList]:
     """Return the cards of a message with their expiration dates, and the description of this batch."""
     message = context.message
-    now = context.now
+    counts_from = min(message.as_of, context.received_at)
     listed_cards = [(_hash_card(card.number, card.date_of_birth), card.valid_until) for card in message.cards]
     return listed_cards, CardList(
-        as_of=message.as_of, counts_from=min(message.as_of, now), loaded_at=now, cards=len(listed_cards)
+        as_of=message.as_of, counts_from=counts_from, loaded_at=context.now, cards=len(listed_cards)
     )
 
 

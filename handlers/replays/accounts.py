@@ -48,7 +48,9 @@ async def _state(
     subject = Subject("account state", context.message.account_id)
     match context.message:
         case AccountSuspended(until=until):
-            yield Decision(subject, (until or date.max).toordinal(), despite="not_possible")
+            yield Decision(
+                subject, (until or date.max).toordinal(), despite="not_possible", outlasts=AccountDeactivated.kind
+            )
         case AccountDeactivated():
             yield Decision(subject, _DEACTIVATION, despite="not_possible")
         case AccountRevoked():

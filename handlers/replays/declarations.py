@@ -33,6 +33,8 @@ class Decision:
 
     For example, a supervisor removes a delegate who is missing only because the message that added her has failed.
     """
+    outlasts: str = field(default="", kw_only=True)
+    """The type of a more severe withdrawal that this one does not give way to, because it still has an effect beside it."""
     can_supersede: bool = field(default=True, kw_only=True)
     """Whether it counts against earlier messages."""
     can_be_superseded: bool = field(default=True, kw_only=True)

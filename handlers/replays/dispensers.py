@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Iterator
+from datetime import datetime
 from functools import partial
 
 from handlers.context import HandlerContext
 from handlers.replays.declarations import WITHDRAWAL, Decision, decides, replacing, without
+from handlers.switching.dispensers import list_numbers
 from messages.dispenser import (
     DispenserChanged,
     DispenserClosed,
@@ -16,7 +18,7 @@ from messages.dispenser import (
     DispenserSenderContactSet,
     DispenserSenderDecided,
 )
-from messages.import_ import ImportDispensers, ImportedDispenser
+from messages.import_ import ImportDispensers
 from store.contract import Transaction
 from store.dispensing import dispensers
 from store.dispensing.dispensers import Dispenser
@@ -28,7 +30,7 @@ from store.switching import imports
 @decides(DispenserRegistered)
 async def _registered(context: HandlerContext[DispenserRegistered]) -> AsyncIterator[Decision]:
     message = context.message
-    numbers = _list_numbers(message)
+    numbers = list_numbers(message)
     for number in numbers:
         yield Decision(Subject("dispenser registration", number))
     existing = await _find_holder(context.tx, numbers)
@@ -121,11 +123,13 @@ async def _submitter(context: HandlerContext[DispenserSenderDecided]) -> AsyncIt
         yield Decision(_name_submitter(existing.dispenser, message.sender), 0 if message.is_allowed else WITHDRAWAL)
 
 
-async def record_submitter_command(tx: Transaction, sender: str, keys: Iterable[str], *, is_allowed: bool) -> None:
+async def record_submitter_command(
+    tx: Transaction, sender: str, keys: Iterable[str], *, is_allowed: bool, now: datetime
+) -> None:
     """Store that an operator has allowed or stopped a sender's reports for these dispensers."""
     severity = 0 if is_allowed else WITHDRAWAL
     command = "pmp publishers add" if is_allowed else "pmp publishers remove"
-    await decisions.put_command(tx, {_name_submitter(key, sender): severity for key in keys}, command)
+    await decisions.put_command(tx, {_name_submitter(key, sender): severity for key in keys}, command, now=now)
 
 
 @decides(DispenserSenderContactSet)
@@ -137,16 +141,12 @@ async def _sender_contact(context: HandlerContext[DispenserSenderContactSet]) ->
 async def _imported(context: HandlerContext[ImportDispensers]) -> AsyncIterator[Decision]:
     # A row gives way to that of a later extract. The import itself keeps what was changed here (rule 130).
     for position, row in enumerate(context.message.rows):
-        for number in _list_numbers(row):
+        for number in list_numbers(row):
             yield Decision(Subject("imported dispenser", number), row=position)
 
 
 def _name_submitter(key: str, sender: str) -> Subject:
     return Subject("submitter", key, sender)
-
-
-def _list_numbers(entry: DispenserRegistered | ImportedDispenser) -> list[str]:
-    return [number for number in (entry.dea, entry.npi, entry.ncpdp) if number]
 
 
 async def _find_holder(tx: Transaction, numbers: list[str]) -> Dispenser | None:

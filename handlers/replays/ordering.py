@@ -2,6 +2,9 @@
 
 For example, a reinstatement fails and becomes a dead letter. The account is then revoked, which stores a decision on its state.
 When an operator replays the reinstatement, that decision has a higher inbox number, so the reinstatement is rejected.
+
+A message that a crash or a failover has held back gets its inbox number late. So a withdrawal of access also supersedes the
+messages that were sent before it.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ from handlers.outcomes import Done, Outcome, Refuse
 from handlers.registry import Handler
 from handlers.replays.batches import add_superseded_rows, list_rejected_rows, remove_rows
 from handlers.replays.declarations import Decision, declared
+from handlers.replays.former_addresses import follow_address_changes
 from store.contract import Conflict, Transaction
 from store.messaging import decisions
 from store.messaging.decisions import StoredDecision
@@ -26,9 +30,12 @@ _Superseded = Mapping[Decision, StoredDecision]
 """Each superseded decision of a message, with the later one."""
 
 
-async def needs_ordering(tx: Transaction, kind: str) -> bool:
-    """Return whether a message of this type can be superseded, or can supersede an earlier one."""
-    return kind in declared and await decisions.has_unfinished_messages(tx)
+async def needs_ordering(tx: Transaction, kind: str, contexts: Sequence[AnyContext], *, is_late: bool) -> bool:
+    """Return whether one of these messages can be superseded, or can supersede an earlier one."""
+    if kind not in declared:
+        return False
+    has_withdrawal = any(context.message.is_withdrawal for context in contexts)
+    return is_late or has_withdrawal or await decisions.has_unfinished_messages(tx)
 
 
 async def handle_in_order_of_receipt(
@@ -43,8 +50,9 @@ async def handle_in_order_of_receipt(
     Raises:
         Conflict: another transaction has stored a later decision while the handler ran.
     """
+    context = await follow_address_changes(context)
     own = [decision async for decision in declared[handler.kind](context)]
-    superseded = await _find_superseded(tx, own, context.seq) if is_late else {}
+    superseded = await _find_superseded(tx, own, context) if is_late else {}
     remaining = [decision for decision in own if decision not in superseded]
     later = list(dict.fromkeys(superseded.values()))
     if superseded and not _can_apply_rest(superseded, remaining):
@@ -52,7 +60,7 @@ async def handle_in_order_of_receipt(
 
     outcome = await _handle_rest(handler, context, superseded)
     # The handler may have waited for the locks of a later message, whose decisions were not visible above.
-    if is_late and await _find_superseded(tx, remaining, context.seq):
+    if is_late and await _find_superseded(tx, remaining, context):
         raise Conflict("A later message has just decided the same matter.")
     if isinstance(outcome, Refuse) and outcome.superseded_by is not None:
         outcome, later = await _name_later_message(tx, outcome, outcome.superseded_by)
@@ -61,7 +69,10 @@ async def handle_in_order_of_receipt(
         for decision in _select_effective(remaining, outcome)
         if decision.can_supersede and (decision.severity > 0 or not is_recovered)
     }
-    await decisions.put(tx, severities, seq=context.seq, kind=handler.kind, message_id=context.envelope.message_id)
+    message_id = context.envelope.message_id
+    await decisions.put(
+        tx, severities, seq=context.seq, kind=handler.kind, message_id=message_id, sent_by=context.sent_by
+    )
     return outcome, later
 
 
@@ -74,15 +85,15 @@ async def _name_later_message(tx: Transaction, refusal: Refuse, seq: int) -> tup
     return replace(refusal, text=f"{refusal.text} It came with {later.description}."), [later]
 
 
-async def _find_superseded(tx: Transaction, own: Sequence[Decision], seq: int) -> _Superseded:
+async def _find_superseded(tx: Transaction, own: Sequence[Decision], context: AnyContext) -> _Superseded:
     superseded = {}
     for decision in own:
-        if decision.can_be_superseded and (later := await _find_later(tx, decision, seq)):
+        if decision.can_be_superseded and (later := await _find_later(tx, decision, context)):
             superseded[decision] = later
     return superseded
 
 
-async def _find_later(tx: Transaction, decision: Decision, seq: int) -> StoredDecision | None:
+async def _find_later(tx: Transaction, decision: Decision, context: AnyContext) -> StoredDecision | None:
     """Return a later decision that this one would undo or weaken."""
     is_withdrawal = decision.severity > 0
     subjects = [decision.subject]
@@ -90,9 +101,10 @@ async def _find_later(tx: Transaction, decision: Decision, seq: int) -> StoredDe
     if decision.subject.item and not is_withdrawal:
         subjects.append(decision.subject._replace(item=""))
     for subject in subjects:
-        async for later in decisions.iter_later(tx, subject, seq):
+        async for later in decisions.iter_later(tx, subject, context.seq, context.sent_by):
             is_reversed = later.severity == 0
-            if is_reversed or later.severity > decision.severity:
+            is_stricter = later.severity > decision.severity and later.kind != decision.outlasts
+            if is_reversed or is_stricter:
                 return later
     return None
 

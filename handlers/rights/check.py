@@ -19,6 +19,7 @@ from handlers.rights.refused_queries import record_refused_query
 from messages.errors import Misconfigured
 from messages.message import Message
 from messages.rights import Standing
+from store.accounts import suspensions
 
 Check = Callable[[AnyContext, str, str], Awaitable[object]]
 """Takes the acting person's ID or address and the name of its field. It only reads, and raises ``Refuse`` or ``Defer``."""
@@ -78,10 +79,20 @@ async def check_person(context: AnyContext) -> None:
         await subjects.check_not_own_registration(context, person, field)
     required_role = rights.standings[field]
     check = _CHECK_BY_REQUIRED_ROLE[required_role]
-    if check is not None:
+    if check is not None and not await _is_overtaken_withdrawal(context, person, required_role):
         await check(context, person, field)
     if rights.never_own in subjects.SELF_DECISION_CHECKS:
         await subjects.SELF_DECISION_CHECKS[rights.never_own](context, person, field)
+
+
+async def _is_overtaken_withdrawal(context: AnyContext, person: str, required_role: Standing) -> bool:
+    """Return whether a user has given up some access, and lost the rest before that was processed (rule 20).
+
+    The message must still take effect, because a reinstatement would otherwise restore that access too.
+    """
+    if required_role != "user" or not context.message.is_withdrawal:
+        return False
+    return bool(await suspensions.list_withdrawals_after(context.tx, person, context.sent_by))
 
 
 def validate_rights_declaration(model: type[Message]) -> None:

@@ -16,6 +16,7 @@ from handlers.registry import handles
 from handlers.switching.dispenser_updates import plan_update, read_entry_values
 from handlers.switching.exemptions import check_exemption, store_exemption
 from handlers.switching.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
+from messages.dispenser import DispenserRegistered
 from messages.errors import FieldFault
 from messages.import_ import ImportDispensers, ImportedDispenser
 from store.dispensing import dispensers, edited_values, publishers, treatment_statuses
@@ -55,7 +56,7 @@ async def import_dispensers(contexts: Sequence[HandlerContext[ImportDispensers]]
     """Store each dispenser. What was added or changed here stays."""
     outcomes: list[Outcome] = []
     for context in contexts:
-        numbers = {number for row in context.message.rows for number in _list_numbers(row)}
+        numbers = {number for row in context.message.rows for number in list_numbers(row)}
         registered = await dispensers.load_by_number(context.tx, numbers) or {}
         keys = {dispenser.dispenser for dispenser in registered.values()}
         await imports.lock_dispensers(context.tx, keys)
@@ -72,18 +73,19 @@ async def _warn_of_missing_email(context: AnyContext, rows: Mapping[int, Importe
     for position, row in rows.items():
         if row.contact_email:
             continue
-        stored = await dispensers.get(context.tx, _list_numbers(row)[0])
+        stored = await dispensers.get(context.tx, list_numbers(row)[0])
         if stored is not None and not stored.contact_email:
             yield position, FieldFault(field="contact_email", code="missing", text=_MISSING_EMAIL)
 
 
 def _list_prerequisites(row: ImportedDispenser) -> list[str]:
     """Name what a stored row provides, so that messages that are waiting for this dispenser are retried."""
-    return [f"dispenser:{number}" for number in _list_numbers(row)]
+    return [f"dispenser:{number}" for number in list_numbers(row)]
 
 
-def _list_numbers(row: ImportedDispenser) -> list[str]:
-    return [number for number in (row.dea, row.npi, row.ncpdp) if number]
+def list_numbers(entry: DispenserRegistered | ImportedDispenser) -> list[str]:
+    """Return those of an entry's DEA, NPI and NCPDP numbers that it has, in this order."""
+    return [number for number in (entry.dea, entry.npi, entry.ncpdp) if number]
 
 
 async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> AcceptedRow:
@@ -99,7 +101,7 @@ async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> Accep
 
 async def _register(context: AnyContext, row: ImportedDispenser) -> None:
     tx = context.tx
-    key = await dispensers.choose_key(tx, _list_numbers(row), seq=context.seq)
+    key = await dispensers.choose_key(tx, list_numbers(row), seq=context.seq)
     empty_values: dict[str, Any] = dict.fromkeys(("facility", "dea", "npi", "ncpdp", "contact_email"), "")
     dispenser = Dispenser(dispenser=key, submitters=row.submitters, **empty_values | read_entry_values(row))
     await dispensers.register_dispenser(tx, dispenser, on=context.today, seq=context.seq)
@@ -164,9 +166,9 @@ async def _check_protection(context: AnyContext, row: ImportedDispenser, existin
 
 async def _find_existing(context: AnyContext, row: ImportedDispenser) -> Dispenser | None:
     """Return the registered dispenser that has one of the row's numbers. Reject the row if its numbers conflict."""
-    by_number = await dispensers.load_by_number(context.tx, _list_numbers(row)) or {}
+    by_number = await dispensers.load_by_number(context.tx, list_numbers(row)) or {}
     by_key = {holder.dispenser: holder for number, holder in by_number.items() if number in holder.current_numbers}
-    first_number = _list_numbers(row)[0]
+    first_number = list_numbers(row)[0]
     # An outdated list must not register a pharmacy that was sold a second time.
     if not by_key and first_number in by_number:
         field = next(name for name in ("dea", "npi", "ncpdp") if getattr(row, name) == first_number)

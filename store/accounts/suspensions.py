@@ -86,6 +86,12 @@ async def record(tx: Transaction, account_id: str, change: AccountChange) -> Non
     await run_with_attribute_parameters(tx, "standing.record", change, account_id=account_id)
 
 
+async def list_withdrawals_after(tx: Transaction, account_id: str, moment: datetime) -> set[str]:
+    """Return which of ``suspended``, ``deactivated`` and ``revoked`` an account has become after this moment."""
+    rows = await tx.rows("standing.withdrawals_after", account_id=account_id, moment=format_db_timestamp(moment))
+    return {row["what"] for row in rows}
+
+
 async def reported_changes(tx: Transaction, since: datetime, until: datetime) -> dict[str, list[str]]:
     """Return the fields that users changed between two times, by account (rule 22)."""
     changed: dict[str, set[str]] = {}

@@ -41,10 +41,12 @@ class CardList:
     source: str | None = None
 
 
-async def put_all(tx: Transaction, cards: Iterable[tuple[Card, date]], *, as_of: datetime) -> None:
+async def put_all(
+    tx: Transaction, cards: Iterable[tuple[Card, date]], *, as_of: datetime, seq: int | None = None
+) -> None:
     """Store cards, each with its last valid day. A card that a later list has already supplied stays as it is."""
     rows_by_card = {
-        card.card: (*card, valid_until.isoformat(), format_db_timestamp(as_of)) for card, valid_until in cards
+        card.card: (*card, valid_until.isoformat(), format_db_timestamp(as_of), seq) for card, valid_until in cards
     }
     await tx.insert_all("cards.put", [row for _, row in sorted(rows_by_card.items())])
 
@@ -81,6 +83,8 @@ async def count_unlisted(tx: Transaction, newest: CardList, *, today: date) -> i
     return await read_count(tx, "cards.unlisted", today=today, counts_from=newest.counts_from)
 
 
-async def end_unlisted(tx: Transaction, newest: CardList, *, today: date) -> int:
+async def end_unlisted(tx: Transaction, newest: CardList, *, today: date, seq: int | None = None) -> int:
     """Expire the valid cards that only earlier lists have, and return how many there were."""
-    return await run_with_attribute_parameters(tx, "cards.end_unlisted", newest, yesterday=today - timedelta(days=1))
+    return await run_with_attribute_parameters(
+        tx, "cards.end_unlisted", newest, yesterday=today - timedelta(days=1), seq=seq
+    )

@@ -1,6 +1,7 @@
 """Store what messages and commands have decided, so that an earlier message does not undo it later.
 
-Only a deferred message or an open dead letter can run late, so nothing needs to be stored while there is none.
+A deferred message or an open dead letter can run late, so all decisions are stored while there is one. A withdrawal of access is
+always stored, because a crashed worker or a failover may hold back a message of which the database knows nothing.
 """
 
 from __future__ import annotations
@@ -8,9 +9,10 @@ from __future__ import annotations
 import json
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Final, NamedTuple
 
-from store.contract import Transaction
+from store.contract import Transaction, format_db_timestamp
 from store.fields import build_from_row
 from store.paging import SortColumn, paged
 
@@ -39,6 +41,8 @@ class StoredDecision:
     """The message type, or the name of the command."""
     message_id: str
     """This is empty for a command."""
+    sent_by: datetime | None = None
+    """See ``HandlerContext.sent_by``. It is unknown for the decisions that an upgrade has found."""
 
     @property
     def description(self) -> str:
@@ -52,24 +56,31 @@ async def has_unfinished_messages(tx: Transaction) -> bool:
     return bool(row["is_unfinished"])
 
 
-async def put(tx: Transaction, severities: Mapping[Subject, int], *, seq: int, kind: str, message_id: str) -> None:
+async def put(
+    tx: Transaction, severities: Mapping[Subject, int], *, seq: int, kind: str, message_id: str, sent_by: datetime
+) -> None:
     """Store the subjects that a message has decided, each with its severity."""
     if severities:
         decided = json.dumps([[*subject, severity] for subject, severity in severities.items()])
-        await tx.run("decisions.put", decided=decided, seq=seq, kind=kind, message_id=message_id)
+        moment = format_db_timestamp(sent_by)
+        await tx.run("decisions.put", decided=decided, seq=seq, kind=kind, message_id=message_id, sent_by=moment)
 
 
-async def put_command(tx: Transaction, severities: Mapping[Subject, int], command: str) -> None:
+async def put_command(tx: Transaction, severities: Mapping[Subject, int], command: str, *, now: datetime) -> None:
     """Store the subjects that an operator's command has decided. It counts as later than all messages so far."""
-    if await has_unfinished_messages(tx):
+    if any(severities.values()) or await has_unfinished_messages(tx):
         (last,) = await tx.rows("decisions.last_seq")
-        await put(tx, severities, seq=last["seq"], kind=command, message_id="")
+        await put(tx, severities, seq=last["seq"], kind=command, message_id="", sent_by=now)
 
 
-async def iter_later(tx: Transaction, subject: Subject, seq: int) -> AsyncIterator[StoredDecision]:
-    """Yield the decisions on a subject that followed the unfinished message with this inbox number, oldest first."""
-    # That message has stored nothing yet, so a row with its own number is that of a command.
-    after = {"after": SortColumn("seq", starts_after=seq - 1)}
+async def iter_later(tx: Transaction, subject: Subject, seq: int, sent_by: datetime) -> AsyncIterator[StoredDecision]:
+    """Yield the decisions on a subject that were received after an unfinished message, and the withdrawals sent after it."""
+    after = {"after": SortColumn("seq", starts_after=-1)}
     async for page in paged(tx, "decisions.since", page=_PAGE, after=after, **subject._asdict()):
         for row in page:
-            yield build_from_row(StoredDecision, row)
+            decision = build_from_row(StoredDecision, row)
+            # The message has stored nothing yet, so a row with its own number is that of a command.
+            is_received_later = decision.seq >= seq
+            is_sent_later = decision.sent_by is not None and decision.sent_by > sent_by
+            if is_received_later or (is_sent_later and decision.severity > 0):
+                yield decision

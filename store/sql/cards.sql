@@ -1,8 +1,9 @@
 -- name: put
--- Replaces what is known about a card, unless that is newer.
-INSERT INTO cards (card, holder, valid_until, as_of) VALUES (:card, :holder, :valid_until, :as_of)
-ON CONFLICT (card) DO UPDATE SET holder = excluded.holder, valid_until = excluded.valid_until, as_of = excluded.as_of
-WHERE cards.as_of <= excluded.as_of
+-- Replaces what is known about a card, unless that is newer, or is as new and was received later.
+INSERT INTO cards (card, holder, valid_until, as_of, seq) VALUES (:card, :holder, :valid_until, :as_of, :seq)
+ON CONFLICT (card) DO UPDATE
+SET holder = excluded.holder, valid_until = excluded.valid_until, as_of = excluded.as_of, seq = excluded.seq
+WHERE cards.as_of < excluded.as_of OR (cards.as_of = excluded.as_of AND (cards.seq > excluded.seq) IS NOT TRUE)
 
 -- name: valid
 -- Rule 101: Whether a card of this holder is valid today.
@@ -34,4 +35,5 @@ SELECT as_of, counts_from, loaded_at, cards, total, administrator, source FROM c
 SELECT count(*) AS number FROM cards WHERE valid_until >= :today AND as_of < :counts_from
 
 -- name: end_unlisted
-UPDATE cards SET valid_until = :yesterday, as_of = :counts_from WHERE valid_until > :yesterday AND as_of < :counts_from
+UPDATE cards SET valid_until = :yesterday, as_of = :counts_from, seq = :seq
+WHERE valid_until > :yesterday AND as_of < :counts_from

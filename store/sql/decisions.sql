@@ -5,22 +5,23 @@ SELECT (SELECT min(seq) FROM deferred) IS NOT NULL
 
 -- name: put sqlite
 -- The parameter is a JSON list of [topic, record, item, severity]. Commands share the number of the message before them.
-INSERT INTO decisions (topic, record, item, seq, severity, kind, message_id)
-SELECT value ->> 0, value ->> 1, value ->> 2, :seq, value ->> 3, :kind, :message_id FROM json_each(:decided) WHERE true
+INSERT INTO decisions (topic, record, item, seq, severity, kind, message_id, sent_by)
+SELECT value ->> 0, value ->> 1, value ->> 2, :seq, value ->> 3, :kind, :message_id, :sent_by
+FROM json_each(:decided) WHERE true
 ON CONFLICT (topic, record, item, seq) DO UPDATE
-SET severity = excluded.severity, kind = excluded.kind, message_id = excluded.message_id
+SET severity = excluded.severity, kind = excluded.kind, message_id = excluded.message_id, sent_by = excluded.sent_by
 
 -- name: put postgres
-INSERT INTO decisions (topic, record, item, seq, severity, kind, message_id)
-SELECT value ->> 0, value ->> 1, value ->> 2, :seq, CAST(value ->> 3 AS bigint), :kind, :message_id
+INSERT INTO decisions (topic, record, item, seq, severity, kind, message_id, sent_by)
+SELECT value ->> 0, value ->> 1, value ->> 2, :seq, CAST(value ->> 3 AS bigint), :kind, :message_id, :sent_by
 FROM jsonb_array_elements(CAST(:decided AS jsonb))
 ON CONFLICT (topic, record, item, seq) DO UPDATE
-SET severity = excluded.severity, kind = excluded.kind, message_id = excluded.message_id
+SET severity = excluded.severity, kind = excluded.kind, message_id = excluded.message_id, sent_by = excluded.sent_by
 
 -- name: last_seq
 SELECT coalesce(max(seq), 0) AS seq FROM inbox
 
 -- name: since
 -- The decisions on one subject, page by page.
-SELECT seq, severity, kind, message_id FROM decisions
+SELECT seq, severity, kind, message_id, sent_by FROM decisions
 WHERE topic = :topic AND record = :record AND item = :item AND seq > :after ORDER BY seq LIMIT :most

@@ -11,7 +11,8 @@ UPDATE inbox SET (after_seq, line_no, taken_at, arrived_at) = (
 WHERE seq = :seq
 
 -- name: recover
-UPDATE inbox SET taken_at = :taken_at, arrived_at = :arrived_at WHERE seq = :seq
+-- A message that the recovery makes a dead letter keeps the time of its first receipt, too.
+UPDATE inbox SET taken_at = :taken_at, arrived_at = :arrived_at, received_at = :arrived_at WHERE seq = :seq
 
 -- name: keep_header
 UPDATE inbox SET made_at = :made_at WHERE seq = :seq

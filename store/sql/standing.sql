@@ -25,6 +25,10 @@ SELECT cause FROM suspensions WHERE account_id = :account_id AND ended_at IS NUL
 INSERT INTO account_history (account_id, what, ground, actor, reason, changed_at)
 VALUES (:account_id, :what, :ground, :actor, :reason, :changed_at)
 
+-- name: withdrawals_after
+SELECT what FROM account_history
+WHERE account_id = :account_id AND what IN ('suspended', 'deactivated', 'revoked') AND changed_at > :moment
+
 -- name: linked_delegates
 -- Rule 23: Active delegates with an approved link to a supervisor in any state, page by page.
 SELECT delegate_links.no, delegates.account_id, delegates.email, delegates.first_name, delegates.last_name

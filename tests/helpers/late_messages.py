@@ -6,6 +6,7 @@ import base64
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from itertools import count
+from typing import Any
 from unittest.mock import patch
 
 from handlers import registry
@@ -52,8 +53,8 @@ class Office:
         programme = Programme(Policy(), vault, (ADMINISTRATOR, "b@example.org"), publishers=publishers)
         self.processor = Processor(self.store, programme, lambda: self.now, self.threads, Limits())
 
-    async def send(self, message: Message) -> str:
-        """Process a message, and return its ID."""
+    async def send(self, message: Message, *, sent_at: datetime | None = None, **attempt: Any) -> str:
+        """Process a message, and return its ID. ``attempt`` has further fields of its ``Attempt``."""
         self.now += timedelta(milliseconds=1)
         message_id = f"m{next(self._numbers)}"
         key = self.processor.programme.vault.sealing_key
@@ -63,8 +64,8 @@ class Office:
             if (secret := getattr(message, name))
         }
         body, content_type = encode(message.model_copy(update=secrets))
-        envelope = Envelope(message_id, message.kind, "portal", body, content_type)
-        await self.processor.process(Attempt([envelope], self.now))
+        envelope = Envelope(message_id, message.kind, "portal", body, content_type, sent_at=sent_at)
+        await self.processor.process(Attempt([envelope], **{"received_at": self.now} | attempt))
         return message_id
 
     async def accept(self, *messages: Message) -> None:
@@ -73,7 +74,7 @@ class Office:
             reply = await self.reply(await self.send(message))
             assert reply.status == "accepted", reply
 
-    async def fail(self, message: Message, *, is_retried: bool = False) -> str:
+    async def fail(self, message: Message, *, is_retried: bool = False, **delivery: Any) -> str:
         """Let a message's handler fail, so that it becomes a dead letter or waits for a retry. Return its ID."""
         programme = self.processor.programme
         policy = programme.policy.model_copy(update={"retry_attempts_max": 2 if is_retried else 1})
@@ -82,7 +83,7 @@ class Office:
             patch.dict(registry.registered, {message.kind: broken}),
             patch.object(self.processor, "programme", replace(programme, policy=policy)),
         ):
-            return await self.send(message)
+            return await self.send(message, **delivery)
 
     async def run_again(self, message_id: str) -> Answer:
         """Replay the message if it is a dead letter, run all that are due ten minutes later, and return its reply."""

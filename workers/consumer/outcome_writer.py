@@ -201,10 +201,10 @@ class OutcomeWriter:
             )
 
     async def _call_handler(self, handler: Handler, contexts: Sequence[AnyContext]) -> list[Outcome]:
-        """Return the outcome of each message. One that has waited or failed undoes no later decision."""
-        if not await needs_ordering(self.tx, handler.kind):
+        """Return the outcome of each message. One that has waited, failed or was redelivered undoes no later decision."""
+        is_late = self.attempt.source.is_late
+        if not await needs_ordering(self.tx, handler.kind, contexts, is_late=is_late):
             return await handler.handle_all(contexts)
-        is_late = not self.attempt.source.is_first_outcome
         is_recovered = self.attempt.recovered_at is not None
         outcomes = []
         for context in contexts:

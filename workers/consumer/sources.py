@@ -38,6 +38,11 @@ class Source:
     is_ordered = False
     """Whether later messages with the same prerequisite must wait behind this one."""
 
+    @property
+    def is_late(self) -> bool:
+        """Return whether later messages may have been processed first."""
+        return not self.is_first_outcome
+
     def received_at_of(self, _key: Key) -> datetime | None:
         """Return when a message arrived, or None if all messages of the attempt arrived together."""
         return None
@@ -99,6 +104,11 @@ class Redelivery(Source):
     """A redelivered message, whose attempts are counted in the store."""
 
     lost_attempts: int
+
+    @property
+    def is_late(self) -> bool:
+        """Return True, because other workers have continued while the message was unacknowledged."""
+        return True
 
     async def end_attempt(self, tx: Transaction, key: Key) -> None:
         """Close the attempt in the log that operators see."""

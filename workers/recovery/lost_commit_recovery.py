@@ -225,7 +225,9 @@ class LostCommitRecovery:
             later = self._later.find_conflict(offset, trial)
         if later is None:
             return None
-        return _ask_operator(f"repeating it could undo {later}. Discard it, unless it should take effect after that.")
+        return _ask_operator(
+            f"repeating it could undo {later}. Discard it, and have the action repeated if it is still needed."
+        )
 
     async def _find_restoration(self, tx: Transaction, offset: int, trial: Trial) -> str | None:
         for withdrawal in trial.access.withdrawn.values():

@@ -6,7 +6,7 @@ import asyncio
 import json
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from datetime import date
+from datetime import date, timedelta
 from typing import NamedTuple
 
 import pytest
@@ -14,7 +14,7 @@ import pytest
 from handlers import registry
 from handlers.replays.dispensers import record_submitter_command
 from handlers.secrets.links import decrypt_links
-from messages import account, approval, delegate, dispenser, import_, mail, patient, registration, review
+from messages import account, approval, card, delegate, dispenser, import_, mail, patient, registration, review
 from messages.credential import CredentialChanged
 from messages.message import Message
 from store.contract import format_db_timestamp
@@ -439,7 +439,7 @@ async def test_a_rejected_row_supersedes_nothing(office):
 async def test_an_operators_command_supersedes_only_earlier_messages(office):
     async def remove(tx):
         await publishers.disallow(tx, "gateway", [DEA])
-        await record_submitter_command(tx, "gateway", [DEA], is_allowed=False)
+        await record_submitter_command(tx, "gateway", [DEA], is_allowed=False, now=office.now)
 
     await office.accept(register())
     earlier = await office.fail(submitter(is_allowed=True))
@@ -463,9 +463,116 @@ async def test_the_dry_run_names_the_later_message(office, failed, later):
     assert f"{seq} ({later.kind})" in letter.text
 
 
-async def test_nothing_is_stored_while_no_message_is_unfinished(office):
+async def test_only_withdrawals_are_stored_while_no_message_is_unfinished(office):
     await office.accept(suspend(), REINSTATE, link(), register(), edit())
-    assert await read(office, "SELECT count(*) FROM decisions") == [0]
+    assert await read(office, "SELECT kind FROM decisions") == ["account.suspended"]
+
+
+STRANDED = ("reinstatement", "shorter suspension", "delegate", "submitter", "closed case")
+
+
+async def play_without_first_attempt(office, story):
+    """Play a story whose message never reaches the database, and return when it was sent."""
+    await office.accept(*story.before)
+    sent_at = office.now
+    office.now += timedelta(minutes=1)
+    await office.accept(*story.later)
+    return sent_at
+
+
+@cases({name: SUPERSEDED[name] for name in STRANDED})
+async def test_a_redelivered_message_undoes_no_withdrawal_that_was_sent_later(office, story):
+    sent_at = await play_without_first_attempt(office, story)
+    await check(
+        office, story, await office.send(story.failed, sent_at=sent_at, is_counted=True), "refused", "superseded"
+    )
+
+
+@pytest.mark.parametrize("cause", ["crash", "failover"])
+async def test_a_stranded_message_keeps_its_place_as_a_dead_letter(office, cause):
+    story = SUPERSEDED["reinstatement"]
+    sent_at = await play_without_first_attempt(office, story)
+    delivery = {
+        "crash": {"sent_at": sent_at, "is_counted": True},
+        "failover": {"received_at": sent_at, "recovered_at": office.now},
+    }
+    await check(office, story, await office.fail(story.failed, **delivery[cause]), "refused", "superseded")
+
+
+@pytest.mark.parametrize("seconds_later", [0, 5, None])
+async def test_messages_that_are_redelivered_in_their_own_order_all_take_effect(office, seconds_later):
+    office.now += timedelta(hours=1)
+    await office.send(suspend(), sent_at=START, is_counted=True)
+    sent_at = None if seconds_later is None else START + timedelta(seconds=seconds_later)
+    await office.send(REINSTATE, sent_at=sent_at, is_counted=True)
+    assert await read(office, STATE) == ["active"]
+
+
+@pytest.mark.parametrize(
+    ("later", "code", "bans"),
+    [
+        ([DEACTIVATE], None, [SOON.isoformat()]),
+        ([suspend(LATER), DEACTIVATE], "superseded", [LATER.isoformat()]),
+        ([DEACTIVATE, REINSTATE, DEACTIVATE], "superseded", []),
+    ],
+)
+async def test_a_replayed_suspension_bars_a_user_who_was_deactivated_since(office, later, code, bans):
+    message_id = await office.fail(suspend(SOON))
+    await office.accept(*later)
+    assert (await office.run_again(message_id)).code == code
+    assert (await read(office, STATE), await read(office, UNTIL)) == (["deactivated"], bans)
+    assert (await office.reply(await office.send(suspend()))).code == "not_possible"
+
+
+@pytest.mark.parametrize("loss", [suspend(), DEACTIVATE], ids=["suspended", "deactivated"])
+async def test_a_case_is_closed_although_its_officer_has_lost_access_since(office, loss):
+    await office.accept(open_case(), open_case("C-2"))
+    message_id = await office.fail(close_case())
+    await office.accept(loss.model_copy(update={"account_id": "trooper"}))
+    assert (await office.reply(await office.send(close_case("C-2")))).code == "account_not_active"
+    assert ((await office.run_again(message_id)).status, await read(office, CASES)) == ("accepted", ["C-2"])
+
+
+async def move(office, name, address):
+    await office.accept(account.AccountEmailChangeRequested(account_id=name, new_email=address))
+    facts = (await read(office, "SELECT facts FROM outbox WHERE name = 'account.email_change_confirm' ORDER BY no"))[-1]
+    path, _, token = decrypt_links(json.loads(facts), office.processor.programme.vault)["link"].partition("#")
+    await office.accept(
+        account.AccountEmailChangeConfirmed.model_construct(change_id=path.rpartition("/")[2], token=token)
+    )
+
+
+@pytest.mark.parametrize("by", ["supervisor", "delegate"])
+@pytest.mark.parametrize("mover", ["doctor", "nurse"])
+async def test_a_link_ends_although_an_address_has_changed_since(office, mover, by):
+    await office.accept(link(), link("dentist"))
+    message_id = await office.fail(unlink().model_copy(update={"by": by}))
+    await move(office, mover, "moved@example.org")
+    assert ((await office.run_again(message_id)).status, await read(office, LINKS)) == ("accepted", ["dentist"])
+
+
+@pytest.mark.parametrize(("linked_id", "links"), [(None, ["doctor"]), ("doctor", ["dentist"])])
+async def test_an_address_that_has_passed_to_someone_else_means_its_former_holder_only_by_id(office, linked_id, links):
+    await office.accept(link(), link("dentist"))
+    await move(office, "doctor", "moved@example.org")
+    await move(office, "dentist", "doctor@example.org")
+    await office.accept(unlink().model_copy(update={"by": "delegate", "linked_id": linked_id}))
+    assert await read(office, LINKS) == links
+
+
+def card_list(valid_until, *numbers, as_of=START):
+    cards = tuple(
+        card.Card(number=number, date_of_birth=date(1980, 1, 31), valid_until=valid_until) for number in numbers
+    )
+    return card.CardRosterReceived(as_of=as_of, cards=cards)
+
+
+@pytest.mark.parametrize("as_of", [START, START + timedelta(days=1)], ids=["past", "future"])
+async def test_a_replayed_card_list_gives_way_to_a_later_one_of_the_same_time(office, as_of):
+    message_id = await office.fail(card_list(LATER, "MM-1", "MM-2", as_of=as_of))
+    await office.accept(card_list(SOON, "MM-1", as_of=as_of))
+    await office.run_again(message_id)
+    assert await read(office, "SELECT valid_until FROM cards ORDER BY 1") == [SOON.isoformat(), LATER.isoformat()]
 
 
 @pytest.mark.parametrize("store_url", ["postgres"], indirect=True)

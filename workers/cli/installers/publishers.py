@@ -83,7 +83,7 @@ async def add(
         async def store_login(tx: Transaction) -> Sequence[str]:
             dispenser_ids = await _resolve_dispenser_numbers(tx, dispenser)
             await publishers.add(tx, name, dispenser_ids)
-            await record_submitter_command(tx, name, dispenser_ids, is_allowed=True)
+            await record_submitter_command(tx, name, dispenser_ids, is_allowed=True, now=operator_decision.now())
             if new_hash:
                 await publishers.replace_password(tx, name, new_hash)
             await operator_decision.record(tx, "publisher added", f"{name} for {' '.join(dispenser_ids)}")
@@ -182,7 +182,7 @@ async def _remove_dispensers(
     async def store_change(tx: Transaction) -> Sequence[str]:
         dispenser_ids = await _resolve_dispenser_numbers(tx, numbers)
         await publishers.disallow(tx, name, dispenser_ids)
-        await record_submitter_command(tx, name, dispenser_ids, is_allowed=False)
+        await record_submitter_command(tx, name, dispenser_ids, is_allowed=False, now=operator_decision.now())
         await operator_decision.record(tx, "publisher limited", f"{name} not for {' '.join(dispenser_ids)}")
         return await publishers.load_dispensers(tx, name)
 
