@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Any, Literal, NamedTuple
 
+from tests.access import exceptions
 from tests.access.credentials import Credential, Validity
 from tests.access.values import ACTIVE, AccountStanding, Decided, Imported, LatestRoster, Newest
 from tests.correction.site import GATEWAY, VENDOR
@@ -21,9 +22,11 @@ from tests.simulation.story.cast import (
     with_check,
     with_npi,
 )
+from tests.simulation.story.script import CHIEF, DEPUTY
 
 AGENCY, CASE_NUMBER = "Example State Police", "2025-17"
 PATIENT = {"last_name": "Velmingaard", "first_name": "Ysolde", "date_of_birth": date(1961, 4, 9)}
+ADMINISTRATORS = (CHIEF, DEPUTY)
 WITHOUT_DEA, VA_DISPENSER = "Prescriber without DEA", "VA Dispenser"
 
 
@@ -91,6 +94,24 @@ class Report:
     """Whether its approval has ended with its case or was taken back, or an officer's role has changed (rule 97)."""
 
 
+class Inquiry(NamedTuple):
+    """An officer's request for a report that has not been retrieved."""
+
+    request_id: str
+    made_on: date
+    is_approved: bool
+
+
+@dataclass(eq=False)
+class Ticket:
+    """A ticket that is not resolved."""
+
+    ticket_id: str
+    number: str
+    category: str
+    turn: Decided[Literal["help desk", "requester"]]
+
+
 class Account:
     """A registration, and the account that it may become. A person who applies again has two."""
 
@@ -128,6 +149,10 @@ class Account:
         self.is_kept_without_roster = Decided(False)
         self.has_case = Decided(False)
         self.report: Report | None = None
+        self.inquiry: Inquiry | None = None
+
+        self.ticket: Ticket | None = None
+        self.has_patient = False
 
     def __repr__(self) -> str:
         return self.account_id
@@ -195,6 +220,8 @@ class Account:
             self.addresses.append(self.address.value)
         if self.standing.value.until <= today:
             self.standing.value = ACTIVE
+        if self.inquiry and not self._can_retrieve(self.inquiry, today):
+            self.inquiry = None
         if not self.is_open:
             return
         self.invalid_credentials = {
@@ -202,6 +229,10 @@ class Account:
             for kind, validity in self._assess_credentials(today).items()
             if validity != "valid" and (validity != "unconfirmed" or kind in self.invalid_credentials)
         }
+
+    def _can_retrieve(self, inquiry: Inquiry, today: date) -> bool:
+        is_investigating = self.is_open and self.role.value == POLICE and self.has_case.value
+        return is_investigating and not exceptions.may_have_expired(inquiry.made_on, today)
 
 
 @dataclass(eq=False, repr=False)
@@ -245,6 +276,8 @@ class Cast:
         self.roster = LatestRoster(None)
         self.pharmacies = {"Fay": _make_pharmacy("Elm", 1, self.fay), "Gus": _make_pharmacy("Oak", 2, self.gus)}
         """The pharmacy at which each pharmacist works."""
+        self.complaints: dict[str, bool] = {}
+        """Whether each complaint is open, by its reference."""
 
     def _add(self, name: str, role: str, account_id: str = "") -> Account:
         self.accounts.append(Account(name, account_id or name, role, len(self.accounts) + 1, self.roles_file))
@@ -253,6 +286,11 @@ class Cast:
     def list_namesakes(self, account: Account) -> list[Account]:
         """Return the same person's other registrations."""
         return [other for other in self.accounts if other.name == account.name and other is not account]
+
+    def list_holders(self, address: str) -> list[Account | Pharmacy]:
+        """Return the accounts and pharmacies that have or had an address."""
+        accounts = [account for account in self.accounts if address in account.addresses]
+        return [*accounts, *(pharmacy for pharmacy in self.pharmacies.values() if address in pharmacy.mailboxes)]
 
     def is_on_roster(self, *addresses: str) -> bool:
         return self.roster.value is not None and not self.roster.value.addresses.isdisjoint(addresses)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from handlers.secrets.one_time_codes import generate_code
@@ -13,11 +13,13 @@ from messages.history import HistoryReportReopened, HistoryRequested
 from messages.message import Message
 from tests.access import exceptions
 from tests.access.cast import CASE_NUMBER, PATIENT, Account, Pharmacy
-from tests.access.story import Story
+from tests.access.email_checks import check_assurances, check_last_emails, check_links
+from tests.access.story import Story, Subjects
+from tests.access.waits import check_waits
+from tests.correction.site import StepFailed
 from tests.simulation.story.cast import EXAMINER
 from tests.simulation.story.script import CHIEF, on
 
-Subjects = Collection[Account | Pharmacy]
 Check = Callable[[Story, Subjects], Awaitable[list[str]]]
 """Returns a sentence for each thing that is wrong about these accounts and pharmacies."""
 
@@ -57,8 +59,15 @@ async def check_tasks(story: Story, subjects: Subjects) -> list[str]:
     ]
 
 
-CHECKS: Sequence[Check] = (check_access, check_tasks)
+CHECKS: Sequence[Check] = (check_access, check_tasks, check_waits, check_last_emails, check_links, check_assurances)
 """These run after each step for those whom it has touched, and at the end for everyone."""
+
+
+async def run_checks(story: Story, subjects: Subjects) -> None:
+    problems = [problem for check in CHECKS for problem in await check(story, subjects)]
+    if problems:
+        raise StepFailed(" ".join(problems))
+    story.end_check()
 
 
 def _has_reported_leaving(account: Account) -> bool:

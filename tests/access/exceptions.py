@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from tests.access.credentials import Statement
 
+CONTACT_TASKS = "pharmacies-whose-contact-has-lost-access-or-changed-address"
+
 
 def is_too_weak(later: Statement, earlier: Statement) -> bool:
     """Rule 21: Some statements about a credential do not replace an earlier one."""
@@ -42,9 +44,19 @@ def has_link_expired(sent_at: datetime, now: datetime) -> bool:
     return now >= sent_at + timedelta(hours=24)
 
 
-def may_registration_have_expired(applied_on: date, today: date) -> bool:
-    """Rule 12: An incomplete registration expires after 30 days."""
-    return today >= applied_on + timedelta(days=30)
+def may_have_expired(began_on: date, today: date) -> bool:
+    """Rules 12 and 97: An incomplete registration or role change, a link request and an approval expire after 30 days."""
+    return today >= began_on + timedelta(days=30)
+
+
+def may_assume_password(template: str) -> bool:
+    """Rules 35 and 130: Other emails tell an active user to set a password. Only a reinstated user may have missed them."""
+    return template != "account.reinstated"
+
+
+def is_for_barred_contact(template: str) -> bool:
+    """Rule 47: A pharmacy's emails continue to a contact who has lost access, while administrators have a task about that."""
+    return template.startswith("submission.")
 
 
 def counts_although_rejected(kind: str, body: Mapping[str, Any], code: str) -> bool:

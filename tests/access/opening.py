@@ -14,7 +14,7 @@ from tests.simulation.story.script import CHIEF, moment, on
 OPENING = """\
 Ada (physician), Ben (dentist), Dana (Ada's delegate), Fay and Gus (the contacts of Elm and Oak Pharmacy), Ivan (officer) and
 Jo (medical examiner) are imported. Cleo (physician), Eli (Ada's delegate) and Hana (officer) have applied. Ivan and Jo have a
-case. By the license list, Ben's csp expires on October 31."""
+case. By the license list, Ben's csp expires on October 31. Ben and Jo have not set a password."""
 
 
 async def open_story(story: Story) -> None:
@@ -27,7 +27,7 @@ async def open_story(story: Story) -> None:
     await import_fills([_write_fill(story)])(site)
     for account in cast.imported:
         await extracts.import_account.play(story, account)
-        if account in story.leads:
+        if account in story.leads and account not in (cast.ben, cast.jo):
             await sign_in.change_password.play(story, account)
     await extracts.import_link.play(story, cast.dana)
     for account in (cast.fay, cast.gus):

@@ -19,13 +19,13 @@ from hypothesis.internal.constants_ast import Constants
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
 from tests.access.cast import Account, Cast
-from tests.access.checks import CHECKS, Subjects
+from tests.access.checks import run_checks
 from tests.access.opening import OPENING, open_story
 from tests.access.site import AccessSite, run_sqlite_inline
 from tests.access.steps import STEPS
 from tests.access.steps.delays import finish_delivery
 from tests.access.steps.step import Step
-from tests.access.story import Story
+from tests.access.story import Story, Subjects
 from tests.correction.site import StepFailed, open_site
 from tests.helpers.databases import create_tables
 from tests.helpers.postgres import Database
@@ -52,6 +52,7 @@ class _Stories(RuleBasedStateMachine):
         self.story = Story(self._open_site())
         self.story.leads = {account for account in self.story.cast.accounts if account.name in names}
         self._run(open_story(self.story))
+        self._run(_check(self.story, ()))
 
     def _open_site(self) -> AccessSite:
         enter = self._stack.enter_context
@@ -105,16 +106,15 @@ async def _end(story: Story) -> None:
     for letter in story.list_letters("held up", "dead"):
         await finish_delivery(story, letter)
         await _check(story, story.touched)
+    await story.read_replies()
+    await story.site.empty_outbox()
     await _check(story, {*story.cast.accounts, *story.cast.pharmacies.values()})
 
 
 async def _check(story: Story, subjects: Subjects) -> None:
     """Let the site finish its work, and then run the checks."""
     await story.settle()
-    problems = [problem for check in CHECKS for problem in await check(story, subjects)]
-    if problems:
-        raise StepFailed(" ".join(problems))
-    story.touched.clear()
+    await run_checks(story, subjects)
 
 
 def play_story(number: int, *, steps: int = 40, postgres: Database | None = None, shrinks: bool = True) -> None:

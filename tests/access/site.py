@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, fields, replace
 from datetime import date, timedelta
-from email import message_from_bytes, policy
 from functools import partial
 from itertools import count
 from typing import Any
@@ -17,15 +15,20 @@ from unittest.mock import patch
 import aiosqlite
 from structlog.testing import capture_logs
 
-from handlers.digest import DigestContext, sections
+from handlers.accounts.signed_in import describe_session_user
+from handlers.context import Context
+from handlers.digest import DigestContext, Section, sections
 from handlers.history.sealing import make_key, public_part
 from handlers.program.roles import load_roles
 from messages.answer import Answer
 from messages.envelope import Envelope
 from messages.message import Message, sealed_fields
+from messages.session import SignedIn
+from store.accounts.sessions import Holder, Session
 from store.contract import Transaction
 from store.messaging import dead_letters, inbox
 from store.operations.audit import Operator
+from tests.access.mail_server import MailServer
 from tests.correction.site import PORTAL, Site, StepFailed
 from tests.simulation.story.script import CHIEF
 from workers.consumer.attempt import Attempt, PreparedMessage
@@ -34,6 +37,7 @@ from workers.consumer.processor import Processor
 
 _ANSWER_KEY = public_part(make_key())
 _LONGEST_RETRY_DELAY = timedelta(seconds=320)
+_LONGEST_EMAIL_DELAY = timedelta(minutes=40)
 
 
 class _RolledBack(Exception):
@@ -58,6 +62,7 @@ class AccessSite(Site):
         super().__init__(*arguments)
         self._processor = _FaultyProcessor(*(getattr(self._processor, one.name) for one in fields(Processor)))
         self._message_numbers = count(1)
+        self.mail_server = self._mail.transport = MailServer(self.clock)
 
     @property
     def today(self) -> date:
@@ -117,16 +122,24 @@ class AccessSite(Site):
         while await self._mail.run_once():
             pass
 
+    async def empty_outbox(self) -> None:
+        """Let the time pass for which emails are delayed by the mail server, or collected to be sent together."""
+        self.mail_server.end_delay()
+        self.clock.now += _LONGEST_EMAIL_DELAY
+        await self.send_emails()
+        self.mail_server.late_addresses.clear()
+
     def find_link(self, address: str, page: str) -> tuple[str, str]:
         """Return the ID and the token of a mailbox's newest link to a page."""
-        for _, mail in reversed(self.emails):
-            if mail.recipient == address:
-                text = message_from_bytes(mail.content, policy=policy.default).get_body("plain").get_content()
-                if link := re.search(rf"/{page}/([\w-]+)#([\w-]+)", text):
-                    return link[1], link[2]
+        for email in reversed(self.mail_server.emails):
+            for path in email.links if email.recipient == address else ():
+                if path.startswith(f"/{page}/"):
+                    link_id, _, token = path.removeprefix(f"/{page}/").partition("#")
+                    return link_id, token
         raise StepFailed(f"No link to /{page} was emailed to {address}.")
 
     async def wait_for_link(self, address: str, page: str) -> tuple[str, str]:
+        self.mail_server.end_delay()
         await self.send_emails()
         return self.find_link(address, page)
 
@@ -139,10 +152,27 @@ class AccessSite(Site):
 
     async def list_tasks(self, key: str) -> set[str]:
         """Return the IDs in one section of the administrators' Dashboard and daily email."""
-        (section,) = (section for section in sections() if section.key == key)
-        context = partial(DigestContext, programme=self.programme, now=self.clock.now, reader=CHIEF)
-        rows = await self.store.read(lambda tx: section.find(context(tx=tx)))
-        return {entry.reference for entry in rows.entries}
+        return await self._read_sections([section for section in sections() if section.key == key], CHIEF)
+
+    async def list_open_tasks(self, reader: str, page: str | None = None) -> set[str]:
+        """Return the IDs in all of an administrator's tasks, or in those that open a page."""
+        tasks = [section for section in sections() if section.needs_you and page in (None, section.page)]
+        return await self._read_sections(tasks, reader)
+
+    async def _read_sections(self, wanted: Sequence[Section], reader: str) -> set[str]:
+        async def read(tx: Transaction) -> set[str]:
+            context = DigestContext(tx=tx, programme=self.programme, now=self.clock.now, reader=reader)
+            return {entry.reference for section in wanted for entry in (await section.find(context)).entries}
+
+        return await self.store.read(read)
+
+    async def describe_user(self, holder: Holder, holder_id: str, address: str) -> SignedIn | None:
+        """Return the user of a new session with the portal's permissions, as they are once MFA is set up."""
+        now = self.clock.now
+        session = Session("", holder, holder_id, address, seen_at=now, ends_at=now)
+        policy = self.programme.policy.model_copy(update={"second_factor_required": False})
+        context = partial(Context, programme=replace(self.programme, policy=policy), now=now)
+        return await self.store.read(lambda tx: describe_session_user(context(tx=tx), session, seconds_left=60))
 
     async def try_out(self, envelope: Envelope) -> str | None:
         """Process a request and roll it back. Return None if it is accepted, and otherwise its error code."""

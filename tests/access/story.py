@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import count
 from random import Random
 from typing import Any, Literal, TypeVar
@@ -14,11 +14,13 @@ from messages.answer import Answer
 from messages.envelope import Envelope
 from tests.access import exceptions
 from tests.access.cast import Account, Cast, Pharmacy
+from tests.access.mail_server import Email
 from tests.access.site import AccessSite
 from tests.access.values import Receipt
 from tests.correction.site import StepFailed
 
 T = TypeVar("T")
+Subjects = Collection[Account | Pharmacy]
 Fate = Literal["prompt", "late", "retried", "dead"]
 _FATES: Sequence[Fate] = (*["prompt"] * 7, "late", "retried", "dead", "dead")
 _FATE_TEXTS = {
@@ -42,6 +44,8 @@ class Letter:
     fate: Fate
     receipt: Receipt | None = None
     state: Literal["held up", "underway", "dead", "ended"] = "held up"
+    decided_at: datetime | None = None
+    """When it took effect."""
     result: Mapping[str, Any] = field(default_factory=dict)
 
     def __str__(self) -> str:
@@ -63,6 +67,9 @@ class Story:
         """Whom the present step is about."""
         self.touched: set[Account | Pharmacy] = set()
         """Whose access may have changed since the last check."""
+        self.have_jobs_just_run = False
+        self.waiting_since: dict[object, datetime] = {}
+        self._checked_email_count = 0
         self._receipt_numbers, self._numbers = count(1), count(1)
 
     def choose(self, *options: T) -> T:
@@ -81,6 +88,14 @@ class Story:
 
     def list_letters(self, *states: str) -> list[Letter]:
         return [letter for letter in self.letters.values() if letter.state in states]
+
+    def list_new_emails(self) -> list[Email]:
+        return self.site.mail_server.emails[self._checked_email_count :]
+
+    def end_check(self) -> None:
+        self.touched.clear()
+        self.have_jobs_just_run = False
+        self._checked_email_count = len(self.site.mail_server.emails)
 
     async def send(
         self,
@@ -135,6 +150,8 @@ class Story:
             if status == "refused" and not self._was_overtaken(letter):
                 _check_rejection(letter, answer, is_prompt=letter is prompt)
             _apply(letter, answer.model_copy(update={"status": status}))
+            if status in ("accepted", "partly_accepted"):
+                letter.decided_at = self.site.clock.now
             self.cast.update(self.site.today)
             self.touched |= letter.concerns
 

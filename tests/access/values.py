@@ -25,6 +25,7 @@ class Decided(Generic[T]):
 
     value: T
     no: int = 0
+    received_at: datetime | None = None
 
     counts_while_waiting = False
     """Whether a decision counts even while its message waits for something."""
@@ -35,7 +36,7 @@ class Decided(Generic[T]):
 
     def decide(self, value: Any, receipt: Receipt) -> None:
         if receipt.no >= self.no:
-            self.value, self.no = value, receipt.no
+            self.value, self.no, self.received_at = value, receipt.no, receipt.at
 
     def reaffirm(self, receipt: Receipt) -> None:
         self.no = max(self.no, receipt.no)

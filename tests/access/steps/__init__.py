@@ -8,6 +8,7 @@ from tests.access.steps import (
     delays,
     delegates,
     extracts,
+    help_desk,
     licensing,
     officers,
     pharmacies,
@@ -18,6 +19,7 @@ from tests.access.steps.step import Step
 
 _MODULES = (
     delays, administration, licensing, registrations, sign_in, changes, delegates, officers, pharmacies, extracts,
+    help_desk,
 )  # fmt: skip
 STEPS = [value for module in _MODULES for value in vars(module).values() if isinstance(value, Step)]
 

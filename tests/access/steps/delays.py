@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import date, timedelta
+from typing import Any
 
+from messages.account import AccountChangeWithdrawn
+from messages.delegate import DelegateUnlinked
 from messages.registration import RegistrationWithdrawn
 from tests.access import exceptions
 from tests.access.cast import Account
+from tests.access.checks import run_checks
 from tests.access.steps.step import always, step
 from tests.access.story import Letter, Story
+from tests.access.values import Decided
 from tests.simulation.story.script import FIRST_DAY, moment
 
 
@@ -20,6 +26,13 @@ async def pause(story: Story, account: Account) -> None:
 @step(when=always, weight=3)
 async def pass_days(story: Story, account: Account) -> None:
     await _begin_later_day(story, story.choose(1, 1, 2, 4, 8, 8, 31))
+
+
+@step(when=lambda _, account: account.stage.value != "unknown", weight=2)
+async def delay_emails(story: Story, account: Account) -> None:
+    minutes = story.choose(3, 3, 8)
+    story.tell(f"For {minutes} minutes, the mail server delays the emails to {account.address.value}.")
+    story.site.mail_server.delay(account.address.value, timedelta(minutes=minutes))
 
 
 @step(when=lambda _, account: account.work == "supervisor")
@@ -48,15 +61,40 @@ async def _begin_later_day(story: Story, days: int, restart: Callable[[], None] 
     await story.read_replies()
     story.tell(f"{days} days pass." if days > 1 else "A day passes.")
     morning = moment((site.today - FIRST_DAY).days + days, "09:00")
-    for applicant in story.cast.accounts:
-        if applicant.is_applicant and exceptions.may_registration_have_expired(applicant.applied_on, morning.date()):
-            message = site.write(RegistrationWithdrawn, registration_id=applicant.account_id)
-            await story.send("", message, {applicant.stage: "ended"}, is_prompt=True)
+    for account in story.cast.accounts:
+        await _withdraw_expiring_requests(story, account, morning.date())
+    await site.empty_outbox()
+    await run_checks(story, story.touched)
     site.clock.now = morning
     restart()
     await site.run_jobs()
     story.cast.update(site.today)
     story.touched |= story.leads
+    story.have_jobs_just_run = True
+
+
+async def _withdraw_expiring_requests(story: Story, account: Account, day: date) -> None:
+    """Withdraw what may expire by this day, because the exact date depends on the reminders that were sent."""
+
+    def is_expiring(request: Decided[Any]) -> bool:
+        return exceptions.may_have_expired(story.site.programme.policy.local_date(request.received_at), day)
+
+    site, change = story.site, account.change.value
+    if account.is_applicant and exceptions.may_have_expired(account.applied_on, day):
+        message = site.write(RegistrationWithdrawn, registration_id=account.account_id)
+        await story.send("", message, {account.stage: "ended"}, is_prompt=True)
+    if (
+        change
+        and story.cast.list_missing_approvals(account)
+        and account.role in change.decisions
+        and is_expiring(account.change)
+    ):
+        message = site.write(AccountChangeWithdrawn, account_id=account.account_id, change_id=change.change_id)
+        await story.send("", message, {account.change: None}, is_prompt=True)
+    for supervisor in account.list_supervisors("asked") if account.is_open else ():
+        if is_expiring(link := account.links[supervisor]):
+            people = {"delegate": account.address.value, "supervisor": supervisor.address.value}
+            await story.send("", site.write(DelegateUnlinked, **people, by="delegate"), {link: "none"}, is_prompt=True)
 
 
 @step(when=lambda story, _: story.list_letters("held up", "dead"), weight=4)

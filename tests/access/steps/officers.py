@@ -5,7 +5,7 @@ from __future__ import annotations
 from messages.approval import ApprovalAgencyListReceived, ApprovalTrainingCompleted
 from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequested
 from messages.review import ReviewCaseClosed, ReviewCaseOpened
-from tests.access.cast import AGENCY, CASE_NUMBER, PATIENT, Account, Report
+from tests.access.cast import AGENCY, CASE_NUMBER, PATIENT, Account, Inquiry, Report
 from tests.access.checks import write_search
 from tests.access.steps.step import step
 from tests.access.story import Story
@@ -80,6 +80,23 @@ async def get_report(story: Story, account: Account) -> None:
         collection = site.write(HistoryReportCollected, request_id=report.request_id, requester=account.account_id)
         await story.send("", collection, is_prompt=True)
     account.report = report
+
+
+def _can_inquire(story: Story, account: Account) -> bool:
+    is_investigating = account.role.value == POLICE and account.has_case.value and account.is_trained.value
+    return account.is_active and is_investigating and account.inquiry is None
+
+
+@step(HistoryRequested, when=_can_inquire)
+async def leave_request(story: Story, account: Account) -> None:
+    site, request_id, is_approved = story.site, story.site.new_request_id(), story.choose(True, False)
+    message = site.write(HistoryRequested, **write_search(account, request_id, PATIENT))
+    text = f"{account} requests {request_id}" + (", and overlooks its approval." if is_approved else ".")
+    await story.send(text, message, is_prompt=True)
+    if is_approved:
+        approval = site.write(HistoryRequestDecided, request_id=request_id, administrator=CHIEF, decision="approve")
+        await story.send("", approval, is_prompt=True)
+    account.inquiry = Inquiry(request_id, site.today, is_approved)
 
 
 def _has_approval(story: Story, account: Account) -> bool:

@@ -1,14 +1,17 @@
-"""Administrators and other systems change who may submit for a pharmacy (rule 61)."""
+"""Administrators and other systems change who may submit for a pharmacy (rule 61), and a pharmacy submits fills."""
 
 from __future__ import annotations
 
 from typing import Any
 
+from messages.dispensation import DispensationRecordSubmitted
 from messages.dispenser import DispenserChanged, DispenserRegistered, DispenserSenderDecided
 from tests.access.cast import Account, Pharmacy
 from tests.access.steps.step import step
 from tests.access.story import Story
 from tests.correction.site import PORTAL
+from tests.correction.story import OXYCODONE
+from tests.helpers.pharmacy_files import json_record
 from tests.simulation.story.script import CHIEF
 
 
@@ -60,3 +63,17 @@ async def replace_entry(story: Story, account: Account) -> None:
         story.site.write(DispenserRegistered, **write_entry(pharmacy, contact), submitters=(PORTAL, *submitters)),
         decisions | {pharmacy.contact: contact},
     )
+
+
+@step(DispensationRecordSubmitted, when=lambda _, account: account.exists and account.npi and not account.has_patient)
+async def fill_prescription(story: Story, account: Account) -> None:
+    """A high dose for a long time causes a clinical alert and review reminders."""
+    site, today = story.site, story.site.today
+    record = json_record(f"RX{story.new_number()}", product_id=OXYCODONE, quantity="1500", days_supply=90)
+    record |= {"dispenser": {"dea": story.cast.pharmacies["Gus"].dea}, "written_on": today, "filled_on": today}
+    record["prescriber"]["dea"] = account.credentials["dea"].value.number
+    await story.send(
+        f"A pharmacy fills {account}'s prescription.", site.write(DispensationRecordSubmitted, **record), is_prompt=True
+    )
+    await site.project()
+    account.has_patient = True
