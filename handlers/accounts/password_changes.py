@@ -10,7 +10,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import date, timedelta
 
-from handlers.accounts.change_requests import describe_request, end_request
 from handlers.accounts.current_password import check_current_password, compare_current_password, read_password_state
 from handlers.accounts.passwords import (
     CheckedPassword,
@@ -19,7 +18,7 @@ from handlers.accounts.passwords import (
     decrypt_secret,
     hash_new_password,
 )
-from handlers.accounts.suspensions import record_account_change
+from handlers.accounts.withdrawn_requests import withdraw_request
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
@@ -221,14 +220,5 @@ async def _cancel_unconfirmed_address_change(context: AnyContext, account: Accou
     Once the link has been opened, the change is the second administrator's to decide.
     """
     for request in await change_requests.list_open(context.tx, account.account_id):
-        if not request.has_open_link(context.now):
-            continue
-        await end_request(context, account, request, "withdrawn")
-        await record_account_change(
-            context,
-            account.account_id,
-            change_type="change_withdrawn",
-            ground="reported",
-            actor="user",
-            reason=f"{describe_request(request)}\nA new password canceled the link.",
-        )
+        if request.has_open_link(context.now):
+            await withdraw_request(context, account, request, "A new password canceled the link.")

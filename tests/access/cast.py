@@ -244,6 +244,8 @@ class Pharmacy:
     """The portal is always a submitter too, because the contacts use it."""
     mailboxes: list[str]
     """The addresses that are or ever were its contact."""
+    vacated_contact: str | None = None
+    """The contact, if an account has moved away from that address while it was the contact."""
     extract_row: Decided[None] = field(default_factory=lambda: Decided(None))
 
     def __repr__(self) -> str:
@@ -321,6 +323,7 @@ class Cast:
     def update(self, today: date) -> None:
         """Apply what follows from the decisions so far, and from today's date."""
         for account in self.accounts:
+            self._follow_move(account)
             account.update(today)
             if self.roster.value is None or self.is_on_roster(*account.addresses):
                 account.is_kept_without_roster.value = False
@@ -336,6 +339,14 @@ class Cast:
         for pharmacy in self.pharmacies.values():
             if pharmacy.contact.value not in pharmacy.mailboxes:
                 pharmacy.mailboxes.append(pharmacy.contact.value)
+            if pharmacy.vacated_contact != pharmacy.contact.value:
+                pharmacy.vacated_contact = None
+
+    def _follow_move(self, account: Account) -> None:
+        has_moved = account.addresses and account.address.value != account.addresses[-1]
+        for pharmacy in self.pharmacies.values():
+            if has_moved and pharmacy.contact.value == account.addresses[-1]:
+                pharmacy.vacated_contact = pharmacy.contact.value
 
 
 def _make_pharmacy(name: str, no: int, pharmacist: Account) -> Pharmacy:

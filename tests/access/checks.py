@@ -177,12 +177,15 @@ def _probe_pharmacy(story: Story, pharmacy: Pharmacy) -> Iterator[Probe]:
         reasons = [] if is_allowed.value else ["it is not a submitter"]
         yield Probe(f"The {submitter}", action, reasons, DispensationZeroReported, fields | {"broker_user": submitter})
     for address in pharmacy.mailboxes:
-        reasons = _list_bans(story, address) if address == pharmacy.contact.value else ["it is not the contact"]
+        reasons = _list_bans(story, pharmacy) if address == pharmacy.contact.value else ["it is not the contact"]
         yield Probe(address, action, reasons, DispensationZeroReported, fields | {"contact": address})
 
 
-def _list_bans(story: Story, address: str) -> list[str]:
-    """Return why a mailbox is barred. If an open account has it now, its former holders do not count (rule 20)."""
+def _list_bans(story: Story, pharmacy: Pharmacy) -> list[str]:
+    """Return why the contact is barred. If an open account has the address now, its former holders do not count (rule 20)."""
+    address = pharmacy.contact.value
     holders = [account for account in story.cast.accounts if account.exists and address in account.addresses]
     present_holders = [account for account in holders if account.is_open and account.address.value == address]
+    if pharmacy.vacated_contact and not present_holders:
+        return ["its holder has moved to another address"]
     return [f"{account} is barred" for account in present_holders or holders if account.is_barred(story.site.today)]
