@@ -342,6 +342,12 @@ class Cast:
             if pharmacy.vacated_contact != pharmacy.contact.value:
                 pharmacy.vacated_contact = None
 
+    def end_requests_of_closed_accounts(self) -> None:
+        """Rule 23: The nightly job spares supervisors the requests of delegates who have left."""
+        for delegate in self.accounts:
+            for supervisor in delegate.list_supervisors("asked") if delegate.exists and not delegate.is_open else ():
+                delegate.links[supervisor].value = "none"
+
     def _follow_move(self, account: Account) -> None:
         has_moved = account.addresses and account.address.value != account.addresses[-1]
         for pharmacy in self.pharmacies.values():

@@ -103,6 +103,8 @@ async def _can_open(story: Story, email: Email, path: str) -> bool:
     for holder, holder_id in holders:
         if page.admits(await story.site.describe_user(holder, holder_id, email.recipient)):
             return True
+    if exceptions.is_needed_while_suspended(email.template):
+        return any(user.is_open and not user.is_active for user in _list_users(story, email))
     return exceptions.is_for_barred_contact(email.template) and await _is_contact_in_question(story, email.recipient)
 
 

@@ -54,6 +54,11 @@ def may_assume_password(template: str) -> bool:
     return template != "account.reinstated"
 
 
+def is_needed_while_suspended(template: str) -> bool:
+    """Rules 97 and 125: A suspended user still learns of a decision, and is warned of a new address, with a number to call."""
+    return template in ("account.email_change_started", "history.decided")
+
+
 def is_for_barred_contact(template: str) -> bool:
     """Rule 47: A pharmacy's emails continue to a contact who has lost access, while administrators have a task about that."""
     return template.startswith("submission.")

@@ -161,7 +161,9 @@ class AccessSite(Site):
 
     async def _read_sections(self, wanted: Sequence[Section], reader: str) -> set[str]:
         async def read(tx: Transaction) -> set[str]:
-            context = DigestContext(tx=tx, programme=self.programme, now=self.clock.now, reader=reader)
+            context = DigestContext(
+                tx=tx, programme=self.programme, now=self.clock.now, includes_today=True, reader=reader
+            )
             return {entry.reference for section in wanted for entry in (await section.find(context)).entries}
 
         return await self.store.read(read)

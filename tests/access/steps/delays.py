@@ -69,6 +69,7 @@ async def _begin_later_day(story: Story, days: int, restart: Callable[[], None] 
     restart()
     await site.run_jobs()
     story.cast.update(site.today)
+    story.cast.end_requests_of_closed_accounts()
     story.touched |= story.leads
     story.have_jobs_just_run = True
 
