@@ -91,7 +91,7 @@ def _list_current_emails(story: Story) -> Iterator[Email]:
 async def _can_open(story: Story, email: Email, path: str) -> bool:
     page = _find_page(path)
     if path == "/sign-in":
-        return _can_sign_in(story, email)
+        return _can_sign_in(story, email) or _is_corrected_by_next_job(story, email)
     if "anyone" in page.audience:
         return True
     if page.is_for_staff:
@@ -125,6 +125,12 @@ def _can_sign_in(story: Story, email: Email) -> bool:
         if user.is_active and (has_password or exceptions.may_assume_password(email.template)):
             return True
     return False
+
+
+def _is_corrected_by_next_job(story: Story, email: Email) -> bool:
+    """Return whether one job has ended a suspension, and the next has begun another."""
+    is_reinstatement = story.have_jobs_just_run and email.template == "account.reinstated"
+    return is_reinstatement and _find_last_access_email(story, {email.recipient}) != email
 
 
 async def _is_contact_in_question(story: Story, address: str) -> bool:

@@ -55,8 +55,9 @@ def may_assume_password(template: str) -> bool:
 
 
 def is_needed_while_suspended(template: str) -> bool:
-    """Rules 97 and 125: A suspended user still learns of a decision, and is warned of a new address, with a number to call."""
-    return template in ("account.email_change_started", "history.decided")
+    """Rules 12, 97 and 125: A suspended user still learns what becomes of a request, and is warned of a new address."""
+    about_requests = ("account.change_incomplete", "delegate.link_decided", "delegate.link_pending", "history.decided")
+    return template in (*about_requests, "account.email_change_started")
 
 
 def is_for_barred_contact(template: str) -> bool:

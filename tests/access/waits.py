@@ -6,9 +6,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from tests.access.cast import Account, Cast
+from tests.access.cast import ADMINISTRATORS, Account, Cast
 from tests.access.story import Story, Subjects
-from tests.simulation.story.script import CHIEF
 
 _PATIENCE = timedelta(days=8)
 _FIRST_EMAILS = timedelta(hours=12)
@@ -22,8 +21,8 @@ class _Wait:
     what: str
     reference: str
     """The ID under which the Dashboard would list it."""
-    page: str
-    """The page that such a task opens."""
+    page: str | None
+    """The page that such a task opens, if administrators can act."""
     step: object = None
     """The eight days begin again when this changes."""
     user: Account | None = None
@@ -50,8 +49,12 @@ async def check_waits(story: Story, _: Subjects) -> list[str]:
 async def _is_attended(story: Story, wait: _Wait, since: datetime) -> bool:
     addresses = wait.user.addresses if wait.user else ()
     emails = (email for email in story.site.mail_server.emails if email.queued_at > since + _FIRST_EMAILS)
-    is_reminded = any(email.template in wait.reminders and email.recipient in addresses for email in emails)
-    return is_reminded or wait.reference in await story.site.list_open_tasks(CHIEF, page=wait.page)
+    if any(email.template in wait.reminders and email.recipient in addresses for email in emails):
+        return True
+    for administrator in ADMINISTRATORS:
+        if wait.page and wait.reference in await story.site.list_open_tasks(administrator, page=wait.page):
+            return True
+    return False
 
 
 def _list_waits(cast: Cast) -> Iterator[_Wait]:
@@ -95,6 +98,4 @@ def _list_link_requests(delegate: Account) -> Iterator[_Wait]:
         if supervisor.can_supervise:
             what = f"{delegate}'s request to work for {supervisor}"
             reminders = ("delegate.link_asked", "registration.supervisor_asked")
-            yield _Wait(
-                what, delegate.account_id, "admin_delegate", delegate.links[supervisor].no, supervisor, reminders
-            )
+            yield _Wait(what, delegate.account_id, None, delegate.links[supervisor].no, supervisor, reminders)
