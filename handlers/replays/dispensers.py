@@ -7,8 +7,8 @@ from datetime import datetime
 from functools import partial
 
 from handlers.context import HandlerContext
+from handlers.dispensing.entry_numbers import list_numbers
 from handlers.replays.declarations import WITHDRAWAL, Decision, decides, replacing, without
-from handlers.switching.dispensers import list_numbers
 from messages.dispenser import (
     DispenserChanged,
     DispenserClosed,

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.contact_changes import track_contacts
+from handlers.dispensing.entry_numbers import list_numbers
 from handlers.dispensing.gaps import restore_gaps, restore_gaps_of_former_veterinarian, update_gaps
 from handlers.dispensing.treatment_programs import follow_entry, is_undecided, protect_imported_program
 from handlers.outcomes import Outcome
@@ -16,7 +17,6 @@ from handlers.registry import handles
 from handlers.switching.dispenser_updates import plan_update, read_entry_values
 from handlers.switching.exemptions import check_exemption, store_exemption
 from handlers.switching.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
-from messages.dispenser import DispenserRegistered
 from messages.errors import FieldFault
 from messages.import_ import ImportDispensers, ImportedDispenser
 from store.dispensing import dispensers, edited_values, publishers, treatment_statuses
@@ -81,11 +81,6 @@ async def _warn_of_missing_email(context: AnyContext, rows: Mapping[int, Importe
 def _list_prerequisites(row: ImportedDispenser) -> list[str]:
     """Name what a stored row provides, so that messages that are waiting for this dispenser are retried."""
     return [f"dispenser:{number}" for number in list_numbers(row)]
-
-
-def list_numbers(entry: DispenserRegistered | ImportedDispenser) -> list[str]:
-    """Return those of an entry's DEA, NPI and NCPDP numbers that it has, in this order."""
-    return [number for number in (entry.dea, entry.npi, entry.ncpdp) if number]
 
 
 async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> AcceptedRow:

@@ -37,11 +37,8 @@ class Source:
     """The prerequisite that a deferred message waits for."""
     is_ordered = False
     """Whether later messages with the same prerequisite must wait behind this one."""
-
-    @property
-    def is_late(self) -> bool:
-        """Return whether later messages may have been processed first."""
-        return not self.is_first_outcome
+    is_late = False
+    """Whether later decisions can supersede the message. A recovery compares its messages with later work by itself."""
 
     def received_at_of(self, _key: Key) -> datetime | None:
         """Return when a message arrived, or None if all messages of the attempt arrived together."""
@@ -104,11 +101,7 @@ class Redelivery(Source):
     """A redelivered message, whose attempts are counted in the store."""
 
     lost_attempts: int
-
-    @property
-    def is_late(self) -> bool:
-        """Return True, because other workers have continued while the message was unacknowledged."""
-        return True
+    is_late = True
 
     async def end_attempt(self, tx: Transaction, key: Key) -> None:
         """Close the attempt in the log that operators see."""
