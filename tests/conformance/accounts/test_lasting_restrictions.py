@@ -1,5 +1,6 @@
 """Rules 7, 20 and 21: a restriction ends with its cause, and with nothing else. On both databases."""
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -15,6 +16,7 @@ from messages.list import ListPage, ListRequested
 from messages.session import SessionLaunched, UserIdentifier, session_hash
 from messages.values.identifier_systems import ACCOUNT
 from tests.helpers.account_life import LAPSED, ROBIN, account, csp, listed, suspension
+from tests.helpers.databases import rows
 from tests.helpers.license_lists import add_accounts, day, evening, open_state, suspended
 from tests.helpers.vendor import account as imported
 
@@ -189,3 +191,11 @@ async def test_a_delegate_launches_from_an_ehr_only_while_the_supervisors_role_m
     assert (await bench.send(launch)).code == "supervisor_unclear"
     set_roles("")
     assert (await bench.send(launch)).result["on_behalf_of"] == "REG-1"
+
+
+@pytest.mark.parametrize(("status", "is_suspended"), [("revoked", 1), ("active", None)])
+async def test_an_approval_email_says_if_the_account_is_suspended_at_once(bench, status, is_suspended):
+    await bench.send(license_status(status))
+    await add_pharmacist(bench)
+    approvals = await rows(bench.store, "SELECT facts FROM outbox WHERE name = 'registration.approved' ORDER BY no")
+    assert json.loads(approvals[-1]["facts"]).get("is_suspended") == is_suspended

@@ -2,9 +2,11 @@
 
 from datetime import date, timedelta
 from itertools import count
+from unittest.mock import patch
 
 import pytest
 
+from handlers.context import Context
 from handlers.outcomes import DONE
 from messages.account import AccountChangeDecided, AccountRoleRequested
 from messages.history import HistoryReportCollected, HistoryReportReopened, HistoryRequestDecided, HistoryRequestsListed
@@ -168,3 +170,14 @@ async def test_a_move_to_another_agencys_roster_closes_earlier_reports(office, r
         await send_roster(*roster)
     await get_report(office, role, "LATER")
     assert (await reopen(office, "EARLIER"), await reopen(office, "LATER")) == (code, None)
+
+
+@pytest.mark.parametrize(("state", "recipients"), [("suspended", ["kim@example.org"]), ("revoked", [])])
+async def test_a_closed_account_gets_no_email_about_a_decision(office, state, recipients):
+    await hire(office, OFFICER)
+    await office.defer("KIM", *ROBIN, request_id="PENDING", case_number="C-1")
+    await change(office.store, f"UPDATE accounts SET state = '{state}' WHERE account_id = 'KIM'")
+    message = HistoryRequestDecided(request_id="PENDING", decision="deny", reason="The case is over.", **BY)
+    with patch.object(Context, "notify") as notify:
+        assert await office.send(message) == DONE
+    assert [call.args[1] for call in notify.call_args_list] == recipients
