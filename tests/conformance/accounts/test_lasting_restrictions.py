@@ -198,4 +198,4 @@ async def test_an_approval_email_says_if_the_account_is_suspended_at_once(bench,
     await bench.send(license_status(status))
     await add_pharmacist(bench)
     approvals = await rows(bench.store, "SELECT facts FROM outbox WHERE name = 'registration.approved' ORDER BY no")
-    assert json.loads(approvals[-1]["facts"]).get("is_suspended") == is_suspended
+    assert json.loads(approvals[-1][0]).get("is_suspended") == is_suspended
