@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.contact_changes import track_contacts
+from handlers.dispensing.entry_numbers import list_numbers
 from handlers.dispensing.gaps import restore_gaps, restore_gaps_of_former_veterinarian, update_gaps
 from handlers.dispensing.treatment_programs import follow_entry, is_undecided, protect_imported_program
 from handlers.outcomes import Outcome
@@ -55,7 +56,7 @@ async def import_dispensers(contexts: Sequence[HandlerContext[ImportDispensers]]
     """Store each dispenser. What was added or changed here stays."""
     outcomes: list[Outcome] = []
     for context in contexts:
-        numbers = {number for row in context.message.rows for number in _list_numbers(row)}
+        numbers = {number for row in context.message.rows for number in list_numbers(row)}
         registered = await dispensers.load_by_number(context.tx, numbers) or {}
         keys = {dispenser.dispenser for dispenser in registered.values()}
         await imports.lock_dispensers(context.tx, keys)
@@ -72,18 +73,14 @@ async def _warn_of_missing_email(context: AnyContext, rows: Mapping[int, Importe
     for position, row in rows.items():
         if row.contact_email:
             continue
-        stored = await dispensers.get(context.tx, _list_numbers(row)[0])
+        stored = await dispensers.get(context.tx, list_numbers(row)[0])
         if stored is not None and not stored.contact_email:
             yield position, FieldFault(field="contact_email", code="missing", text=_MISSING_EMAIL)
 
 
 def _list_prerequisites(row: ImportedDispenser) -> list[str]:
     """Name what a stored row provides, so that messages that are waiting for this dispenser are retried."""
-    return [f"dispenser:{number}" for number in _list_numbers(row)]
-
-
-def _list_numbers(row: ImportedDispenser) -> list[str]:
-    return [number for number in (row.dea, row.npi, row.ncpdp) if number]
+    return [f"dispenser:{number}" for number in list_numbers(row)]
 
 
 async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> AcceptedRow:
@@ -99,7 +96,7 @@ async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> Accep
 
 async def _register(context: AnyContext, row: ImportedDispenser) -> None:
     tx = context.tx
-    key = await dispensers.choose_key(tx, _list_numbers(row), seq=context.seq)
+    key = await dispensers.choose_key(tx, list_numbers(row), seq=context.seq)
     empty_values: dict[str, Any] = dict.fromkeys(("facility", "dea", "npi", "ncpdp", "contact_email"), "")
     dispenser = Dispenser(dispenser=key, submitters=row.submitters, **empty_values | read_entry_values(row))
     await dispensers.register_dispenser(tx, dispenser, on=context.today, seq=context.seq)
@@ -164,9 +161,9 @@ async def _check_protection(context: AnyContext, row: ImportedDispenser, existin
 
 async def _find_existing(context: AnyContext, row: ImportedDispenser) -> Dispenser | None:
     """Return the registered dispenser that has one of the row's numbers. Reject the row if its numbers conflict."""
-    by_number = await dispensers.load_by_number(context.tx, _list_numbers(row)) or {}
+    by_number = await dispensers.load_by_number(context.tx, list_numbers(row)) or {}
     by_key = {holder.dispenser: holder for number, holder in by_number.items() if number in holder.current_numbers}
-    first_number = _list_numbers(row)[0]
+    first_number = list_numbers(row)[0]
     # An outdated list must not register a pharmacy that was sold a second time.
     if not by_key and first_number in by_number:
         field = next(name for name in ("dea", "npi", "ncpdp") if getattr(row, name) == first_number)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Any, Literal, NamedTuple
 
+from tests.access import exceptions
 from tests.access.credentials import Credential, Validity
 from tests.access.values import ACTIVE, AccountStanding, Decided, Imported, LatestRoster, Newest
 from tests.correction.site import GATEWAY, VENDOR
@@ -21,9 +22,11 @@ from tests.simulation.story.cast import (
     with_check,
     with_npi,
 )
+from tests.simulation.story.script import CHIEF, DEPUTY
 
 AGENCY, CASE_NUMBER = "Example State Police", "2025-17"
 PATIENT = {"last_name": "Velmingaard", "first_name": "Ysolde", "date_of_birth": date(1961, 4, 9)}
+ADMINISTRATORS = (CHIEF, DEPUTY)
 WITHOUT_DEA, VA_DISPENSER = "Prescriber without DEA", "VA Dispenser"
 
 
@@ -91,6 +94,24 @@ class Report:
     """Whether its approval has ended with its case or was taken back, or an officer's role has changed (rule 97)."""
 
 
+class Inquiry(NamedTuple):
+    """An officer's request for a report that has not been retrieved."""
+
+    request_id: str
+    made_on: date
+    is_approved: bool
+
+
+@dataclass(eq=False)
+class Ticket:
+    """A ticket that is not resolved."""
+
+    ticket_id: str
+    number: str
+    category: str
+    turn: Decided[Literal["help desk", "requester"]]
+
+
 class Account:
     """A registration, and the account that it may become. A person who applies again has two."""
 
@@ -109,8 +130,6 @@ class Account:
 
         self.standing = AccountStanding(ACTIVE)
         self.invalid_credentials: set[str] = set()
-        self.suspended_until: date | None = None
-        """The end of an administrator's suspension, which closing the account does not end."""
         self.change = Decided[ChangeRequest | None](None)
         self.has_reported_leaving = Decided(False)
 
@@ -130,6 +149,10 @@ class Account:
         self.is_kept_without_roster = Decided(False)
         self.has_case = Decided(False)
         self.report: Report | None = None
+        self.inquiry: Inquiry | None = None
+
+        self.ticket: Ticket | None = None
+        self.has_patient = False
 
     def __repr__(self) -> str:
         return self.account_id
@@ -172,7 +195,7 @@ class Account:
         """Return whether the account keeps its addresses from submitting for a pharmacy."""
         if self.standing.value.state != "deactivated":
             return not self.is_active
-        return today < (self.suspended_until or today) or "sanctioned" in self._assess_credentials(today).values()
+        return today < self.standing.suspended_until or "sanctioned" in self._assess_credentials(today).values()
 
     def _assess_credentials(self, today: date) -> dict[str, Validity]:
         required = [
@@ -197,6 +220,8 @@ class Account:
             self.addresses.append(self.address.value)
         if self.standing.value.until <= today:
             self.standing.value = ACTIVE
+        if self.inquiry and not self._can_retrieve(self.inquiry, today):
+            self.inquiry = None
         if not self.is_open:
             return
         self.invalid_credentials = {
@@ -204,7 +229,10 @@ class Account:
             for kind, validity in self._assess_credentials(today).items()
             if validity != "valid" and (validity != "unconfirmed" or kind in self.invalid_credentials)
         }
-        self.suspended_until = None if self.standing.value == ACTIVE else self.standing.value.until
+
+    def _can_retrieve(self, inquiry: Inquiry, today: date) -> bool:
+        is_investigating = self.is_open and self.role.value == POLICE and self.has_case.value
+        return is_investigating and not exceptions.may_have_expired(inquiry.made_on, today)
 
 
 @dataclass(eq=False, repr=False)
@@ -216,6 +244,9 @@ class Pharmacy:
     """The portal is always a submitter too, because the contacts use it."""
     mailboxes: list[str]
     """The addresses that are or ever were its contact."""
+    vacated_contact: str | None = None
+    """The contact, if an account has moved away from that address while it was the contact."""
+    extract_row: Decided[None] = field(default_factory=lambda: Decided(None))
 
     def __repr__(self) -> str:
         return self.name
@@ -247,6 +278,8 @@ class Cast:
         self.roster = LatestRoster(None)
         self.pharmacies = {"Fay": _make_pharmacy("Elm", 1, self.fay), "Gus": _make_pharmacy("Oak", 2, self.gus)}
         """The pharmacy at which each pharmacist works."""
+        self.complaints: dict[str, bool] = {}
+        """Whether each complaint is open, by its reference."""
 
     def _add(self, name: str, role: str, account_id: str = "") -> Account:
         self.accounts.append(Account(name, account_id or name, role, len(self.accounts) + 1, self.roles_file))
@@ -255,6 +288,11 @@ class Cast:
     def list_namesakes(self, account: Account) -> list[Account]:
         """Return the same person's other registrations."""
         return [other for other in self.accounts if other.name == account.name and other is not account]
+
+    def list_holders(self, address: str) -> list[Account | Pharmacy]:
+        """Return the accounts and pharmacies that have or had an address."""
+        accounts = [account for account in self.accounts if address in account.addresses]
+        return [*accounts, *(pharmacy for pharmacy in self.pharmacies.values() if address in pharmacy.mailboxes)]
 
     def is_on_roster(self, *addresses: str) -> bool:
         return self.roster.value is not None and not self.roster.value.addresses.isdisjoint(addresses)
@@ -285,8 +323,9 @@ class Cast:
     def update(self, today: date) -> None:
         """Apply what follows from the decisions so far, and from today's date."""
         for account in self.accounts:
+            self._follow_move(account)
             account.update(today)
-            if self.is_on_roster(*account.addresses):
+            if self.roster.value is None or self.is_on_roster(*account.addresses):
                 account.is_kept_without_roster.value = False
             elif self.has_left_roster(account):  # A confirmation from before this roster is no answer to it.
                 account.is_kept_without_roster.no = max(account.is_kept_without_roster.no, self.roster.no)
@@ -300,6 +339,20 @@ class Cast:
         for pharmacy in self.pharmacies.values():
             if pharmacy.contact.value not in pharmacy.mailboxes:
                 pharmacy.mailboxes.append(pharmacy.contact.value)
+            if pharmacy.vacated_contact != pharmacy.contact.value:
+                pharmacy.vacated_contact = None
+
+    def end_requests_of_closed_accounts(self) -> None:
+        """Rule 23: The nightly job spares supervisors the requests of delegates who have left."""
+        for delegate in self.accounts:
+            for supervisor in delegate.list_supervisors("asked") if delegate.exists and not delegate.is_open else ():
+                delegate.links[supervisor].value = "none"
+
+    def _follow_move(self, account: Account) -> None:
+        has_moved = account.addresses and account.address.value != account.addresses[-1]
+        for pharmacy in self.pharmacies.values():
+            if has_moved and pharmacy.contact.value == account.addresses[-1]:
+                pharmacy.vacated_contact = pharmacy.contact.value
 
 
 def _make_pharmacy(name: str, no: int, pharmacist: Account) -> Pharmacy:

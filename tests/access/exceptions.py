@@ -6,11 +6,14 @@ example because its sender's account is closed by now. Only ``superseded`` needs
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import date, datetime, timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from tests.access.credentials import Statement
+
+CONTACT_TASKS = "pharmacies-whose-contact-has-lost-access-or-changed-address"
 
 
 def is_too_weak(later: Statement, earlier: Statement) -> bool:
@@ -41,12 +44,34 @@ def has_link_expired(sent_at: datetime, now: datetime) -> bool:
     return now >= sent_at + timedelta(hours=24)
 
 
-def may_registration_have_expired(applied_on: date, today: date) -> bool:
-    """Rule 12: An incomplete registration expires after 30 days."""
-    return today >= applied_on + timedelta(days=30)
+def may_have_expired(began_on: date, today: date) -> bool:
+    """Rules 12 and 97: An incomplete registration or role change, a link request and an approval expire after 30 days."""
+    return today >= began_on + timedelta(days=30)
 
 
-def counts_although_rejected(kind: str, code: str) -> bool:
+def may_assume_password(template: str) -> bool:
+    """Rules 35 and 130: Other emails tell an active user to set a password. Only a reinstated user may have missed them."""
+    return template != "account.reinstated"
+
+
+def is_needed_while_suspended(template: str) -> bool:
+    """Rules 12, 97 and 125: A suspended user still learns what becomes of a request, and is warned of a new address."""
+    about_requests = ("account.change_incomplete", "delegate.link_decided", "delegate.link_pending", "history.decided")
+    return template in (*about_requests, "account.email_change_started")
+
+
+def is_for_barred_contact(template: str) -> bool:
+    """Rule 47: A pharmacy's emails continue to a contact who has lost access, while administrators have a task about that."""
+    return template.startswith("submission.")
+
+
+def counts_although_rejected(kind: str, body: Mapping[str, Any], code: str) -> bool:
     """Rule 20: A withdrawal that finds nothing to withdraw still supersedes an earlier message that would grant access."""
     codes = ("not_possible", "not_linked", "nothing_asked", "case_not_open", "no_factor")
-    return code in codes and kind not in ("account.reinstated", "account.renewal_recorded")
+    is_grant = kind in ("account.reinstated", "account.renewal_recorded") or body.get("decision") == "approve"
+    return code in codes and not is_grant
+
+
+def is_row_superseded(kind: str, code: str | None) -> bool:
+    """Rule 130: A row of an extract gives way as a whole to a later extract's row. A story's extracts have one row."""
+    return kind == "import.dispensers" and code == "superseded"

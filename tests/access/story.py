@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+import json
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import count
 from random import Random
 from typing import Any, Literal, TypeVar
@@ -13,11 +14,13 @@ from messages.answer import Answer
 from messages.envelope import Envelope
 from tests.access import exceptions
 from tests.access.cast import Account, Cast, Pharmacy
+from tests.access.mail_server import Email
 from tests.access.site import AccessSite
 from tests.access.values import Receipt
 from tests.correction.site import StepFailed
 
 T = TypeVar("T")
+Subjects = Collection[Account | Pharmacy]
 Fate = Literal["prompt", "late", "retried", "dead"]
 _FATES: Sequence[Fate] = (*["prompt"] * 7, "late", "retried", "dead", "dead")
 _FATE_TEXTS = {
@@ -41,6 +44,8 @@ class Letter:
     fate: Fate
     receipt: Receipt | None = None
     state: Literal["held up", "underway", "dead", "ended"] = "held up"
+    decided_at: datetime | None = None
+    """When it took effect."""
     result: Mapping[str, Any] = field(default_factory=dict)
 
     def __str__(self) -> str:
@@ -62,6 +67,9 @@ class Story:
         """Whom the present step is about."""
         self.touched: set[Account | Pharmacy] = set()
         """Whose access may have changed since the last check."""
+        self.have_jobs_just_run = False
+        self.waiting_since: dict[object, datetime] = {}
+        self._checked_email_count = 0
         self._receipt_numbers, self._numbers = count(1), count(1)
 
     def choose(self, *options: T) -> T:
@@ -80,6 +88,14 @@ class Story:
 
     def list_letters(self, *states: str) -> list[Letter]:
         return [letter for letter in self.letters.values() if letter.state in states]
+
+    def list_new_emails(self) -> list[Email]:
+        return self.site.mail_server.emails[self._checked_email_count :]
+
+    def end_check(self) -> None:
+        self.touched.clear()
+        self.have_jobs_just_run = False
+        self._checked_email_count = len(self.site.mail_server.emails)
 
     async def send(
         self,
@@ -130,11 +146,19 @@ class Story:
             is_told = (letter is prompt and answer.status == "accepted") or answer.code == "handler_failed"
             if not is_told:
                 self.tell(f"  {letter}: {answer.status} {answer.code or ''}".rstrip())
-            if answer.status == "refused":
+            status = "refused" if exceptions.is_row_superseded(answer.kind, answer.code) else answer.status
+            if status == "refused" and not self._was_overtaken(letter):
                 _check_rejection(letter, answer, is_prompt=letter is prompt)
-            _apply(letter, answer)
+            _apply(letter, answer.model_copy(update={"status": status}))
+            if status in ("accepted", "partly_accepted"):
+                letter.decided_at = self.site.clock.now
             self.cast.update(self.site.today)
             self.touched |= letter.concerns
+
+    def _was_overtaken(self, letter: Letter) -> bool:
+        """Return whether a message was held up until one that was sent later had decided the same value."""
+        later = (other for other in self.letters.values() if other.envelope.sent_at > letter.envelope.sent_at)
+        return letter.fate == "late" and any(other.decisions.keys() & letter.decisions.keys() for other in later)
 
 
 def _check_rejection(letter: Letter, answer: Answer, *, is_prompt: bool) -> None:
@@ -154,7 +178,7 @@ def _apply(letter: Letter, answer: Answer) -> None:
     for decided, value in letter.decisions.items():
         if is_accepted or (decided.counts_while_waiting and answer.status == "waiting"):
             decided.decide(value, letter.receipt)
-        elif exceptions.counts_although_rejected(answer.kind, answer.code):
+        elif exceptions.counts_although_rejected(answer.kind, json.loads(letter.envelope.body), answer.code):
             decided.reaffirm(letter.receipt)
     if is_accepted and letter.then:
         letter.then()

@@ -2,9 +2,11 @@
 
 from datetime import date, timedelta
 from itertools import count
+from unittest.mock import patch
 
 import pytest
 
+from handlers.context import Context
 from handlers.outcomes import DONE
 from messages.account import AccountChangeDecided, AccountRoleRequested
 from messages.history import HistoryReportCollected, HistoryReportReopened, HistoryRequestDecided, HistoryRequestsListed
@@ -137,3 +139,45 @@ async def test_a_role_that_an_earlier_release_approved_counts_by_its_time(office
     office.now += timedelta(minutes=1)
     await get_report(office, OFFICER, "LATER")
     assert (await reopen(office, "EARLIER"), await reopen(office, "LATER")) == ("not_approved", None)
+
+
+OWN, OTHER = "Own Agency", "Other Agency"
+
+
+@pytest.mark.parametrize("role", [OFFICER, EXAMINER])
+@pytest.mark.parametrize(
+    ("rosters", "code"),
+    [
+        ([(OWN, False), (OTHER, True)], "not_approved"),
+        ([(OTHER, True), (OWN, False)], "not_approved"),
+        ([(OWN, False)], None),
+        ([(OTHER, True), (OTHER, False)], None),
+        ([(OTHER, True), (OWN, False), (OWN, True)], None),
+    ],
+    ids=["dropped first", "listed first", "only dropped", "listed by mistake", "dropped by mistake"],
+)
+async def test_a_move_to_another_agencys_roster_closes_earlier_reports(office, role, rosters, code):
+    async def send_roster(agency, is_listed):
+        roster = agency_list(*["kim@example.org"] * is_listed, agency=agency, sent_on=office.now.date())
+        assert (await office.send(roster.model_copy(update=BY))).code is None
+
+    await hire(office, role)
+    form = Applicant(first_name="Sam", last_name="Sample", agency_name=OWN).model_dump_json()
+    await change(office.store, f"UPDATE registrations SET applicant = '{form}' WHERE registration_id = 'KIM'")
+    await send_roster(OWN, is_listed=True)
+    await get_report(office, role, "EARLIER")
+    for roster in rosters:
+        await send_roster(*roster)
+    await get_report(office, role, "LATER")
+    assert (await reopen(office, "EARLIER"), await reopen(office, "LATER")) == (code, None)
+
+
+@pytest.mark.parametrize(("state", "recipients"), [("suspended", ["kim@example.org"]), ("revoked", [])])
+async def test_a_closed_account_gets_no_email_about_a_decision(office, state, recipients):
+    await hire(office, OFFICER)
+    await office.defer("KIM", *ROBIN, request_id="PENDING", case_number="C-1")
+    await change(office.store, f"UPDATE accounts SET state = '{state}' WHERE account_id = 'KIM'")
+    message = HistoryRequestDecided(request_id="PENDING", decision="deny", reason="The case is over.", **BY)
+    with patch.object(Context, "notify") as notify:
+        assert await office.send(message) == DONE
+    assert [call.args[1] for call in notify.call_args_list] == recipients
