@@ -128,29 +128,52 @@ class RegisterChecks:
             return _UNCHECKED_SOURCE
         facility = FACILITY_OF_TYPE.get(declared_type, "")
         dispenser = None if self._register is None else self._find_dispenser(numbers)
-        others = self._find_other_entries(numbers)
         is_claimed = facility == PROGRAM
-        if dispenser and (is_claimed or self._is_protected(dispenser)) and _has_other_dea_number(numbers, dispenser):
-            # The sites of a program often share an NPI, so this is more likely another site than a sale.
+        if dispenser and self._is_other_program_site(numbers, dispenser, is_claimed=is_claimed):
             dispenser, facility = None, PROGRAM
-        sign = self._find_sign(dispenser, others, is_claimed=is_claimed)
+        others = self._find_other_entries(numbers)
         other_keys = tuple(other.dispenser for other in others)
+        sign = self._find_sign(dispenser, others, is_claimed=is_claimed)
+
         if dispenser is None:
-            finding = None if self._register is None else self._unknown
-            kind = KIND_OF_TYPE.get(declared_type, "pharmacy")
-            return PharmacyRegistration(None, facility, finding, kind, bool(facility), (), sign, other_keys)
+            return PharmacyRegistration(
+                known=None,
+                facility=facility,
+                finding=None if self._register is None else self._unknown,
+                kind=KIND_OF_TYPE.get(declared_type, "pharmacy"),
+                may_be_exempt=bool(facility),
+                sign=sign,
+                other_entries=other_keys,
+            )
         if is_claimed and self._is_denied(dispenser):
             facility = ""
         facility = dispenser.facility or facility
-        finding = None
-        if sender not in dispenser.submitters:
-            finding = self._foreign  # The sender may not report for this dispenser.
-        elif self._has_conflicting_numbers(numbers, dispenser):
-            finding = Finding("R21.numbers", "PHA03")  # PHA03 is the pharmacy's DEA number.
-        may_be_exempt = bool(facility or dispenser.exemptions)
         return PharmacyRegistration(
-            dispenser, facility, finding, dispenser.kind, may_be_exempt, dispenser.closed_weekdays, sign, other_keys
+            known=dispenser,
+            facility=facility,
+            finding=self._check_sender_and_numbers(dispenser, sender, numbers),
+            kind=dispenser.kind,
+            may_be_exempt=bool(facility or dispenser.exemptions),
+            closed_weekdays=dispenser.closed_weekdays,
+            sign=sign,
+            other_entries=other_keys,
         )
+
+    def _is_other_program_site(self, numbers: Sequence[str], dispenser: Dispenser, *, is_claimed: bool) -> bool:
+        """Return whether a treatment program reports under a DEA number that the matching dispenser does not have.
+
+        The sites of a program often share an NPI, so this is more likely another site than a sale.
+        """
+        is_program = is_claimed or self._is_protected(dispenser)
+        return is_program and _has_other_dea_number(numbers, dispenser)
+
+    def _check_sender_and_numbers(self, dispenser: Dispenser, sender: str, numbers: Sequence[str]) -> Finding | None:
+        """Return a finding if the sender may not report for this dispenser, or if the numbers contradict the register."""
+        if sender not in dispenser.submitters:
+            return self._foreign
+        if self._has_conflicting_numbers(numbers, dispenser):
+            return Finding("R21.numbers", "PHA03")  # PHA03 is the pharmacy's DEA number.
+        return None
 
     def _find_other_entries(self, numbers: Sequence[str]) -> list[Dispenser]:
         """Return the entries that have one of these numbers now, but never had the first, under which records are stored."""

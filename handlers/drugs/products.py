@@ -104,34 +104,48 @@ def _classify_by_substances(
     ndc: str, row: Mapping[str, str | None], fda_schedule: str, substance_text: str, generic_name: str, brand_name: str
 ) -> Classification | None:
     """Classify a row that may be monitored. Return None if it has neither a usable substance nor a schedule."""
-    units = row.get("ACTIVE_INGRED_UNIT") or ""
     listed_substances = find_substances(substance_text)
     name_substances = find_substances(generic_name) or find_substances(brand_name)
+    cells = _read_ingredient_cells(row, substances=substance_text or generic_name or brand_name)
+
     if listed_substances:
-        if not fda_schedule and _HOMEOPATHIC_UNIT_PREFIX in units:
+        is_homeopathic = not fda_schedule and _HOMEOPATHIC_UNIT_PREFIX in cells.units
+        if is_homeopathic:
             return _classify_homeopathic(listed_substances)
-        missing_name = _find_unlisted_substance(listed_substances, name_substances)
-        if missing_name:
-            note = ProductNote(
-                "disagreeing",
-                f"the product name includes {missing_name}, but the listed substances are {substance_text.lower()}",
-            )
-            cells = _IngredientCells(f"{substance_text};{missing_name}")
-            return _classify_fda_row(ndc, row, fda_schedule, cells, note)
-    elif name_substances and (fda_schedule or not substance_text.strip()):
-        # A kit has no substances, and some rows have a wrong one. Their strengths then belong to something else.
-        substance_names = [substance.name for substance in name_substances]
-        names = parse_ingredient_names(generic_name) if find_substances(generic_name) else substance_names
-        note = ProductNote("completed", f"the substance was inferred from the product name: {name_substances[0].name}")
-        return _classify_fda_row(ndc, row, fda_schedule, _IngredientCells(";".join(names)), note)
-    elif not fda_schedule:
-        return None
-    cells = _IngredientCells(
-        substances=substance_text or generic_name or brand_name,
-        strengths=row.get("ACTIVE_NUMERATOR_STRENGTH") or "",
-        units=units,
+        if missing_name := _find_unlisted_substance(listed_substances, name_substances):
+            completed_cells, note = _add_unlisted_substance(substance_text, missing_name)
+            return _classify_fda_row(ndc, row, fda_schedule, completed_cells, note)
+        return _classify_fda_row(ndc, row, fda_schedule, cells)
+
+    # A kit has no substances, and some scheduled rows have a wrong one.
+    is_name_more_reliable = bool(fda_schedule) or not substance_text.strip()
+    if name_substances and is_name_more_reliable:
+        inferred_cells, note = _infer_ingredients(generic_name, name_substances)
+        return _classify_fda_row(ndc, row, fda_schedule, inferred_cells, note)
+    return _classify_fda_row(ndc, row, fda_schedule, cells) if fda_schedule else None
+
+
+def _read_ingredient_cells(row: Mapping[str, str | None], *, substances: str) -> _IngredientCells:
+    return _IngredientCells(
+        substances, strengths=row.get("ACTIVE_NUMERATOR_STRENGTH") or "", units=row.get("ACTIVE_INGRED_UNIT") or ""
     )
-    return _classify_fda_row(ndc, row, fda_schedule, cells)
+
+
+def _add_unlisted_substance(substance_text: str, missing_name: str) -> tuple[_IngredientCells, ProductNote]:
+    """Return the listed substances and the one that only the product's name has, without strengths, and a note."""
+    note = ProductNote(
+        "disagreeing",
+        f"the product name includes {missing_name}, but the listed substances are {substance_text.lower()}",
+    )
+    return _IngredientCells(f"{substance_text};{missing_name}"), note
+
+
+def _infer_ingredients(generic_name: str, name_substances: Sequence[Substance]) -> tuple[_IngredientCells, ProductNote]:
+    """Return the ingredients in the product's name, and a note. The row's strengths belong to something else."""
+    substance_names = [substance.name for substance in name_substances]
+    names = parse_ingredient_names(generic_name) if find_substances(generic_name) else substance_names
+    note = ProductNote("completed", f"the substance was inferred from the product name: {substance_names[0]}")
+    return _IngredientCells(";".join(names)), note
 
 
 def classify_bulk_product(ndc: str, row: Mapping[str, str | None]) -> Classification:

@@ -9,6 +9,7 @@ from typing import Final
 from handlers.history.supplies import Dispensed, PatientFills
 from handlers.patients.namesakes import read_stray_animal_name
 from handlers.reviews.assessment import RuleAssessment, Span, lacks_dose
+from handlers.reviews.supply import Supply
 from messages.history_report import Caution, Fill, HistoryReport, Similar
 from messages.values.date_display import format_date
 from store.reviews.treatments import RecordKey
@@ -166,15 +167,7 @@ def _warn_of_unknown_doses(
     earlier_cautions: Sequence[Caution], results: Sequence[RuleAssessment], line_numbers: Mapping[RecordKey, int]
 ) -> list[Caution]:
     """Return a caution about the fills that a risk rule could not assess, unless another caution already explains why."""
-    flagged_lines = {line for caution in earlier_cautions if caution.code in _TEXT_BY_FLAG for line in caution.fills}
-    unexplained = {}
-    for result in results:
-        # These are the fills whose missing or questionable data could change the rule's result.
-        for supply in result.unassessed:
-            if supply.is_unknown:  # An unknown drug has a caution of its own.
-                continue
-            if line_numbers.get(supply.key) not in flagged_lines or lacks_dose(supply):
-                unexplained[supply.key] = supply
+    unexplained = _find_unexplained_supplies(earlier_cautions, results, line_numbers)
     if not unexplained:
         return []
     lines = tuple(sorted(line_numbers[key] for key in unexplained if key in line_numbers))
@@ -187,6 +180,21 @@ def _warn_of_unknown_doses(
         f"{affected_values} may be higher than shown."
     )
     return [Caution(code="unknown_dose", text=text, fills=lines)]
+
+
+def _find_unexplained_supplies(
+    earlier_cautions: Sequence[Caution], results: Sequence[RuleAssessment], line_numbers: Mapping[RecordKey, int]
+) -> dict[RecordKey, Supply]:
+    """Return the supplies whose missing or questionable data could change a result, and that no caution explains yet."""
+    flagged_lines = {line for caution in earlier_cautions if caution.code in _TEXT_BY_FLAG for line in caution.fills}
+    unexplained = {}
+    for result in results:
+        for supply in result.unassessed:
+            has_own_caution = supply.is_unknown  # Every unknown drug gets one.
+            is_explained_by_flag = line_numbers.get(supply.key) in flagged_lines and not lacks_dose(supply)
+            if not (has_own_caution or is_explained_by_flag):
+                unexplained[supply.key] = supply
+    return unexplained
 
 
 def _format_lines(line_numbers: Sequence[int]) -> str:

@@ -106,22 +106,14 @@ async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, 
     merge_numbers: set[int] = set()
     if one.is_mix:
         patient_ids = set(current_ids)
-        if one.state == "told_apart":  # The records were separated, so each person now has an ID with a suffix.
-            patient_ids = {
-                key + hash_id_suffix(key, zip_code)
-                for key, zip_code in await treatments.load_zip_codes(tx, current_ids)
-            }
-            fills_by_person = [await _supplies(tx, patient_ids, policy, now)]
         (mixed_fills,) = fills_by_person
+        if one.state == "told_apart":
+            patient_ids = await _load_separated_ids(tx, current_ids)
+            mixed_fills = await _supplies(tx, patient_ids, policy, now)
         fills_by_person = _separate_persons(mixed_fills)
         merge_numbers = await _find_merge_numbers(tx, patient_ids)
-    elif one.state == "merged":  # Show the persons as they were before the merge.
-        # ``merge_seq`` identifies the message that made the merge. The result has the previous patient ID of each moved key.
-        former_owners = await patients.load_moved_keys(tx, one.merge_seq or 0)
-        merged_fills = fills_by_person[0]
-        fills_by_person = _group_fills(
-            merged_fills, lambda fill: former_owners.get(_derive_patient_id(fill, former_owners), "")
-        )
+    elif one.state == "merged":
+        fills_by_person = await _group_as_before_merge(tx, one, merged_fills=fills_by_person[0])
 
     persons = [await _describe_person(tx, fills, policy, now) for fills in fills_by_person if fills]
     evidence = list(one.evidence)
@@ -145,6 +137,20 @@ async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, 
         decided_by=one.decided_by if is_decided else None,
         reason=one.reason if is_decided else None,
     )
+
+
+async def _load_separated_ids(tx: Transaction, patient_keys: list[str]) -> set[str]:
+    """Return the IDs of the persons whose records were separated. Each has a suffix after the key."""
+    zip_codes = await treatments.load_zip_codes(tx, patient_keys)
+    return {key + hash_id_suffix(key, zip_code) for key, zip_code in zip_codes}
+
+
+async def _group_as_before_merge(
+    tx: Transaction, proposal: proposals.Proposal, merged_fills: Sequence[Dispensed]
+) -> list[Sequence[Dispensed]]:
+    """Group the fills of a merged patient by the person to whom they belonged before the proposal's merge."""
+    former_id_by_key = await patients.load_moved_keys(tx, proposal.merge_seq or 0)
+    return _group_fills(merged_fills, lambda fill: former_id_by_key.get(_derive_patient_id(fill, former_id_by_key), ""))
 
 
 async def _find_merge_numbers(tx: Transaction, patient_ids: set[str]) -> set[int]:

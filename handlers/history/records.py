@@ -104,13 +104,22 @@ async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed
         await check_earlier_request(context, account_id, request_id)
     except Refuse:  # The user's access has ended. What the user typed stays readable, but the search results do not.
         return await store_reply(context, request_id="", outcome="complete", requests=(description,))
+    description = await _add_results(context, request, description)
+    # ``record`` tells the audit trail whose data the reply contains.
+    return await store_reply(context, request_id="", outcome="complete", record=request.record, requests=(description,))
+
+
+async def _add_results(
+    context: HandlerContext[HistoryRequestsListed], request: Request, description: ListedRequest
+) -> ListedRequest:
+    """Return the description with what the search found: its reports, and the candidates who may still be selected."""
     replies = await stored_answers(context, request)
     report_ids = [reply["report"]["report_id"] for reply in replies if "report" in reply]
-    # These are the candidates whom the requester may still select.
-    persons = persons_to_choose(context, request) if account_id == request.requester_id else ()
-    other_names = json.loads(request.other_names or "[]") if persons else []
+    is_own_request = context.message.requester == request.requester_id
+    candidates = persons_to_choose(context, request) if is_own_request else ()
+    other_names = json.loads(request.other_names or "[]") if candidates else []
     results = {
-        "persons": persons,
+        "persons": candidates,
         "other_names": tuple(map(OtherName.model_validate, other_names)) or None,
         "report_ids": tuple(dict.fromkeys(report_ids)),
         # The text of the last reply is repeated only if it says more than the outcome does.
@@ -118,9 +127,7 @@ async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed
         # A user who treats the patient needs these IDs to post an alert about them.
         "patient_ids": request.patient_ids if request.audience == "treating" and description.patient else (),
     }
-    description = description.model_copy(update=results)
-    # ``record`` tells the audit trail whose data the reply contains.
-    return await store_reply(context, request_id="", outcome="complete", record=request.record, requests=(description,))
+    return description.model_copy(update=results)
 
 
 async def _is_case_closed(context: AnyContext, request: Request) -> bool:

@@ -98,10 +98,7 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     delisted_by = None
     shared_numbers = None
     if is_single and is_for_staff:
-        if row["state"] in ("active", "suspended"):
-            # This is the law enforcement agency that has dropped the user from its staff list, if any.
-            listed_roles = context.programme.roles.needing_agency_list()
-            delisted_by = await agencies.find_dropping_agency(tx, row["email"], listed_roles=listed_roles)
+        delisted_by = await _find_delisting_agency(context, row)
         shared_numbers = await _list_shared_numbers(context, account_id) or None
 
     # Fields that are not passed here come from the columns of ``row``. Fields that are None are left out of the reply.
@@ -125,6 +122,14 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
         shared_numbers=shared_numbers,
         last_used_on=await last_uses.get(tx, account_id) if is_for_staff else None,
     )
+
+
+async def _find_delisting_agency(context: AnyContext, account_row: Row) -> str | None:
+    """Return the law enforcement agency that has dropped the user of an open account from its staff list, if any."""
+    if account_row["state"] not in ("active", "suspended"):
+        return None
+    listed_roles = context.programme.roles.needing_agency_list()
+    return await agencies.find_dropping_agency(context.tx, account_row["email"], listed_roles=listed_roles)
 
 
 def _profile_fields(row: Row, details: Row, registration: Registration) -> dict[str, str | None]:

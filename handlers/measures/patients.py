@@ -30,20 +30,12 @@ def compute_patient_measures(
 ) -> dict[str, Number]:
     """Return the patient's contribution to each measure, except those about reviews. True counts as one patient."""
     opioids = [fill for fill in fills if fill.is_opioid]
-    opioid_days = 0
-    overlap_days = 0
-    for fill in opioids:
-        fill_days = _build_day_set(fill.covered)
-        overlap_days |= opioid_days & fill_days
-        opioid_days |= fill_days
+    opioid_days, overlap_days = _find_covered_and_overlap_days(opioids)
     opioid_day_count = opioid_days.bit_count()
     benzodiazepine_days = covered_days(fill for fill in fills if fill.is_benzodiazepine)
     benzodiazepine_overlap_days = opioid_days & benzodiazepine_days
     total_mme = sum_mme(opioids)
     long_acting_start_days = {fill.first_day for fill in opioids if fill.is_long_acting and fill.is_in_quarter}
-    # Providers are counted over this quarter and the previous one.
-    recent_opioids = [fill for fill in opioids if -quarter.previous.days <= fill.first_day < quarter.days]
-    has_many_pharmacies = len({fill.dispenser for fill in recent_opioids}) >= _PROVIDERS_MIN
     return {
         "opioid_fills": sum(fill.is_in_quarter for fill in opioids),
         "opioid_patients": opioid_day_count > 0,
@@ -56,7 +48,7 @@ def compute_patient_measures(
         "benzodiazepine_overlap_patients": benzodiazepine_overlap_days > 0,
         "long_acting_patients": bool(long_acting_start_days),
         "long_acting_new": any(_is_new_to_opioids(day, opioids) for day in long_acting_start_days),
-        "multiple_providers": has_many_pharmacies and count_prescribers(recent_opioids) >= _PROVIDERS_MIN,
+        "multiple_providers": _has_multiple_providers(opioids, quarter, count_prescribers),
         "buprenorphine_patients": any(fill.is_buprenorphine and fill.is_in_quarter for fill in fills),
         # A fill is not assessed if its drug, dose or days' supply is unknown.
         "not_assessed_patients": any(fill.is_not_assessed for fill in fills),
@@ -81,6 +73,25 @@ def _build_day_set(days: range) -> int:
         return 0
     one_bit_per_day = (1 << len(days)) - 1
     return one_bit_per_day << days.start
+
+
+def _find_covered_and_overlap_days(fills: Iterable[Fill]) -> tuple[int, int]:
+    """Return the set of days that at least one of these fills covers, and the set that at least two cover."""
+    covered_once = covered_twice = 0
+    for fill in fills:
+        fill_days = _build_day_set(fill.covered)
+        covered_twice |= covered_once & fill_days
+        covered_once |= fill_days
+    return covered_once, covered_twice
+
+
+def _has_multiple_providers(
+    opioids: Iterable[Fill], quarter: Quarter, count_prescribers: Callable[[Sequence[Fill]], int]
+) -> bool:
+    """Return whether the opioids of this quarter and the previous one came from many pharmacies and many prescribers."""
+    recent_opioids = [fill for fill in opioids if -quarter.previous.days <= fill.first_day < quarter.days]
+    pharmacy_count = len({fill.dispenser for fill in recent_opioids})
+    return pharmacy_count >= _PROVIDERS_MIN and count_prescribers(recent_opioids) >= _PROVIDERS_MIN
 
 
 def _find_peak_daily_mme(opioids: Iterable[Fill]) -> Number:

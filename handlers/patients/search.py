@@ -230,21 +230,12 @@ class Search:
         if len(found) != 2 or len(with_known_sex) != 1:
             return False
         first, second = (self.known[match.patient_id] for match in found)
-        for patient in (first, second):
-            shares_key = len(patient.patient_id) != KEY_DIGITS  # Namesakes have a suffix after the key.
-            if shares_key or patient.is_animal:
-                return False
+        if not (_is_person_with_own_key(first) and _is_person_with_own_key(second)):
+            return False
         counts = self._candidates.counts
-        # ``forms`` are a patient's name variants. A comparison is contradicted if the middle names, suffixes or identity numbers
-        # are completely different.
+        # ``forms`` are a patient's name variants.
         verdicts = [compare(variant, other, counts) for variant in first.forms for other in second.forms]
-        same_verdicts = [verdict for verdict in verdicts if verdict.likeness == "same"]
-        agreeing_fields = {name for verdict in same_verdicts for name in verdict.agrees}
-        return (
-            all(verdict in same_verdicts for verdict in verdicts if verdict.is_contradicted)
-            and "ZIP code" in agreeing_fields
-            and not agreeing_fields.isdisjoint({"street", "phone", "identity number"})
-        )
+        return _show_same_person(verdicts)
 
     is_one_person = differ_only_in_sex
     """The released name."""
@@ -305,6 +296,21 @@ def _is_unambiguous_match(query_middle: Sequence[str], patient: LoadedPatient) -
     spelled_out = {words for words in middle_names if any(len(word) > 1 for word in words)}
     compared = spelled_out or middle_names  # Initials count only if no record spells the name out.
     return not compared or not all(middle_names_conflict(query_middle, words) for words in compared)
+
+
+def _is_person_with_own_key(patient: LoadedPatient) -> bool:
+    shares_key = len(patient.patient_id) != KEY_DIGITS  # Namesakes have a suffix after the key.
+    return not shares_key and not patient.is_animal
+
+
+def _show_same_person(verdicts: Sequence[ComparisonResult]) -> bool:
+    """Return whether the comparisons of two patients' name variants show one person, with a shared ZIP code and detail."""
+    # A comparison is contradicted if the middle names, suffixes or identity numbers are completely different.
+    if any(verdict.is_contradicted and verdict.likeness != "same" for verdict in verdicts):
+        return False
+    agreeing_fields = {name for verdict in verdicts if verdict.likeness == "same" for name in verdict.agrees}
+    shares_detail = not agreeing_fields.isdisjoint({"street", "phone", "identity number"})
+    return "ZIP code" in agreeing_fields and shares_detail
 
 
 async def resolve_patient_ids(tx: Transaction, forms: Iterable[tuple[str, str]]) -> Mapping[tuple[str, str], str]:

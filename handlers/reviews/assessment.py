@@ -175,10 +175,8 @@ def _find_causes_of_additional_periods(
     policy: Policy,
 ) -> list[Supply]:
     """Return the possible duplicates that make ``as_separate_fills`` reach the threshold outside the known periods."""
-    known_periods = [(period.first_on, period.last_on) for period in periods]
-    runs = find_reached_runs(_list_levels(span, rule, as_separate_fills, policy))
-    possible_periods = [(run[0].first_on, run[-1].last_on) for run in runs]
-    additional_periods = [period for period in possible_periods if not _overlaps_any(period, known_periods)]
+    possible_runs = find_reached_runs(_list_levels(span, rule, as_separate_fills, policy))
+    additional_periods = _find_additional_periods(possible_runs, known=periods)
     if not additional_periods:
         return []
     # These are the days on which the rule would count each supply.
@@ -187,13 +185,23 @@ def _find_causes_of_additional_periods(
         if counted_period := find_counted_period(rule, supply, policy):
             period_by_key[supply.key] = counted_period
     duplicates = [supply for supply in supplies if supply.same_as and supply.key in period_by_key]
-    cause_keys: set[RecordKey | None] = set()
-    for supply in duplicates:
-        if _overlaps_any(period_by_key[supply.key], additional_periods):
-            cause_keys.update((supply.key, supply.same_as))
-    causes = [supply for supply in duplicates if supply.key in cause_keys]
-    # If no duplicate falls into an additional period, they cause it by deferring a later fill.
-    return causes or duplicates
+    direct_causes = [supply for supply in duplicates if _overlaps_any(period_by_key[supply.key], additional_periods)]
+    if not direct_causes:  # The duplicates cause the additional periods by deferring a later fill.
+        return duplicates
+    return _add_repeated_records(direct_causes, among=duplicates)
+
+
+def _find_additional_periods(runs: Iterable[Sequence[Level]], known: Sequence[ReachedPeriod]) -> list[_Period]:
+    """Return the periods of the runs that overlap none of the known periods."""
+    known_periods = [(period.first_on, period.last_on) for period in known]
+    possible_periods = [(run[0].first_on, run[-1].last_on) for run in runs]
+    return [period for period in possible_periods if not _overlaps_any(period, known_periods)]
+
+
+def _add_repeated_records(repeats: Sequence[Supply], among: Sequence[Supply]) -> list[Supply]:
+    """Return the repeats together with the records that they may repeat, in the order of ``among``."""
+    keys = {key for supply in repeats for key in (supply.key, supply.same_as)}
+    return [supply for supply in among if supply.key in keys]
 
 
 def _overlaps_any(period: _Period, others: Sequence[_Period]) -> bool:
@@ -240,24 +248,35 @@ def _find_overlaps_if_deferred(supplies: Sequence[Supply], span: Span) -> list[S
     """
     if all(supply.has_strength or not supply.drugs for supply in supplies):
         return []
-    days_by_class: dict[str, set[int]] = {"opioid": set(), "benzodiazepine": set()}
-    uncertain: list[Supply] = []
-    for drug_class, covered_days in days_by_class.items():
-        in_class = [supply for supply in supplies if supply.holds(drug_class)]
-        # Only a product with a National Drug Code (NDC) should have a strength. A compound has none.
-        without_strength = [supply for supply in in_class if supply.kind == "ndc" and not supply.has_strength]
-        deferral_days = 0
-        if without_strength and len({supply.product for supply in in_class}) > 1:
-            uncertain += without_strength
-            # ``WAITING_SHARE`` is 4, so this is a quarter of the longest supply.
-            deferral_days = max(supply.days for supply in in_class) // WAITING_SHARE
-        for supply in in_class:
-            # A supply starts later than the day on which it was received if it was already deferred as an early refill.
-            earliest_start = supply.received_on if deferral_days else supply.starts_on
-            first_ordinal = max(earliest_start, span.first_on).toordinal()
-            last_ordinal = min(supply.ends_on.toordinal() + deferral_days, span.last_on.toordinal())
-            covered_days.update(range(first_ordinal, last_ordinal + 1))
-    return uncertain if days_by_class["opioid"] & days_by_class["benzodiazepine"] else []
+    opioid_days, uncertain_opioids = _find_possible_days(supplies, "opioid", span)
+    benzodiazepine_days, uncertain_benzodiazepines = _find_possible_days(supplies, "benzodiazepine", span)
+    may_overlap = not opioid_days.isdisjoint(benzodiazepine_days)
+    return uncertain_opioids + uncertain_benzodiazepines if may_overlap else []
+
+
+def _find_possible_days(supplies: Sequence[Supply], drug_class: str, span: Span) -> tuple[set[int], list[Supply]]:
+    """Return the days that a class may cover, as ordinals, and its supplies of unknown strength that may cause a deferral."""
+    in_class = [supply for supply in supplies if supply.holds(drug_class)]
+    uncertain = _find_uncertain_refills(in_class)
+    # ``WAITING_SHARE`` is 4, so this is a quarter of the longest supply.
+    deferral_days = max(supply.days for supply in in_class) // WAITING_SHARE if uncertain else 0
+    days: set[int] = set()
+    for supply in in_class:
+        # A supply starts later than the day on which it was received if it was already deferred as an early refill.
+        earliest_start = supply.received_on if deferral_days else supply.starts_on
+        first_ordinal = max(earliest_start, span.first_on).toordinal()
+        last_ordinal = min(supply.ends_on.toordinal() + deferral_days, span.last_on.toordinal())
+        days.update(range(first_ordinal, last_ordinal + 1))
+    return days, uncertain
+
+
+def _find_uncertain_refills(in_class: Sequence[Supply]) -> list[Supply]:
+    """Return the supplies that lack a strength, if their class has another product that may be the same drug."""
+    has_several_products = len({supply.product for supply in in_class}) > 1
+    if not has_several_products:
+        return []
+    # Only a product with a National Drug Code (NDC) should have a strength. A compound has none.
+    return [supply for supply in in_class if supply.kind == "ndc" and not supply.has_strength]
 
 
 def _find_overlaps_if_longer(supplies: Sequence[Supply], span: Span) -> list[Supply]:
@@ -265,17 +284,22 @@ def _find_overlaps_if_longer(supplies: Sequence[Supply], span: Span) -> list[Sup
     open_ended = [supply for supply in supplies if not supply.has_days and not supply.is_unknown and span.meets(supply)]
     if not open_ended:
         return []
-    overlapping_keys = set()
+    overlapping_keys: set[RecordKey] = set()
     for drug_class, other_class in permutations(("opioid", "benzodiazepine")):
-        other_periods = sorted(
-            (supply.starts_on, supply.may_end_on)
-            for supply in supplies
-            if supply.holds(other_class) and span.meets(supply)
-        )
-        # Each item is the latest last day of the periods up to that position.
-        latest_ends = list(accumulate((last_on for _, last_on in other_periods), max))
-        for supply in open_ended:
-            begun_count = bisect_right(other_periods, (supply.may_end_on, date.max))
-            if supply.holds(drug_class) and begun_count and latest_ends[begun_count - 1] >= supply.starts_on:
-                overlapping_keys.add(supply.key)
+        candidates = [supply for supply in open_ended if supply.holds(drug_class)]
+        others = [supply for supply in supplies if supply.holds(other_class) and span.meets(supply)]
+        overlapping_keys |= _find_overlapping_keys(candidates, others)
     return [supply for supply in open_ended if supply.key in overlapping_keys]
+
+
+def _find_overlapping_keys(candidates: Iterable[Supply], others: Iterable[Supply]) -> set[RecordKey]:
+    """Return the keys of the candidates that overlap one of the others, if each supply lasts as long as it may."""
+    other_periods = sorted((supply.starts_on, supply.may_end_on) for supply in others)
+    # Each item is the latest last day of the periods up to that position.
+    latest_ends = list(accumulate((last_on for _, last_on in other_periods), max))
+    keys = set()
+    for supply in candidates:
+        begun_count = bisect_right(other_periods, (supply.may_end_on, date.max))
+        if begun_count and latest_ends[begun_count - 1] >= supply.starts_on:
+            keys.add(supply.key)
+    return keys

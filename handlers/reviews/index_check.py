@@ -7,6 +7,7 @@ read yet is left out, because searches find it in another way (rule 90).
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from handlers.reviews.projection import read_patient_record
 from store.contract import Row, Transaction
@@ -34,26 +35,46 @@ class IndexResult:
         return self.missing + self.outdated + self.is_cursor_ahead
 
 
+class _FillCounts(NamedTuple):
+    """The numbers of active fills that a search finds, and that it should find but does not."""
+
+    indexed: int
+    missing: int
+
+
 async def check_index(tx: Transaction) -> IndexResult:
-    """Compare the records with the index. ``tx`` must be one snapshot, and the secret for patient keys must be loaded."""
+    """Count the active fills that the index lacks, and the entries of the index that have no such fill.
+
+    ``tx`` must be one snapshot, and the secret for patient keys must be loaded.
+    """
     progress = await projection_progress.progress(tx)
-    is_rebuilding = progress.rebuild_to is not None
-    is_deleting_index = is_rebuilding and progress.passed_seq == 0
-    has_former_keys = await rekeying.load_progress(tx) is not None
-    if is_deleting_index or has_former_keys:
+    if await _is_index_being_replaced(tx, progress):
         return IndexResult(is_complete=False)
 
-    indexed_count, missing_count = await _count_indexed_and_missing(tx, upto=progress.passed_seq)
-    # Each fill has one entry, so usually the count proves that the index has nothing else.
-    has_other_entries = await index_check.count_entries(tx) > indexed_count
-    outdated_count = await _count_outdated(tx) if has_other_entries else 0
-    horizon = await projection_progress.horizon(tx)
+    fill_counts = await _count_fills(tx, upto=progress.passed_seq)
+    outdated_count = await _count_outdated_entries(tx, indexed_fill_count=fill_counts.indexed)
+    newest_seq = (await projection_progress.horizon(tx)).seq
     return IndexResult(
-        missing_count, outdated_count, is_cursor_ahead=progress.passed_seq > horizon.seq, is_complete=not is_rebuilding
+        missing=fill_counts.missing,
+        outdated=outdated_count,
+        is_cursor_ahead=progress.passed_seq > newest_seq,
+        is_complete=not _is_rebuilding(progress),
     )
 
 
-async def _count_indexed_and_missing(tx: Transaction, *, upto: int) -> tuple[int, int]:
+async def _is_index_being_replaced(tx: Transaction, progress: projection_progress.Progress) -> bool:
+    """Return whether a rebuild is still deleting the old index, or an upgrade is still replacing its patient keys."""
+    is_deleting_index = _is_rebuilding(progress) and progress.passed_seq == 0
+    is_replacing_keys = await rekeying.load_progress(tx) is not None
+    return is_deleting_index or is_replacing_keys
+
+
+def _is_rebuilding(progress: projection_progress.Progress) -> bool:
+    return progress.rebuild_to is not None
+
+
+async def _count_fills(tx: Transaction, *, upto: int) -> _FillCounts:
+    """Look up the active fills of the messages up to ``upto``. SQL confirms most, and the others are checked one by one."""
     indexed_count = missing_count = 0
     async for page in index_check.compare_fills(tx, upto=upto):
         indexed_count += page.indexed_count
@@ -62,10 +83,14 @@ async def _count_indexed_and_missing(tx: Transaction, *, upto: int) -> tuple[int
                 indexed_count += 1
             elif not await index_check.has_unread_change(tx, read_fill_key(fill)):
                 missing_count += 1
-    return indexed_count, missing_count
+    return _FillCounts(indexed=indexed_count, missing=missing_count)
 
 
-async def _count_outdated(tx: Transaction) -> int:
+async def _count_outdated_entries(tx: Transaction, *, indexed_fill_count: int) -> int:
+    """Return the number of entries that belong to no active fill of their patient."""
+    # Each fill has one entry, so usually the count proves that the index has nothing else.
+    if await index_check.count_entries(tx) <= indexed_fill_count:
+        return 0
     outdated_count = 0
     async for entry in index_check.iter_doubtful_entries(tx):
         if not await _is_current(tx, entry) and not await index_check.has_unread_change(tx, read_fill_key(entry)):

@@ -32,30 +32,37 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
     """
     # Exempt records and those for animals have no duty.
     with_duty = [(patient, record) for patient, record in records if record.has_duty]
-    product_ids = {record.product_id for _, record in with_duty}
-    # The product ID of a compound is the NDCs of its ingredients, separated by spaces.
-    ndcs_by_product = {product_id: product_id.split() for product_id in product_ids}
-    if not ndcs_by_product:
+    if not with_duty:
         return []
-    drug_table = await drugs.look_up_drugs(tx, {ndc for ndcs in ndcs_by_product.values() for ndc in ndcs})
-    if not drug_table.monitored and await drugs.load_by_ndc(tx, ()) is None:  # None means that no table is loaded.
+    duty_records = [record for _, record in with_duty]
+    # The product ID of a compound is the NDCs of its ingredients, separated by spaces.
+    ndcs_by_product = {record.product_id: record.product_id.split() for record in duty_records}
+    drug_table = await _load_drug_table(tx, ndcs_by_product)
+    if drug_table is None:
         return []
     schedule_by_product, unknown_products = _look_up_schedules(ndcs_by_product, drug_table)
-    unknown_keys = [record.key for _, record in with_duty if record.product_id in unknown_products]
+    unknown_keys = [record.key for record in duty_records if record.product_id in unknown_products]
     # Only the record as it was submitted has the schedule that the pharmacy reported.
     original_texts = await supplies.load_original_texts(tx, unknown_keys)
     # This gives all records of one prescriber's account the same prescriber number.
-    attributed = await attribute_records(tx, [record for _, record in with_duty])
+    attributed = await attribute_records(tx, duty_records)
+
     scheduled = []
     for (patient, _), record in zip(with_duty, attributed, strict=True):
         schedule = schedule_by_product[record.product_id]
-        text = original_texts.get(record.key) if original_texts else None
-        if text:
+        if original_texts and (text := original_texts.get(record.key)):
             reported_schedules = read_reported_schedules(record, text, read_original(text), drug_table)
             schedule = _choose_strictest({schedule, *reported_schedules})
         if schedule:
             scheduled.append((patient, record, schedule))
     return scheduled
+
+
+async def _load_drug_table(tx: Transaction, ndcs_by_product: Mapping[str, Sequence[str]]) -> drugs.DrugLookup | None:
+    """Return the drug table's entries for these products, or None if no table is loaded at all."""
+    drug_table = await drugs.look_up_drugs(tx, {ndc for ndcs in ndcs_by_product.values() for ndc in ndcs})
+    is_loaded = bool(drug_table.monitored) or await drugs.load_by_ndc(tx, ()) is not None
+    return drug_table if is_loaded else None
 
 
 def _look_up_schedules(

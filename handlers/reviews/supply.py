@@ -339,18 +339,10 @@ def build_supply(
         dose = _calculate_opioid_dose(drugs[0], record.quantity, fields(_UNIT_FIELD), record.days_supply)
     is_from_program = TREATMENT_MARK in flags
     if is_from_program and _is_methadone(drugs):
-        # The CDC's factors do not apply to addiction treatment. The dose is given in milligrams, as for buprenorphine.
-        # Dividing the MME by the factor gives the milligrams back. The field for milligrams is named after buprenorphine.
-        methadone_mg = dose.mme and dose.mme / load_mme_factors()["methadone"]
-        dose = Dose(mme=Decimal(0), buprenorphine_mg=methadone_mg)
+        dose = _convert_to_treatment_dose(dose)
 
     filled_on = min(max(date.fromisoformat(record.filled_on), _FIRST_DAY), _LAST_DAY)
-    sold_on = parse_day(fields(_DATE_SOLD_FIELD))
-    if sold_on is not None:
-        latest_sold_on = min(today, filled_on + DAY * SOLD_DAYS_MAX)
-        if not filled_on <= sold_on <= latest_sold_on:
-            sold_on = None
-
+    sold_on = _read_date_sold(fields, filled_on, today)
     is_revision = fields(_STATUS_FIELD) in _REVISION_CODES
     return Supply(
         key=record.key,
@@ -367,6 +359,22 @@ def build_supply(
         is_from_program=is_from_program,
         version=RecordVersion(reported_at, is_revision=is_revision, is_first=revision == 1),
     )
+
+
+def _convert_to_treatment_dose(methadone_dose: Dose) -> Dose:
+    """Return a dose of methadone in milligrams, as for buprenorphine. The CDC's factors do not apply to addiction treatment."""
+    # Dividing the MME by the factor gives the milligrams back. The field for milligrams is named after buprenorphine.
+    methadone_mg = methadone_dose.mme and methadone_dose.mme / load_mme_factors()["methadone"]
+    return Dose(mme=Decimal(0), buprenorphine_mg=methadone_mg)
+
+
+def _read_date_sold(fields: Original, filled_on: date, today: date) -> date | None:
+    """Return the date sold, unless it is missing, in the future, before the date filled or implausibly long after it."""
+    sold_on = parse_day(fields(_DATE_SOLD_FIELD))
+    if sold_on is None:
+        return None
+    latest_sold_on = min(today, filled_on + DAY * SOLD_DAYS_MAX)
+    return sold_on if filled_on <= sold_on <= latest_sold_on else None
 
 
 def build_alert_supply(

@@ -45,13 +45,7 @@ def add_acting_user(
         return dict(fields)
     if user is None:
         raise NotAllowed
-    candidate_fields = [acting] if acting else model.acted_by
-    usable_fields = [name for name in candidate_fields if _identify_user(model, name, user)]
-    if not usable_fields:
-        raise NotAllowed
-    preferred_group = _choose_preferred_group(user, is_staff=is_staff)
-    preferred_fields = [name for name in usable_fields if model.acted_by[name] == preferred_group]
-    actor_field = (preferred_fields or usable_fields)[0]
+    actor_field = _choose_actor_field(model, user, is_staff=is_staff, acting=acting)
     actor = _identify_user(model, actor_field, user)
     if "by" in model.model_fields:
         # Such a message names two people. "by" says which field is the actor, and the other one is the subject.
@@ -60,6 +54,17 @@ def add_acting_user(
     optional_actor_fields = {name for name in model.acted_by if not model.model_fields[name].is_required()}
     other_fields = {name: value for name, value in fields.items() if name not in optional_actor_fields}
     return other_fields | {actor_field: actor}
+
+
+def _choose_actor_field(model: type[Message], user: SignedIn, *, is_staff: bool, acting: str) -> str:
+    """Return the first field in which the user can act, preferring the page's group. Raise ``NotAllowed`` if there is none."""
+    candidate_fields = [acting] if acting else model.acted_by
+    usable_fields = [name for name in candidate_fields if _identify_user(model, name, user)]
+    if not usable_fields:
+        raise NotAllowed
+    preferred_group = _choose_preferred_group(user, is_staff=is_staff)
+    preferred_fields = [name for name in usable_fields if model.acted_by[name] == preferred_group]
+    return (preferred_fields or usable_fields)[0]
 
 
 def _choose_preferred_group(user: SignedIn, *, is_staff: bool) -> str:

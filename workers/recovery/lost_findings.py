@@ -82,11 +82,11 @@ async def _classify_outcome(tx: Transaction, key: Key, lost: LostMessage, reject
     """Return the code of the finding for a lost message, or None if nothing is left to do about it."""
     entry = await inbox.find_message(tx, *key)
     if classify(lost.kind) == "momentary":
-        is_unanswered = entry is None or entry.state != "done"
-        return "not_searched" if has_encrypted_reply(lost.kind) and lost.state == "done" and is_unanswered else None
+        is_done_again = entry is not None and entry.state == "done"
+        return "not_searched" if _was_answered_search(lost) and not is_done_again else None
     if entry is not None and entry.state == "dead":
         return "not_reconciled"
-    if lost.state == "discarded" or (lost.state == "refused" and classify(lost.kind) != "submission"):
+    if _had_no_effect(lost):
         return None
     if entry is None:
         return None if await unprocessed.is_in_backlog(tx, *key) else "no_copy"
@@ -95,6 +95,16 @@ async def _classify_outcome(tx: Transaction, key: Key, lost: LostMessage, reject
     reports = await submissions.load_reports(tx, [entry.seq])
     has_new_errors = count_rejected_records(reports.get(entry.seq, {})) > rejected_count
     return "not_done" if entry.state != "done" or has_new_errors else None
+
+
+def _was_answered_search(lost: LostMessage) -> bool:
+    return has_encrypted_reply(lost.kind) and lost.state == "done"
+
+
+def _had_no_effect(lost: LostMessage) -> bool:
+    """Return whether the message was discarded or refused. A refused submission does not count, because it opened errors."""
+    is_plain_refusal = lost.state == "refused" and classify(lost.kind) != "submission"
+    return lost.state == "discarded" or is_plain_refusal
 
 
 async def _list_messages(tx: Transaction, work: LostWork, keys: Sequence[Key]) -> str:

@@ -74,17 +74,11 @@ async def _work_through(
 ) -> Response:
     """Show the patients of a list that has no open question, or take the step that was posted."""
     start = _build_start_form(context, schedule, supervisors)
-    reassign = Form(
-        context,
-        Hidden("list"),
-        *_build_supervisor_fields(schedule, supervisors),
-        name="reassign",
-        button="Change",
-        initial=_get_initial_values(schedule, supervisors),
-    )
+    reassign = _build_reassign_form(context, schedule, supervisors)
     step = Form(context, name="open", errors=SEARCH_REFUSALS)
     explain_lost_click(step)
     row = schedule.find_row(context.posted.get("line"))
+
     if reassign.is_valid:
         await _take_supervisors(context, schedule, reassign)
         return context.redirect("/schedule")
@@ -93,17 +87,12 @@ async def _work_through(
     if start.is_valid:
         schedule.is_confirmed = True
         await _take_supervisors(context, schedule, start)
-        # The form names the rows that were left, so that both clicks of a double click search for the same one.
-        offered = [schedule.find_row(line) for line in start.values["lines"].split()]
-        row = next((row for row in offered if row and schedule.can_search(row)), None)
-    for form in (start, step):
-        if (
-            form.is_valid
-            and row
-            and schedule.is_confirmed
-            and (response := await _search(context, form, schedule, row))
-        ):
-            return response
+        row = _find_first_searchable_row(schedule, start)
+    if row and schedule.is_confirmed:
+        for form in (start, step):
+            if form.is_valid and (response := await _search(context, form, schedule, row)):
+                return response
+
     return context.render(
         "history/schedule.html",
         "Check a schedule",
@@ -117,6 +106,13 @@ async def _work_through(
         states=REQUEST_STATE_TAGS | {SKIPPED: ("Skipped", ""), WARNED: ("Current warning", "act")},
         readable=readable,
     )
+
+
+def _find_first_searchable_row(schedule: Schedule, start: Form) -> PastedRow | None:
+    """Return the first row of the start form that can be searched for."""
+    # The form names the rows that were left, so that both clicks of a double click search for the same one.
+    offered = [schedule.find_row(line) for line in start.values["lines"].split()]
+    return next((row for row in offered if row and schedule.can_search(row)), None)
 
 
 def _describe_pause_end(context: RequestContext, schedule: Schedule) -> str:
@@ -142,6 +138,17 @@ def _build_start_form(context: RequestContext, schedule: Schedule, supervisors: 
         button="Search for the next patient" if schedule.last_line else "Search for the first patient",
         initial=_get_initial_values(schedule, supervisors) | {"lines": " ".join(map(str, unsearched or [0]))},
         errors=SEARCH_REFUSALS,
+    )
+
+
+def _build_reassign_form(context: RequestContext, schedule: Schedule, supervisors: Mapping[str, str]) -> Form:
+    return Form(
+        context,
+        Hidden("list"),
+        *_build_supervisor_fields(schedule, supervisors),
+        name="reassign",
+        button="Change",
+        initial=_get_initial_values(schedule, supervisors),
     )
 
 
