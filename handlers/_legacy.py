@@ -7,11 +7,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, S
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta
 from operator import attrgetter
-from typing import Final
+from typing import Final, get_args
 
 from handlers.accounts.current_password import compare_unless_locked
 from handlers.accounts.passwords import CheckedPassword, NewPassword, hash_new_password
 from handlers.context import AnyContext, PrepareContext
+from handlers.digest import DigestContext, DigestEntry, SectionRows, first_rows, format_on_demand
 from handlers.dispensing.coverage import ReportedDays
 from handlers.dispensing.deadlines import compute_next_deadline, due_on
 from handlers.dispensing.parsing import ParsedSubmission
@@ -42,6 +43,7 @@ from handlers.patients.namesakes import ParsedRecord, Traits, select_distinct_re
 from handlers.patients.normalization import read_identity
 from handlers.patients.rekeying import _PAGE_RECORDS, Moves, _moves_in
 from handlers.patients.search import Search
+from handlers.program.dates import format_long_date
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span as IndicatorsSpan
 from handlers.reviews.assessment import assess
@@ -59,6 +61,7 @@ from messages.history import Animal, Criteria
 from messages.history import Period as HistoryPeriod
 from messages.history_report import Indicator, Pharmacy
 from messages.message import normalize_address
+from messages.ticket import Category
 from messages.values.identifiers import NDC_DIGITS
 from store._legacy import (
     Wave,
@@ -66,6 +69,7 @@ from store._legacy import (
     list_wave_statuses,
     load_for_dispenser,
     load_open_under_number,
+    opened_since,
     page_end,
     shrink,
     whole_messages,
@@ -77,6 +81,8 @@ from store.dispensing import failed_files
 from store.dispensing.dispensers import Dispenser, Period, Report
 from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
+from store.help_desk import ticket_targets
+from store.help_desk.ticket_targets import MissedTarget
 from store.messaging.bounces import Bounce
 from store.operations import unprocessed
 from store.patients.alerts import Crossing
@@ -511,6 +517,30 @@ async def excuse_days(context: AnyContext, dispenser: Dispenser, period: Period)
 async def find_missing_days(tx: Transaction, pharmacies: Mapping[str, Pharmacy], period: HistoryPeriod) -> MissingDays:
     """Find the missing days of these pharmacies that overlap the report's period, with the default holidays."""
     return await check_reported_days(tx, pharmacies, period, datetime.now(UTC).date(), Policy())
+
+
+async def tickets_past_target(context: DigestContext) -> SectionRows:
+    """Return the tickets that were overdue when the day began and still are, by priority and then by age (rule 74)."""
+    # A target's ``what`` is "response" or "resolution", and its ``number`` is the ticket's.
+    earliest_by_ticket: dict[str, MissedTarget] = {}
+    async for page in ticket_targets.iter_missed(context.tx, context.policy.day_begins(context.today)):
+        for target in page:
+            earliest_by_ticket.setdefault(target.number, target)
+    priorities = get_args(Category)
+    return format_on_demand(
+        sorted(earliest_by_ticket.values(), key=lambda target: priorities.index(target.category)),
+        lambda target: DigestEntry(
+            f"{target.what} was due on {format_long_date(context.policy.local_date(target.due_at))} ({target.category} priority)",
+            reference=target.number,
+        ),
+    )
+
+
+async def tickets_opened(context: DigestContext) -> SectionRows:
+    """Return the new medium and low tickets that have no answer. There was no email about them (rule 74)."""
+    since, until = context.since_last
+    opened = await opened_since(context.tx, since, until)
+    return first_rows([DigestEntry(f"{category} priority", reference=number) for number, category in opened])
 
 
 async def close_damaged_copies(context: AnyContext, read: ParsedSubmission, contact: str) -> None:

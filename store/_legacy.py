@@ -13,6 +13,7 @@ from datetime import date, datetime
 from typing import Any, ParamSpec, TypeVar
 
 from messages.message import normalize_address
+from messages.ticket import Category
 from messages.values.typed import normalize_identifier
 from store.accounts import numbers
 from store.accounts.delegates import RosterEntry
@@ -24,7 +25,7 @@ from store.dispensing.failed_files import FailedFile, _read_failed_file
 from store.dispensing.order import MessageStamp
 from store.dispensing.reporting_gaps import Gap, load_for_dispensers
 from store.engines.long_reads import long_reads
-from store.fields import collect_parameters, full_name, read_count, run_with_attribute_parameters
+from store.fields import build_from_row, collect_parameters, full_name, read_count, run_with_attribute_parameters
 from store.fill_rows import FillKey
 from store.help_desk.ticket_targets import TargetNotice, iter_due_notifications, mark_notified
 from store.history.fills import find_unprojected_scope
@@ -89,6 +90,11 @@ async def list_wave_statuses(tx: Transaction, since: datetime) -> dict[str, date
     rows = await tx.rows("bounces.of_site", since=format_db_timestamp(since))
     recorded = {row["status"]: parse_timestamp(row["bounced_at"]) for row in rows}
     return recorded | {excused.status: excused.newest_at for excused in await mail_failures.list_excused(tx, since)}
+
+
+async def count_recent_recipients(tx: Transaction, *, emails: int) -> int:
+    """Return how many different addresses this number of the newest sent emails went to."""
+    return await read_count(tx, "mail_failures.recent_recipients", limit=emails)
 
 
 def whole_messages(after: int, upto: int) -> Span:
@@ -217,6 +223,26 @@ async def next_missed_day(tx: Transaction, after: str) -> str | None:
 async def drop_unfounded(tx: Transaction, day: str) -> None:
     """Delete missed reviews of one date written that no course lists."""
     await tx.run("treatments.drop_unfounded", written_on=day)
+
+
+async def opened_since(tx: Transaction, since: datetime, until: datetime) -> Sequence[tuple[str, Category]]:
+    """Return number and category of the medium and low tickets that were opened in a period and are open."""
+    rows = await tx.rows("tickets.opened_since", since=format_db_timestamp(since), until=format_db_timestamp(until))
+    return [(row["number"], row["category"]) for row in rows]
+
+
+@dataclass(frozen=True, slots=True)
+class UrgentTicket:
+    """An open critical or high ticket without a response."""
+
+    number: str
+    category: Category
+    opened_at: datetime
+
+
+async def list_urgent_unanswered(tx: Transaction) -> Sequence[UrgentTicket]:
+    """Return the critical tickets before the high ones, each oldest first."""
+    return [build_from_row(UrgentTicket, row) for row in await tx.rows("tickets.urgent_unanswered")]
 
 
 async def take_due_notices(tx: Transaction, now: datetime, *, page: int = 500) -> AsyncIterator[Sequence[TargetNotice]]:

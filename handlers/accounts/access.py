@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TypeVar
 
 from handlers.accounts.access_notices import notify_of_access
+from handlers.accounts.late_suspensions import bar_if_deactivated_since
 from handlers.accounts.numbers import check_may_reopen
 from handlers.accounts.states import NEXT_ACCOUNT_STATE, REASON_TEXTS, Decision, State
 from handlers.accounts.suspensions import (
@@ -49,6 +50,8 @@ async def suspend_account(context: HandlerContext[AccountSuspended]) -> Done:
     until = context.message.until
     if until is not None and until <= context.today:
         raise Refuse("until_is_past", "The suspension end date must be after today (rule 20).", field="until")
+    if await bar_if_deactivated_since(context):
+        return Done({"state": "deactivated"})
     account, state = await _load_for_decision(context, "suspended")
     await suspensions.begin(context.tx, account.account_id, cause="administrator", until_on=until, now=context.now)
     reason = await _remove_access(context, account, state)

@@ -91,7 +91,7 @@ async def request_link(context: HandlerContext[DelegateLinked]) -> Done:
     is_new = await delegates.request_link(context.tx, *ids, now=context.now)
     # ``by`` says which of the two people sent the request.
     if message.by == "supervisor":
-        if not await delegates.decide(context.tx, *ids, "approved", now=context.now):
+        if not await delegates.decide(context.tx, *ids, "approved", now=context.received_at):
             raise Refuse("already_linked", "This delegate relationship has already been approved.", field="delegate")
         notify_delegate(context, delegate, supervisor, decision="approved", reason=None)
     elif is_new:
@@ -123,7 +123,12 @@ async def decide_link(context: HandlerContext[DelegateDecided]) -> Done:
     decided_ids = []
     for link in pending_links:
         if await delegates.decide(
-            context.tx, link.delegate_id, supervisor.account_id, decision, now=context.now, reason=message.reason
+            context.tx,
+            link.delegate_id,
+            supervisor.account_id,
+            decision,
+            now=context.received_at,
+            reason=message.reason,
         ):
             decided_ids.append(link.delegate_id)
     if not decided_ids:

@@ -25,6 +25,7 @@ from messages.registration import RegistrationEmailVerified
 from messages.session import SessionLinkOpened, SessionLinkRequested
 from store.accounts import entry_links, sessions
 from store.contract import Conflict
+from store.messaging import bounces
 
 
 def make_entry_link(_: SessionLinkRequested, context: PrepareContext) -> Link:
@@ -84,6 +85,8 @@ async def open_link(context: HandlerContext[SessionLinkOpened, str]) -> Done:
     await check_session_unused(context, message.session)
     if not await entry_links.use(context.tx, message.link_id):
         raise Conflict("This link was just used or replaced by another request.")
+    if link.requested_at is not None:
+        await bounces.restore_if_reached(context.tx, link.address_key, emailed_at=link.requested_at, now=context.now)
     # A link's user has no account ID, and is identified only by the normalized email address.
     session = await start_session(context, message.session, holder="link", holder_id="", address=link.address_key)
     return Done((await describe_new_session_user(context, session)).as_json())

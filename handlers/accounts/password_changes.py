@@ -29,6 +29,7 @@ from store.accounts import accounts, applicants, change_requests, logins, reset_
 from store.accounts.accounts import Account
 from store.accounts.reset_links import SentLink
 from store.contract import Conflict, Transaction
+from store.messaging import bounces
 from store.registration import registrations
 from store.registration.registrations import Registration
 
@@ -129,6 +130,8 @@ async def reset_password(context: HandlerContext[AccountPasswordReset, NewPasswo
     _check_unchanged(owner, context.prepared)
     if not await reset_links.use(context.tx, reset_link.link_id):
         raise Conflict("This link was just used or replaced by another request.")
+    emailed_at = reset_link.expires_at - timedelta(minutes=context.policy.reset_minutes)
+    await bounces.restore_if_reached(context.tx, owner.email, emailed_at=emailed_at, now=context.now)
     # Clearing the failed sign-in attempts also ends a lockout.
     await logins.clear(context.tx, owner.email)
     if isinstance(owner, Account):

@@ -36,6 +36,8 @@ from store.accounts.change_requests import ChangeRequest
 from store.accounts.reset_links import SentLink
 from store.contract import Conflict, Transaction
 from store.dispensing import contact_access
+from store.help_desk import tickets
+from store.messaging import bounces
 from store.registration import agencies
 
 _LINK_NOT_VALID = Refuse(
@@ -275,6 +277,7 @@ async def confirm_new_address(context: HandlerContext[AccountEmailChangeConfirme
         raise _LINK_NOT_VALID
     if link is None:
         return await _confirm_started_change(context)
+    await _restore_confirmed_address(context, link)
     account = await accounts.get_for_update(context.tx, link.account_id)
     assert account is not None  # accounts are never deleted
     await _check_new_address(context.tx, account, link.new_email)
@@ -294,7 +297,15 @@ async def _confirm_started_change(context: HandlerContext[AccountEmailChangeConf
         raise _LINK_NOT_VALID
     await _check_new_address(context.tx, account, request.value)
     await change_requests.confirm(context.tx, request, now=context.now)
+    await _restore_confirmed_address(context, build_confirmation_link(request))
     return Done({"account_id": account.account_id, "needs_approval": True})
+
+
+async def _restore_confirmed_address(
+    context: HandlerContext[AccountEmailChangeConfirmed, bool], link: SentLink
+) -> None:
+    emailed_at = link.expires_at - timedelta(hours=context.policy.address_change_hours)
+    await bounces.restore_if_reached(context.tx, link.new_email, emailed_at=emailed_at, now=context.now)
 
 
 async def change_account_address(context: Context, account: Account, link: SentLink) -> None:
@@ -302,6 +313,9 @@ async def change_account_address(context: Context, account: Account, link: SentL
     if not await reset_links.use_address_change(context.tx, link.link_id):
         raise Conflict("This link was just used or replaced by another request.")
     await accounts.set_email(context.tx, account.account_id, link.new_email)
+    # Tickets belong to an address. Those that are open, or can still be reopened, follow the account (rule 75).
+    reopenable_since = context.policy.day_begins(context.today - timedelta(days=context.policy.ticket_reopen_days))
+    await tickets.change_requester(context.tx, account.email, link.new_email, ended_since=reopenable_since)
     await reset_links.invalidate_all(context.tx, account.account_id)
     await sessions.end_all_for_holder(context.tx, account.account_id)
     # This deletes the old address's failed logins and any lockout.

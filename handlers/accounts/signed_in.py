@@ -10,6 +10,7 @@ from typing import Literal
 from handlers.context import Context
 from handlers.program.roles import Role
 from handlers.rights.administrators import is_address_listed, is_administrator
+from handlers.rights.review_duty import has_review_duty
 from handlers.rights.users import has_full_access, is_barred, is_vacated
 from messages.session import Right, SignedIn
 from store.accounts import accounts, applicants, factors, sessions, terms
@@ -86,12 +87,11 @@ async def _describe_launch_user(context: Context, account: Account, seconds_left
 
 async def _list_permissions(context: Context, account: Account, role: Role) -> tuple[Right, ...]:
     may_administer = await is_administrator(context, account.email)
-    prescribes = role.delegates or role.has_dea_number
     permissions: dict[Right, bool] = {
         "tickets": True,
         "pharmacy": await is_submission_contact(context, account.email),
         "search": role.history in ("treating", "animals"),
-        "reviews": role.is_delegate or (role.history == "treating" and prescribes),
+        "reviews": role.is_delegate or has_review_duty(role),
         "supervise": role.delegates,
         "delegate": role.is_delegate,
         # Law enforcement roles may look up patients only for a case.

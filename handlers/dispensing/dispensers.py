@@ -66,6 +66,7 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     existing = next(iter(holders.values()), None) or await _find_by_former_numbers(context)
     await _refuse_second_site(context, holders)
     key = await _choose_key(context) if existing is None else existing.dispenser
+    warnings = [await _describe_former_holder(context) if existing is None else ""]
     # Keep the submitters that were added with ``pmp publishers add``, because the message does not list them.
     added_submitters = await publishers.load_dispenser_publishers(context.tx, key)
     submitters = tuple(dict.fromkeys((*message.submitters, *added_submitters)))
@@ -78,7 +79,7 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
         brings = await _announce_registration(context, dispenser, existing)
     await restore_gaps_of_former_veterinarian(context, dispenser, existing)
     result: dict[str, JsonValue] = {"dispenser": dispensers.choose_public_number(dispenser)}
-    warnings = [await _update_protection(context, existing, dispenser, hidden)]
+    warnings.append(await _update_protection(context, existing, dispenser, hidden))
     if not submitters:
         warnings.append(
             "No submitter is authorized to report for this dispenser. List its broker users in the submitters field (rule 61)."
@@ -204,6 +205,19 @@ async def _find_by_former_numbers(context: HandlerContext[DispenserRegistered]) 
     return former_holder if former_holder and set(others) <= set(former_holder.former_numbers) else None
 
 
+async def _describe_former_holder(context: HandlerContext[DispenserRegistered]) -> str:
+    """Return a warning if a new entry has a number that another dispenser has given up, or else an empty text."""
+    if context.message.is_new:
+        return ""
+    for number in _list_numbers(context.message).values():
+        if former_holder := await dispensers.get(context.tx, number):
+            return (
+                f"{number} is a former number of the dispenser {dispensers.choose_public_number(former_holder)}, and now "
+                "belongs to a second entry. If they are one dispenser, close the new entry, and use dispenser.changed."
+            )
+    return ""
+
+
 def _refuse_taken_number(field: str) -> Refuse:
     return Refuse("number_taken", "This number belongs to another registered dispenser.", field=field)
 
@@ -263,8 +277,13 @@ async def _announce_registration(
     # Systems that copy a whole register here send neither field, and must not cause an email to every pharmacy.
     if message.administrator or message.further_contacts is not None:
         await _welcome_new_contacts(context, dispenser, before)
-    context.publish("dispenser.registered", {"dispenser": dispenser.dispenser, "kind": dispenser.kind})
+    context.publish("dispenser.registered", {**_identify(dispenser), "kind": dispenser.kind})
     return tuple(f"dispenser:{number}" for number in sorted({dispenser.dispenser, *dispenser.numbers}))
+
+
+def _identify(dispenser: Dispenser) -> dict[str, JsonValue]:
+    """Return the fields by which an event names a dispenser: its permanent key, and the number that replies use now."""
+    return {"dispenser": dispenser.dispenser, "number": dispensers.choose_public_number(dispenser)}
 
 
 async def _welcome_new_contacts(context: AnyContext, dispenser: Dispenser, before: Dispenser | None) -> None:
@@ -313,7 +332,7 @@ async def exemption_declared(context: HandlerContext[DispenserExemptionDeclared]
     )
     await protect_exempt_dispenser(context.tx, existing.dispenser, message.exemption)
     await update_gaps(context, existing)
-    context.publish("dispenser.exemption_declared", {"dispenser": existing.dispenser, "exemption": message.exemption})
+    context.publish("dispenser.exemption_declared", {**_identify(existing), "exemption": message.exemption})
     return DONE
 
 
@@ -342,7 +361,7 @@ async def exemption_ended(context: HandlerContext[DispenserExemptionEnded]) -> D
         last_day = date.fromisoformat(exemption.to_on)
         if last_day > ended_on:
             await restore_gaps(context, existing, max(date.fromisoformat(exemption.from_on), ended_on + _DAY), last_day)
-    context.publish("dispenser.exemption_ended", {"dispenser": existing.dispenser})
+    context.publish("dispenser.exemption_ended", _identify(existing))
     return DONE
 
 
@@ -372,5 +391,5 @@ async def closed(context: HandlerContext[DispenserClosed]) -> Done:
     if before.closed_on is not None and before.closed_on < closed_on:
         await restore_gaps(context, existing, before.closed_on + _DAY, closed_on)
     await update_gaps(context, existing)
-    context.publish("dispenser.closed", {"dispenser": existing.dispenser, "closed_on": closed_on.isoformat()})
+    context.publish("dispenser.closed", {**_identify(existing), "closed_on": closed_on.isoformat()})
     return DONE

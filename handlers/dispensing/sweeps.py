@@ -27,7 +27,7 @@ from handlers.dispensing.reports import format_pharmacy_numbers
 from handlers.program.dates import describe_periods
 from handlers.program.schedule import DAILY_TIMES
 from handlers.secrets.held_messages import load_held_submissions
-from handlers.sweeps import change, daily
+from handlers.sweeps import change, daily, skipping_failure
 from messages.asap.validation_errors import sanitize_identifier
 from store.dispensing import dispensers, failed_files, submissions, unauthorized_submissions
 from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period
@@ -139,13 +139,14 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
         for history, number in zip(page, numbers, strict=True):
             if number not in register:
                 continue
-            if has_outdated_gaps(history, context.today, context.policy):
-                await change(context, partial(update_gaps, dispenser=register[number]))
-            postponed = find_postponed_periods(
-                history, held.of_dispenser(register[number]), context.today, context.policy
-            )
-            rejected_on = last_rejected_on.get(history.dispenser)
-            await _remind_of_missing_days(context, register[number], history, postponed, rejected_on)
+            with skipping_failure(context):
+                if has_outdated_gaps(history, context.today, context.policy):
+                    await change(context, partial(update_gaps, dispenser=register[number]))
+                postponed = find_postponed_periods(
+                    history, held.of_dispenser(register[number]), context.today, context.policy
+                )
+                rejected_on = last_rejected_on.get(history.dispenser)
+                await _remind_of_missing_days(context, register[number], history, postponed, rejected_on)
             yield
 
 

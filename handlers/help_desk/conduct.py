@@ -36,7 +36,9 @@ async def open_case(context: HandlerContext[ConductReported]) -> Done:
         reporter_email=message.reporter_email,
         account_email=message.account_email,
     )
-    case = await conduct.insert(context.tx, complaint, year=context.today.year, now=context.now, seq=context.seq)
+    case = await conduct.insert(
+        context.tx, complaint, year=context.today.year, now=context.received_at, seq=context.seq
+    )
     if case is None:
         raise Refuse("case_exists", "A complaint with this ID has already been filed.", field="case_id")
     # This emails the administrators and publishes the event.

@@ -54,7 +54,9 @@ async def open_ticket(context: HandlerContext[TicketOpened]) -> Done:
     """
     message = context.message
     # The store assigns the next ticket number of ``year``, and returns None if the ticket's ID is taken.
-    ticket = await tickets.insert(context.tx, message, year=context.today.year, now=context.now, seq=context.seq)
+    ticket = await tickets.insert(
+        context.tx, message, year=context.today.year, now=context.received_at, seq=context.seq
+    )
     if ticket is None:
         raise Refuse("ticket_exists", "A ticket with this ID has already been opened.", field="ticket_id")
     deadline_texts = await _begin_targets(context, ticket)
@@ -62,7 +64,7 @@ async def open_ticket(context: HandlerContext[TicketOpened]) -> Done:
     template_vars = {
         "number": ticket.number,
         "category": category_name(ticket.category),
-        "opened_at_text": format_local_datetime(context.now, context.policy),
+        "opened_at_text": format_local_datetime(context.received_at, context.policy),
         "respond_by_text": deadline_texts["respond_by_text"],
     }
     context.notify(
@@ -81,7 +83,7 @@ async def open_ticket(context: HandlerContext[TicketOpened]) -> Done:
 async def answer_ticket(context: HandlerContext[TicketAnswered]) -> Done:
     """Store an answer. The first one meets the response target (rules 73, 74)."""
     ticket = await _load_for_step(context, "answered")
-    ticket = replace(ticket, answered_at=ticket.answered_at or context.now)
+    ticket = replace(ticket, answered_at=ticket.answered_at or context.received_at)
     ticket = await _store_step(context, ticket, "answered", context.message.answer)
     await ticket_targets.end(context.tx, ticket, "answered", _get_acted_at(context), target="response")
     _notify_requester("ticket.answered", context, ticket)
@@ -130,7 +132,7 @@ async def escalate_ticket(context: HandlerContext[TicketEscalated]) -> Done:
 async def resolve_ticket(context: HandlerContext[TicketResolved]) -> Done:
     """Store the solution and end the targets (rules 74, 75)."""
     ticket = await _load_for_step(context, "resolved")
-    ticket = replace(ticket, answered_at=ticket.answered_at or context.now, ended_at=context.now)
+    ticket = replace(ticket, answered_at=ticket.answered_at or context.received_at, ended_at=context.now)
     ticket = await _store_step(context, ticket, "resolved", context.message.resolution)
     await ticket_targets.end(context.tx, ticket, "resolved", _get_acted_at(context))
     _notify_requester(
@@ -190,7 +192,7 @@ async def _load_for_step(context: HandlerContext[Any], action: Act) -> Ticket:
         raise Refuse(
             "not_the_requester", "Only the person who opened this ticket can reply to it.", field="requester_email"
         )
-    new_state = next_ticket_state(ticket, action, context.today, context.policy)
+    new_state = next_ticket_state(ticket, action, context.received_on, context.policy)
     if isinstance(new_state, Refuse):
         raise new_state
     return replace(ticket, state=new_state)
@@ -203,7 +205,7 @@ async def _store_step(
     ticket = await tickets.store_step(
         context.tx,
         ticket,
-        TicketStep(act=action, actor=actor, at=context.now, seq=context.seq, text=text, target=target),
+        TicketStep(act=action, actor=actor, at=context.received_at, seq=context.seq, text=text, target=target),
     )
     _publish_ticket_event(context, action, ticket)
     return ticket

@@ -112,7 +112,7 @@ async def check_may_audit(context: HandlerContext[Any]) -> None:
     """Refuse an audit that is not an administrator's, or is of their own searches. Such an attempt is recorded (rule 124)."""
     message = context.message
     account = await accounts.get(context.tx, message.requester)
-    if account is None or not context.programme.roles.named(account.role).is_admin:
+    if account is None or not context.programme.roles.named_or_removed(account.role).is_admin:
         refusal = Refuse(
             "not_an_administrator", "Only administrators can audit searches (rule 124).", field="requester"
         )

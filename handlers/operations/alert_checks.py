@@ -432,8 +432,8 @@ def check_bounces(recipients_by_status: Mapping[str, int]) -> Iterator[OperatorA
         recipients = "1 recipient" if number == 1 else f"{format_capped_count(number)} recipients"
         text = f"Emails to {recipients} bounced with status {code}"
         detail = (
-            "The cause is probably the sending domain or a mail server, so these addresses were not suppressed. "
-            "The outbox shows the emails that will be retried."
+            "The cause is probably the sending domain or a mail server, not the addresses. "
+            "The outbox shows the emails that will be retried. An address that keeps failing for days is suppressed."
         )
         yield OperatorAlert("bounces_for_site", "today", text, detail, "pmp mail test ADDRESS", code)
 

@@ -49,6 +49,7 @@ from messages.values.sentences import join_with_and
 from store.accounts import delegates
 from store.accounts.accounts import Account
 from store.accounts.delegates import SupervisorLink
+from store.messaging import bounces
 from store.registration import documents, registrations
 from store.registration.registrations import Registration
 
@@ -182,6 +183,8 @@ async def verify_address(context: HandlerContext[RegistrationEmailVerified, str]
         )
     if registration.verification_ends_at is None or context.now >= registration.verification_ends_at:
         raise Refuse("link_expired", "This link has expired. Please request a new link (rule 13).", field="token")
+    emailed_at = registration.verification_ends_at - timedelta(hours=context.policy.verification_hours)
+    await bounces.restore_if_reached(context.tx, registration.email, emailed_at=emailed_at, now=context.now)
     verified = replace(registration, verified_at=context.now)
     if verified.hides_accounts:
         saved = await _compare_with_accounts(context, verified)

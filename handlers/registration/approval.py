@@ -12,6 +12,7 @@ from handlers.accounts.delegates import notify_delegate
 from handlers.accounts.license_scopes import inherit_license_status
 from handlers.accounts.passwords import compute_password_expiry
 from handlers.accounts.suspensions import update_credential_suspensions
+from handlers.accounts.validity import assess_validity
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration import notices
@@ -43,7 +44,7 @@ async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided
     supervisor = await check_supervisor(context, message.supervisor, field="supervisor")
     ids = registration_id, supervisor.account_id
     decision: Literal["approved", "refused"] = "approved" if message.decision == "approve" else "refused"
-    if not await delegates.decide(context.tx, *ids, decision, now=context.now, reason=message.reason):
+    if not await delegates.decide(context.tx, *ids, decision, now=context.received_at, reason=message.reason):
         text = "This supervisor has no pending request from the applicant, or has already responded (rule 7)."
         raise Refuse("nothing_asked", text, field="supervisor")
     if registration.state != "approved":
@@ -130,12 +131,17 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
     # Some roles have limited access until the user has completed a training.
     is_limited = not await has_full_access(context.tx, account_id, get_requested_role(context, registration))
     supervisor_names = [link.name for link in links if link.state == "approved"]
-    notices.send_approval(context, registration, supervisor_names, is_limited=is_limited)
+    await inherit_license_status(context, account_id)
+    held_credentials = await credentials.list_for_account(context.tx, account_id)
+    required_kinds = get_requested_role(context, registration).credentials
+    is_suspended = any(
+        one.kind in required_kinds and assess_validity(context, one) == "lapsed" for one in held_credentials
+    )
+    notices.send_approval(context, registration, supervisor_names, is_limited=is_limited, is_suspended=is_suspended)
     access = "limited" if is_limited else "full"
     context.publish("account.approved", {"account_id": account_id, "role": registration.role, "access": access})
-    await inherit_license_status(context, account_id)
     # A credential may have expired while the registration waited. Then the account is suspended at once (rule 21).
-    await update_credential_suspensions(context, await credentials.list_for_account(context.tx, account_id))
+    await update_credential_suspensions(context, held_credentials)
     return Done(brings=(f"account_id:{account_id}",))  # wakes the messages that wait for this account
 
 

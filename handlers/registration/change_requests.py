@@ -11,9 +11,10 @@ from typing import Final
 
 from pydantic import JsonValue
 
-from handlers.accounts.change_requests import describe_request, end_request, store_pending_request
+from handlers.accounts.change_requests import describe_request, store_pending_request
 from handlers.accounts.delegates import list_awaited_supervisors, load_supervisors
 from handlers.accounts.suspensions import record_account_change
+from handlers.accounts.withdrawn_requests import withdraw_request
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration.amending import copy_with_only_values, load_approved_registration, validate_form_values
@@ -166,15 +167,7 @@ async def withdraw_change(context: HandlerContext[AccountChangeWithdrawn]) -> Do
     account, request = await load_open_request(context)
     if request.what == "numbers":  # otherwise someone who took another person's number could keep it
         raise Refuse("nothing_asked", "Only an administrator can cancel a correction.", field="change_id")
-    await end_request(context, account, request, "withdrawn")
-    await record_account_change(
-        context,
-        account.account_id,
-        change_type="change_withdrawn",
-        ground="reported",
-        actor="user",
-        reason=describe_request(request),
-    )
+    await withdraw_request(context, account, request)
     return DONE
 
 

@@ -1,6 +1,6 @@
 """End an investigator's requests for reports when a new role is approved (rule 97).
 
-An account gets a new agency only together with a new role, so this covers both.
+A new role may come with a new agency. A move that only the rosters show is found by ``agencies.has_moved_since``.
 """
 
 from __future__ import annotations

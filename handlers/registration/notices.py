@@ -173,7 +173,12 @@ def _revision_key(registration: Registration) -> str:
 
 
 def send_approval(
-    context: AnyContext, registration: Registration, supervisors: Sequence[str], *, is_limited: bool
+    context: AnyContext,
+    registration: Registration,
+    supervisors: Sequence[str],
+    *,
+    is_limited: bool,
+    is_suspended: bool = False,
 ) -> None:
     """Send a copy of the approved form. Say if access is limited until a training (rule 8).
 
@@ -197,6 +202,7 @@ def send_approval(
             "decided_on": context.today.isoformat(),
             "particulars": details,
             "limited_until": "you have completed the 30-minute in-person training" if is_limited else None,
+            **({"is_suspended": 1} if is_suspended else {}),
         },
         occasion=registration.registration_id,
     )

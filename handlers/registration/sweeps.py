@@ -16,7 +16,7 @@ from handlers.registration.states import PENDING_STATES, compute_pending_state
 from handlers.registration.transitions import load_progress
 from handlers.registration.waits import DailyReview, follow_up
 from handlers.secrets.held_messages import load_held_registrations
-from handlers.sweeps import change, daily
+from handlers.sweeps import change, daily, skipping_failure
 from store.accounts import change_requests, credentials, delegates
 from store.accounts.credentials import UnregisteredHolder
 from store.registration import registrations
@@ -42,12 +42,14 @@ async def _review_registrations(context: Context, review: DailyReview) -> AsyncI
     # Outside changes affect the state of every open registration. For example, a supervisor may have left (rule 7).
     async for awaiting_staff in registrations.waiting_on_programme(context.tx):
         for registration in awaiting_staff:
-            await _review_registration(context, review, registration.registration_id)
+            with skipping_failure(context):
+                await _review_registration(context, review, registration.registration_id)
         yield
     tomorrow = context.policy.day_begins(context.today + timedelta(days=1))
     async for page in registrations.waiting_on_applicants(context.tx, before=tomorrow):
         for registration_id in page:
-            await _review_registration(context, review, registration_id)
+            with skipping_failure(context):
+                await _review_registration(context, review, registration_id)
         yield
 
 
@@ -81,21 +83,23 @@ async def _review_role_changes(context: Context, review: DailyReview) -> AsyncIt
             if request.what != "role":
                 continue
             load = partial(load_role_wait, change_id=request.change_id)
-            if await load(context) is None:
-                await change(context, partial(restart_role_wait, request=request))
-            else:
-                await review.review(load)
+            with skipping_failure(context):
+                if await load(context) is None:
+                    await change(context, partial(restart_role_wait, request=request))
+                else:
+                    await review.review(load)
         yield
 
 
 async def _review_links(context: Context, review: DailyReview) -> AsyncIterator[None]:
     async for page in delegates.iter_requests(context.tx):
         for request in page:
-            if await has_delegate_left(context, request):
-                await change(context, partial(end_if_delegate_left, request=request))
-            else:
-                load = partial(load_link_wait, delegate_id=request.delegate_id, supervisor_id=request.supervisor_id)
-                await review.review(load)
+            with skipping_failure(context):
+                if await has_delegate_left(context, request):
+                    await change(context, partial(end_if_delegate_left, request=request))
+                else:
+                    load = partial(load_link_wait, delegate_id=request.delegate_id, supervisor_id=request.supervisor_id)
+                    await review.review(load)
         yield
 
 

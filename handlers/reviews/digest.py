@@ -19,11 +19,15 @@ _MISSED_DAYS = 30
 
 
 @follow_up_section(
-    50, "New patient alerts", "Review each alert and withdraw any that are inappropriate.", about="Alert"
+    50,
+    "New patient alerts",
+    "Review each alert. Withdraw it if it is inappropriate, and otherwise mark it as done.",
+    about="Alert",
+    stays_done=True,
 )
 async def alerts_posted(context: DigestContext) -> list[DigestEntry]:
-    """Return the alerts since the last digest that were not withdrawn, without their text (rules 27, 28)."""
-    from_at, to_at = context.since_last
+    """Return the alerts of the last 30 days that were not withdrawn, without their text (rules 27, 28)."""
+    from_at, to_at = context.while_listed
     return [
         DigestEntry("posted by {by}", reference=alert.alert_id, by=alert.author_id, task=alert.alert_id)
         async for page in alerts.page_posted(context.tx, from_at=from_at, to_at=to_at)

@@ -137,7 +137,7 @@ async def case_opened(context: HandlerContext[ReviewCaseOpened]) -> Done:
     """Open a case of this account (rule 24)."""
     message = context.message
     opened = await reviews.open_case(
-        context.tx, message.case_number, message.account_id, opened_on=context.today, seq=context.seq
+        context.tx, message.case_number, message.account_id, opened_on=context.received_on, seq=context.seq
     )
     if not opened:
         raise Refuse("case_open", "This case is already open.", field="case_number")
@@ -148,7 +148,9 @@ async def case_opened(context: HandlerContext[ReviewCaseOpened]) -> Done:
 async def case_closed(context: HandlerContext[ReviewCaseClosed]) -> Done:
     """Close a case of this account at once (rule 24)."""
     message = context.message
-    closed = await reviews.close_case(context.tx, message.case_number, message.account_id, closed_on=context.today)
+    closed = await reviews.close_case(
+        context.tx, message.case_number, message.account_id, closed_on=context.received_on
+    )
     if not closed:
         raise Refuse("case_not_open", "There is no open case with this number.", field="case_number")
     return DONE

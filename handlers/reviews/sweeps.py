@@ -17,8 +17,10 @@ from handlers.reviews.reminders import (
 )
 from handlers.rights.review_duty import is_exempt_role
 from handlers.sweeps import change, daily
+from messages.message import normalize_address
+from store.messaging import address_pauses
 from store.operations import sweep_runs
-from store.patients import alerts
+from store.patients import alerts, unread_alerts
 from store.patients.alert_notices import EMAIL_PERIOD
 from store.patients.alerts import CrossingCount
 from store.reviews import reviews, treatments
@@ -45,10 +47,13 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
     ):
         for count in page:
             counts_by_number[count.prescriber].append(count)
-    if not counts_by_number:
+    resumed_addresses = await address_pauses.list_resumed(tx, context.policy.day_begins(last_run_on), context.now)
+    if not counts_by_number and not resumed_addresses:
         return
     async for prescribers in _page_prescribers(context):
         for prescriber in prescribers:
+            if normalize_address(prescriber.email) in resumed_addresses:
+                await _send_unread_alerts(context, prescriber, raised_from)
             own_counts = [count for number in prescriber.numbers for count in counts_by_number.get(number, ())]
             if not own_counts:
                 continue
@@ -72,6 +77,16 @@ async def _page_prescribers(context: Context) -> AsyncIterator[list[Prescriber]]
 
 async def _mark_alerts_sent(context: Context, *, counts: Sequence[CrossingCount], raised_from: date) -> None:
     await alerts.mark_sent(context.tx, counts, raised_from=raised_from)
+
+
+async def _send_unread_alerts(context: Context, prescriber: Prescriber, raised_from: date) -> None:
+    """Make up for the emails that were withheld while an address was suppressed.
+
+    The deduplication key is that of yesterday's alerts, so this email takes the place of today's regular one.
+    """
+    counts = await unread_alerts.count(context.tx, prescriber.numbers, raised_from=raised_from, today=context.today)
+    if counts:
+        _send_alert_digest(context, prescriber, context.today - timedelta(days=1), counts)
 
 
 def _send_alert_digest(

@@ -82,7 +82,7 @@ async def resolve_actor(context: AnyContext, account_id: str, on_behalf_of: str 
 async def can_have_delegates(context: Context, account_id: str) -> bool:
     """Return whether the account's role may supervise today. Its links stay stored while it may not (rule 7)."""
     account = await accounts.get(context.tx, account_id)
-    return account is not None and context.programme.roles.named(account.role).delegates
+    return account is not None and context.programme.roles.named_or_removed(account.role).delegates
 
 
 async def has_full_access(tx: Transaction, account_id: str, role: Role) -> bool:
@@ -166,7 +166,7 @@ async def is_banned(context: Context, account: KnownAccount) -> bool:
     if "administrator" in await suspensions.list_causes(context.tx, account.account_id):
         return True
     sanctioned_kinds = await credentials.list_sanctioned_kinds(context.tx, account.account_id)
-    return any(kind in context.programme.roles.named(account.role).credentials for kind in sanctioned_kinds)
+    return any(kind in context.programme.roles.named_or_removed(account.role).credentials for kind in sanctioned_kinds)
 
 
 async def check_contact(context: AnyContext, address: str, field: str) -> None:

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from typing import Literal
 
 from store.contract import Row, Transaction, parse_timestamp
-from store.fields import build_from_row, collect_parameters, read_count, run_with_attribute_parameters
+from store.fields import build_from_row, collect_parameters, run_with_attribute_parameters
 from store.messaging.outbox import UNDELIVERABLE_PREFIX
 
 Onset = Literal["working", "untried", "dormant"]
@@ -144,11 +144,6 @@ async def list_sent_times(tx: Transaction, address_key: str, until: datetime, *,
     """Return when the mail server accepted emails to an address, newest first."""
     rows = await _query(tx, "mail_failures.sent_times", address_key=address_key, until=until, limit=limit)
     return [parse_timestamp(row["settled_at"]) for row in rows]
-
-
-async def count_recent_recipients(tx: Transaction, *, emails: int) -> int:
-    """Return how many different addresses this number of the newest sent emails went to."""
-    return await read_count(tx, "mail_failures.recent_recipients", limit=emails)
 
 
 async def requeue_bounced(tx: Transaction, failure: Failure, now: datetime) -> None:

@@ -1,10 +1,11 @@
 """What `test_query_plans.py` and `test_queue_statements.py` accept, and why. An exception that is not needed fails them."""
 
 NARROW = {
-    "one patient": "also_key from_patient_id other_id patient_id patient_key clue",
+    "one patient": "also_key former_key from_patient_id other_id patient_id patient_key clue",
     "one message, file, prescription, case or other record": "case_no file_name message_id no object prescription_number "
     "record request_id seq submission_no ticket_no superseded_by_seq transaction_control waits_for",
-    "people who may be the patient who is searched for": "patient_identities.born_on last_sound sounds",
+    "people who may be the patient who is searched for": "patient_identities.born_on last_sound sounds "
+    "searched_names.born_on",
 }
 """Columns that select few rows of any table."""
 
@@ -22,7 +23,7 @@ FEW_PER_OWNER = {
     "who the user is, and what the user may do": "accounts agency_persons credentials delegate_links further_dea_numbers "
     "held_credentials prescriber_numbers registration_documents registration_questions registrations",
     "the pharmacy's entry in the register": "dispenser_exemptions dispenser_numbers dispenser_submitters dispensers "
-    "further_contacts number_holders other_sites registrants",
+    "contact_confirmations further_contacts number_holders other_sites registrants",
     "a few rows a year": "account_history address_changes cases change_requests error_closings login_passwords outbox_access",
     "what is open now": "open_errors_by_sender open_errors_of reporting_gaps suspensions_open",
     "deleted within days": "entry_links password_resets sessions",
@@ -43,7 +44,7 @@ SMALL_TABLES = {
 
 NOT_QUEUES = {
     "the history, of which only old or replaced rows are deleted": "clinical_alerts inbox missed_reviews patient_aliases "
-    "patient_records treatments",
+    "patient_records treatments ended_alerts patient_corrections",
     "registers, in which single entries are replaced": "dispenser_numbers dispenser_submitters further_contacts "
     "publishers second_factors",
     "catalogs": "covered_drugs drugs other_products unmonitored_products",
@@ -55,7 +56,7 @@ OPEN_WORK = {
     "history_requests_waiting outbox_due outbox_due_by_name outbox_leased outbox_undecided outbox_wanting "
     "registrations_waiting ticket_targets_running ticket_targets_speaking tickets_open "
     "credentials_awaiting_list credentials_on_hold open_errors_unregistered open_errors_unreported "
-    "dispenser_exemptions_shortened",
+    "dispenser_exemptions_shortened mail_failures_blocked outbox_rechecks outbox_unsent_by_address",
 }
 """Partial indexes that may be read whole."""
 
@@ -65,7 +66,10 @@ BOUNDED = {
         "number_holders.active_of_owner:dispensations"
     ),
     "the IDs that have become too old since the last round of checks": "comparison.forget:journal_record_ids",
+    "the messages of one backlog of the projection": "similar_names.first_searched:searched_names",
     "only staff roles are asked for": "addresses.of_role:accounts",
+    "the officers of one role, who are a few hundred in a state": "trainings.outstanding:accounts",
+    "the officers with one badge number, about one for each agency": "earlier_applications.candidates:registrations",
     "the ids that begin with one patient's key": "releases.of_keys:history_releases sharing.merged:patient_aliases "
     "searches.offers_of:history_offers searches.releases_of:history_releases searches.start_of:history_releases "
     "sharing.standing:clinical_alerts sharing.standing:patient_aliases sharing.standing:treatments",
@@ -81,7 +85,7 @@ BOUNDED = {
     "one user's last minutes, days or months": "bounces.acquit:bounce_history bounces.permanent_in:bounce_history "
     "bounces.since_restored:bounce_history bounces.transients:bounce_history history.search_times:history_requests "
     "history.searches_since:history_requests lists.alerts:clinical_alerts mail_failures.delivery_after:mail_failures "
-    "mail_failures.delivery_before:mail_failures reviews.refusals_of:refused_queries "
+    "mail_failures.delivery_before:mail_failures reviews.refusals_of:refused_queries unread_alerts.count:clinical_alerts "
     "roster_reminders.count_searches:history_requests roster_reminders.count_searches:patient_queries",
     "one prescriber's day or month": "alerts.mark_sent:clinical_alerts fills.of_prescriber:patient_records "
     "further_numbers.patients:patient_records treatments.prescription_count:patient_records",
@@ -107,13 +111,18 @@ BOUNDED = {
     "overview.messages_about:deferred submissions.count_uncorrected:open_errors dispensers.reporting:dispensers",
     "the bounces of one day, and the addresses that are stopped now": "bounces.recipients:bounce_history "
     "bounces.of_site:bounce_history bounces.acquit:bounced_addresses bounces.stopped:bounced_addresses "
-    "bounces.stopped_with_accounts:bounced_addresses bounces.retry_emails:bounce_history",
+    "bounces.stopped_with_accounts:bounced_addresses bounces.retry_emails:bounce_history "
+    "address_pauses.reached:bounced_addresses address_pauses.without_end:bounced_addresses",
     "the failed emails of a few days, or of one outage": "mail_failures.unexcused:mail_failures "
     "mail_failures.excuse:mail_failures mail_failures.excused_by_status:mail_failures mail_failures.recipients:mail_failures "
     "mail_failures.onsets_between_deliveries:mail_failures mail_failures.sudden_onsets:mail_failures "
     "mail_failures.attempted_onsets:mail_failures mail_failures.delivery_before:outbox mail_failures.delivery_after:outbox "
-    "mail_failures.requeue_refused:outbox mail_failures.requeue_rechecks:outbox",
+    "mail_failures.requeue_refused:outbox mail_blocks.add:mail_failures",
+    "the newest failure and the next email of each blocked address": "mail_blocks.addresses:mail_failures "
+    "mail_blocks.addresses:outbox",
     "the emails of a day or two": "bounces.retry_emails:outbox outbox.count_sent:outbox mail_queue.usage:outbox",
+    "the tickets of one address, when it changes": "tickets.change_requester:tickets",
+    "the profile changes of 30 days": "name_changes.unconfirmed:account_history",
     "the cases that were closed since the last daily email": "conduct.closed_between:conduct_cases",
     "one page in the order of the index, which begins at the name of the last row": "lists_dispensers.all:dispensers",
     "the cards that are valid today, for an administrator's page": "cards.unlisted:cards cards.end_unlisted:cards",
@@ -148,6 +157,7 @@ BOUNDED = {
     "a range of messages or rows, whose size the job limits": "clues.records:dispensations "
     "index_check.active_fills:dispensations index_check.doubtful_fills:dispensations "
     "proposals.replaced_patients:dispensation_versions "
+    "corrections.prescriptions:dispensation_versions corrections.prescriptions:dispensations "
     "proposals.shared_prescriptions:dispensations rekeying.records:dispensation_versions rekeying.records:dispensations "
     "retention.empty_mails:outbox retention.forget_events:outbox retention.forget_messages:inbox "
     "snapshots.imported:dispensations snapshots.older:dispensations stream.changed:dispensation_versions "
@@ -156,6 +166,8 @@ BOUNDED = {
     "treatments.drop_page:patient_records",
     "what the projection has not reached or has just passed": "measures.unread:dispensations stream.late:inbox "
     "unread.forget_read:unread_persons",
+    "the senders that were rejected for a pharmacy in one month": "unauthorized_submissions.since:unauthorized_submissions",
+    "the submissions that wait for a pharmacy now": "submissions.awaiting_registration:deferred",
     "the period of a daily email or an alert": "alerts.noticed:clinical_alerts dead_letters.unauthorised:dead_letters "
     "follow_ups.done:follow_ups history.page_between:history_requests reviews.refusals:refused_queries "
     "standing.reported_changes:account_history submissions.told_nobody:submissions "
@@ -182,12 +194,14 @@ WHOLE_TABLES = {
     "one row for each patient and prescriber; SQLite has no index, because it would slow down every file": ""
     "treatments.due:treatments",
     "an operator runs it once, after a restore, a wrong clock or a rebuild": "clocks.forget_sections:digest_sections "
-    "outbox.hold_mails:outbox treatments.counts:clinical_alerts treatments.counts:missed_reviews "
+    "treatments.counts:clinical_alerts treatments.counts:missed_reviews "
     "treatments.counts:patient_records treatments.counts:treatments",
+    "a daily job reads the addresses that were ever suppressed": "address_pauses.resumed:bounced_addresses",
     "only a legacy function runs it": "treatments.drop_unfounded:treatments",
     "once when a process starts": "roles_in_use.all:accounts roles_in_use.all:change_requests "
     "roles_in_use.all:registrations",
     "a daily job counts the state's supervisors": "roster_reminders.count_rosters:delegate_links",
+    "one row for each pharmacy": "contact_access.of_open_dispensers:dispensers",
     "only tests run it": "inbox.counts:inbox",
 }
 """Reads, as `statement:table`, that may use no index at all. No routine work may read the history in this way."""

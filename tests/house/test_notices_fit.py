@@ -161,6 +161,13 @@ async def _help_desk(bench: Bench) -> None:
         assert isinstance(await bench.send(message), Done)
 
 
+async def _unattended_desk(bench: Bench) -> None:
+    bench.programme = replace(bench.programme, administrators=(), support_staff=("support@example.org",))
+    for message in (opened(), reported()):
+        assert isinstance(await bench.send(message), Done)
+    assert await bench.sweep(bench.today, "administrators_digest")
+
+
 async def _files(bench: Bench) -> None:
     for path in sorted((ROOT / "tests" / "samples" / "asap").iterdir()):
         for sender, file_name in (("gateway", path.name[:40]), ("unknown", "")):
@@ -314,6 +321,7 @@ JOURNEYS: list[Callable[[Bench], Awaitable[None]]] = [
     _passwords,
     _tickets,
     _help_desk,
+    _unattended_desk,
     _files,
     _new_contact,
     _administration,

@@ -35,7 +35,7 @@ EXPECTED = {
     "question": (PRIVATE, "additional information"),
     "supervisors": (PRIVATE, "supervisor"),
     "delegate_request": (PRIVATE, "delegate"),
-    "delegates": (EVERYONES_OWN, "delegates"),
+    "delegates": (EVERYONES_OWN, "delegates|supervisors"),
     "sign_in": (PUBLIC, "sign in"),
     "account": (EVERYONES_OWN, "my account"),
     "password": (EVERYONES_OWN, "password"),

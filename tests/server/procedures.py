@@ -228,7 +228,8 @@ class Operator:
         """Write to a mailbox that does not exist. Postfix accepts the email, and bounces it afterward."""
         run, section = self.server.run, self.page("mail").section("Bounces")
         run("postconf -e 'mydestination = pmp.example.org' 'local_recipient_maps ='", "systemctl restart postfix")
-        self.server.edit(_SETTINGS, {'transport = "folder"': 'transport = "smtp"'})
+        present = re.search(r'\n(# )?transport = ".*"', run(f"cat {_SETTINGS}"))[0]
+        self.server.edit(_SETTINGS, {present: '\ntransport = "smtp"'})
         run(
             "systemctl restart pmp@run", *section.lines("echo"), *section.lines("newaliases"), *section.lines("install")
         )

@@ -19,7 +19,8 @@ from handlers.replays.ordering import handle_in_order_of_receipt, needs_ordering
 from handlers.rights import repeats
 from handlers.secrets.stored_bodies import seal_body, shorten_body
 from messages.answer import ANSWER_KIND, Answer
-from messages.envelope import Envelope, Key
+from messages.codec import list_client_bodies
+from messages.envelope import Envelope, Key, compute_digest
 from messages.message import kinds
 from store.contract import Transaction, parse_timestamp
 from store.messaging import dead_letters, deferred, inbox, outbox
@@ -103,7 +104,7 @@ class OutcomeWriter:
         await self._flush_inbox()  # The original may be in this same transaction.
         original = await inbox.find_message(self.tx, *envelope.key)
         assert original is not None
-        if original.digest != envelope.digest():
+        if original.digest not in _list_equivalent_digests(item):
             await self._refuse_reused_id(item._replace(envelope=envelope.with_reused_id()))
             return
         was_accepted = original.state == "done"
@@ -378,6 +379,12 @@ class OutcomeWriter:
         self._answers = {}
         await inbox.settle_all(self.tx, self._outcomes, self.now)
         self._outcomes = []
+
+
+def _list_equivalent_digests(item: PreparedMessage) -> list[str]:
+    """Return the digest of a message, and those that it has if another release of the client encodes it."""
+    other_bodies = list_client_bodies(item.message) if item.message is not None else []
+    return [item.envelope.digest(), *(compute_digest(body, item.envelope.kind) for body in other_bodies)]
 
 
 def _get_group_key(claimed_message: ClaimedMessage) -> tuple[str, bool]:

@@ -199,7 +199,7 @@ async def test_a_recorded_renewal_ends_no_other_suspension(bench):
     await load(bench, 1)
     await bench.send(suspension("kim"))
     await bench.send(CredentialChanged(credential="license", status="lapsed", account_id="kim", number="L.1"))
-    assert (await renew(bench), bench.sent) == ("suspended", [])
+    assert (await renew(bench), bench.sent) == ("suspended", [("credential.lapsed", "kim@example.org")])
     assert sorted(await causes(bench, "kim")) == ["administrator", "credential:license"]
 
 

@@ -10,7 +10,7 @@ from messages import account as a
 from messages.approval import ApprovalAdministratorDecided, ApprovalFollowedUp, DoneTask
 from messages.conduct import ConductOutcomeRecorded
 from messages.dispensation import DispensationZeroReported
-from messages.dispenser import DispenserErrorsClosed, DispenserSenderContactSet, ErrorsOfFile
+from messages.dispenser import DispenserErrorsClosed, DispenserRegistered, DispenserSenderContactSet, ErrorsOfFile
 from messages.history import HistoryRequestDecided
 from messages.lists.today import TodayRow, TodaySection
 from messages.patient import PatientMergeDeclined
@@ -164,6 +164,13 @@ async def _set_sender_contact(task: Task) -> None:
     await task.office.send(DispenserSenderContactSet(administrator=CHIEF, sender=task.reference, contact_email=address))
 
 
+def _dispensers_with_other_senders(facts: Facts) -> set[str]:
+    """Return the dispensers for which a sender has submitted without being registered for them."""
+    submitters = {entry.dea: entry.submitters for entry in facts.messages(DispenserRegistered)}
+    submissions = [(sent.handed.dispenser, sent.sender) for sent in facts.played.sent if sent.handed]
+    return {dispenser for dispenser, sender in submissions if sender not in submitters.get(dispenser, ())}
+
+
 _REGISTRATIONS = Section(_reject_registration, Facts.waiting_applicants)
 
 SECTIONS: Mapping[str, Section] = {
@@ -181,11 +188,13 @@ SECTIONS: Mapping[str, Section] = {
         lambda facts: facts.files_with_missing_records() | facts.dispensers_with_unreported_days(),
         _file_or_dispenser,
     ),
+    "Submissions rejected from unauthorized submitters": Section(_mark_as_done, _dispensers_with_other_senders),
     "File status reports with no recipient": Section(_set_sender_contact),
     "Users no longer on their agency's roster": Section(_deactivate, Facts.users_who_left_their_agency),
     "Users who may no longer be eligible": Section(_keep_account, Facts.users_who_left_their_job),
     "Prescribers without an account": Section(_mark_as_done, Facts.csp_numbers_without_a_user, _task_key),
     "CSP registrations to verify": Section(_mark_as_done),
+    "License list": Section(),  # The month's lists are old, until an errand loads a current one.
     "Pending law enforcement requests": Section(_approve_request),
     "Possible patient mix-ups": Section(_keep_as_one_patient),
     "Possible patient matches": Section(_decline_matches),

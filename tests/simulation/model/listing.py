@@ -73,5 +73,5 @@ def _records(of: Parts, today: date) -> dict[str, int]:
         "Submissions with uncorrected errors": len(late) + len(unreported),
         "New patient alerts": sum(1 <= (today - reviewing.posted_on[one]).days <= 30 for one in reviewing.alerts),
         "Denied patient searches": len({(who, why) for day, who, why in reviewing.refusals if day == today - DAY}),
-        "Prescribers with no matching PMP search": len(reviewing.missed(recent)),
+        "Prescribers with no matching PMP search": len(reviewing.listed(recent)),
     }

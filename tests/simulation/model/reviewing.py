@@ -128,12 +128,20 @@ class Reviewing:
         numbers = {one.account_id: one.numbers.get("dea", "") for one in self.book.accounts.values()}
         return duties.missed(self._fills(lines), self._by_pair(numbers))
 
+    def listed(self, lines: Iterable[Line]) -> set[str]:
+        """Return the DEA numbers with missed reviews, without those of veterinarians' open accounts (rules 51 and 56)."""
+        return self.missed(lines).keys() - {
+            one.numbers.get("dea", "")
+            for one in self.book.accounts.values()
+            if one.role == "Veterinarian" and one.state in ("active", "suspended")
+        }
+
     def digests(self, at: datetime, lines: Iterable[Line]) -> None:
         """Expect one digest for each prescriber with a review that is due soon or overdue (rule 55)."""
         accounts = {
             one.numbers["dea"]: one
             for one in self.book.accounts.values()
-            if one.state == "active" and "dea" in one.numbers
+            if one.state == "active" and "dea" in one.numbers and one.role != "Veterinarian"
         }
         numbers = {one.account_id: number for number, one in accounts.items()}
         today = local_day(at)

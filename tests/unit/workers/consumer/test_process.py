@@ -10,10 +10,11 @@ from dataclasses import replace
 import pytest
 
 from messages.account import AccountLoginAttempted, AccountPasswordSet
-from messages.codec import Limits, decode
+from messages.codec import Limits, decode, encode
 from messages.envelope import ASAP, UNKNOWN_SENDER, Envelope
 from messages.errors import StoreAway
-from messages.message import Message
+from messages.message import Message, kinds
+from messages.samples import load_sample
 from store.messaging import inbox
 from store.operations import overview
 from tests.helpers.databases import Fault, FaultyStore
@@ -188,3 +189,29 @@ async def test_a_small_file_of_much_content_does_not_hold_the_loop(
     assert len(bomb) < 100_000
     await bench.process(Envelope("m1", "dispensation.file_submitted", "portal", bomb, ASAP, "gzip", reply_to="answers"))
     assert bench.counted.states() == {"refused": 1}
+
+
+@pytest.mark.parametrize("kind", ["dispenser.changed", "history.request_decided", "import.licenses"])
+@pytest.mark.parametrize("order", [1, -1], ids=["upgraded", "rolled back"])
+async def test_a_retry_from_another_release_of_the_client_is_a_duplicate(bench, kind, order):
+    """The client of 0.8.0 sends one field at its default, which the other releases omit."""
+    message = kinds()[kind].model_validate_json(load_sample(kinds()[kind]))
+    bodies = [message.model_dump_json(exclude_none=True).encode(), encode(message)[0]][::order]
+    assert bodies[0] != bodies[1]
+    for body in bodies:
+        await bench.process(replace(ticket("t1"), kind=kind, body=body))
+    assert sum(bench.counted.states().values()) == 1
+    field, value = {
+        "dispenser.changed": ("wrong_numbers", ("BQ0000036",)),
+        "history.request_decided": ("request_id", "OTHER"),
+        "import.licenses": ("has_more", True),
+    }[kind]
+    await bench.process(replace(ticket("t1"), kind=kind, body=encode(message.model_copy(update={field: value}))[0]))
+    assert bench.answers()[-1] == ("refused", "message_id_reused")
+
+
+async def test_a_roster_that_is_retried_without_its_default_status_is_a_duplicate(bench):
+    holder = '{"holders":[{"csp_number":"CSP.1","name":"Kim Birch"%s}]}'
+    for status in (',"status":"active"', ""):
+        await bench.process(replace(ticket("t1"), kind="credential.roster_received", body=(holder % status).encode()))
+    assert bench.counted.states() == {"done": 1}

@@ -1,0 +1,58 @@
+"""When emails to a suppressed prescriber flow again, one email announces the clinical alerts that are still unread."""
+
+from datetime import date, timedelta
+
+import pytest
+
+from messages.mail import MailAddressRestored, MailBounced
+from tests.helpers.databases import change
+from tests.helpers.people import open_account
+from tests.helpers.records import BENZODIAZEPINE, bring, know_drugs, record
+from tests.helpers.reminders import Practice
+from tests.unit.handlers.bench import Bench, example_programme
+
+DAY = timedelta(days=1)
+FIRST = date(2026, 6, 1)
+ADDRESS = "dr-1@example.org"
+
+
+@pytest.fixture
+async def practice(store):
+    """Return a practice whose pause lasts from day 10 to day 20, and whose alert of day 11 was withheld."""
+    await know_drugs(store)
+    await open_account(store, "DR-1", dea="AS1234563")
+    practice = Practice(Bench(store, example_programme(alert_opioid_with_benzodiazepine=True)))
+    for day in (FIRST, FIRST + 10 * DAY):
+        practice.set_clock(day, 12)
+        await practice.bench.send(MailBounced(address=ADDRESS, permanence="permanent"))
+    await raise_alert(practice, "ROBIN", FIRST + 11 * DAY)
+    assert await run_days(practice, 12, 14) == {}
+    return practice
+
+
+async def raise_alert(practice, first_name, day):
+    practice.set_clock(day, 12)
+    for product in ("00093005801", BENZODIAZEPINE):
+        fill = record(f"{first_name}{product}", filled_on=day, product_id=product, patient={"first_name": first_name})
+        await bring(practice.store, fill, now=practice.bench.now)
+    await practice.project()
+
+
+async def run_days(practice, first, last):
+    subjects = await practice.run_days(FIRST + first * DAY, FIRST + last * DAY, "clinical_alerts")
+    return {(day - FIRST).days: subjects for day, subjects in subjects.items()}
+
+
+async def test_the_email_follows_the_end_of_the_pause_once(practice):
+    assert await run_days(practice, 15, 30) == {21: ["1 new clinical alert to review"]}
+
+
+async def test_the_email_follows_a_restoration_and_includes_the_newest_alerts(practice):
+    await raise_alert(practice, "KIM", FIRST + 14 * DAY)
+    await practice.bench.send(MailAddressRestored(address=ADDRESS, actor="a@example.org", reason="It works again."))
+    assert await run_days(practice, 15, 22) == {15: ["2 new clinical alerts to review"]}
+
+
+async def test_alerts_that_were_read_in_the_portal_cause_no_email(practice):
+    await change(practice.store, "UPDATE clinical_alerts SET viewed_on = noticed_on")
+    assert await run_days(practice, 15, 22) == {}
