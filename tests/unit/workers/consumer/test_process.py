@@ -211,7 +211,7 @@ async def test_a_retry_from_another_release_of_the_client_is_a_duplicate(bench, 
 
 
 async def test_a_roster_that_is_retried_without_its_default_status_is_a_duplicate(bench):
-    holder = '{"holders":[{"csp_number":"CSP.1","name":"Kim Birch"%s}]}'
+    holder = '{"as_of":"2026-01-05T00:00:00Z","holders":[{"csp_number":"CSP.1","name":"Kim Birch"%s}]}'
     for status in (',"status":"active"', ""):
         await bench.process(replace(ticket("t1"), kind="credential.roster_received", body=(holder % status).encode()))
     assert bench.counted.states() == {"done": 1}
