@@ -281,3 +281,19 @@ async def test_the_upgrade_restores_the_numbers_of_earlier_sales(sale, is_taken)
     await sale.submit(OLD, fill(12, status=VOID), sender="other")
     report = await sale.submit(THIRD, fill(12, status=VOID), fill(12, number="LATER"))
     assert counts_above_zero(report) == {"voided": 1, "duplicates": 1}
+
+
+async def test_events_and_replies_name_a_sold_pharmacy_by_the_same_number(sale):
+    result = (await register(sale, dea=NEW)).result
+    await sale.send(DispenserClosed(dispenser=NEW, closed_on=june(20)))
+    query = "SELECT facts FROM outbox WHERE name IN ('dispenser.registered', 'dispenser.closed') ORDER BY no"
+    *_, registered, closed = (json.loads(facts) for (facts,) in await rows(sale.store, query))
+    assert result == {"dispenser": NEW}
+    assert [(event["dispenser"], event["number"]) for event in (registered, closed)] == [(OLD, NEW)] * 2
+
+
+@pytest.mark.parametrize(("dea", "is_former"), [(OLD, True), (THIRD, False)])
+async def test_a_second_entry_with_a_former_number_gets_a_warning(sale, dea, is_former):
+    await sale.renumber(NEW)
+    result = (await register(sale, dea=dea, npi=None, ncpdp=None)).result
+    assert (f"former number of the dispenser {NEW}" in result.get("warning", "")) == is_former
