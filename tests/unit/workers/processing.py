@@ -104,7 +104,10 @@ async def bench(tmp_path: Path, threads: ThreadPoolExecutor) -> AsyncIterator[Be
         Policy(),
         quick_vault(),
         ("administrators@example.org",),
-        publishers=Publishers({"portal": ("*",), "clerk": ("ticket.*",)}, {"portal": GROUPS, "clerk": GROUPS}),
+        publishers=Publishers(
+            {"portal": ("*",), "clerk": ("ticket.*",), "importer": ("*", "import.*")},
+            dict.fromkeys(("portal", "clerk", "importer"), GROUPS),
+        ),
     )
     async with sqlite_store(tmp_path / "pmp.db") as store:
         processor = Processor(store, programme, clock, threads, Limits(json_bytes_max=20_000))

@@ -199,14 +199,16 @@ async def test_a_retry_from_another_release_of_the_client_is_a_duplicate(bench, 
     bodies = [message.model_dump_json(exclude_none=True).encode(), encode(message)[0]][::order]
     assert bodies[0] != bodies[1]
     for body in bodies:
-        await bench.process(replace(ticket("t1"), kind=kind, body=body))
+        await bench.process(replace(ticket("t1"), sender="importer", kind=kind, body=body))
     assert sum(bench.counted.states().values()) == 1
     field, value = {
         "dispenser.changed": ("wrong_numbers", ("BQ0000036",)),
         "history.request_decided": ("request_id", "OTHER"),
         "import.licenses": ("has_more", True),
     }[kind]
-    await bench.process(replace(ticket("t1"), kind=kind, body=encode(message.model_copy(update={field: value}))[0]))
+    await bench.process(
+        replace(ticket("t1"), sender="importer", kind=kind, body=encode(message.model_copy(update={field: value}))[0])
+    )
     assert bench.answers()[-1] == ("refused", "message_id_reused")
 
 
