@@ -90,8 +90,7 @@ RIGHT_DIFFERENCES = (
     RightDifference(
         "search without a report",
         r"accesses in the [^:]*: \[(?P<subject>[^]]*)\]",
-        "A mistake hid the patient's only fills from this search, so nobody saw them.",
-        values=(ANY, None),
+        "The search returned a report on only one site: a mistake hid the patient's only fills, or gave her another's.",
     ),
 )
 """The only differences that may remain after a remedy. Add one only if showing the same on both sites would be untrue.

@@ -79,12 +79,12 @@ async def play(seed: int, mistakes: Mapping[str, Mistake], clean_url: str, fault
 
 
 def _excuse_delays(story: Story, clean: Mapping[Any, Any], faulty: Mapping[Any, Any]) -> None:
-    """Name the records that a mistake delayed, and the searches that found nothing because of one."""
+    """Name the records that a mistake delayed, and the searches that returned a report on only one site."""
     for number, arrived_on in faulty["arrivals"].items():
         if arrived_on > clean["arrivals"].get(number, arrived_on):
             story.excused["late mark"].add(number)
     for searched_at, has_report in faulty["review outcomes"].items():
-        if not has_report:
+        if has_report != clean["review outcomes"][searched_at]:
             story.excused["search without a report"].add(searched_at.astimezone(ZONE).isoformat())
 
 
