@@ -12,6 +12,7 @@ from typing import NamedTuple
 from messages.asap.table import get_segment_fields
 from messages.dispenser import DispenserChanged, DispenserErrorsClosed, ErrorsOfFile
 from messages.patient import PatientMergeDeclined, PatientProposalsListed
+from store.dispensing import treatment_statuses
 from tests.correction.site import Site, StepFailed
 from tests.correction.story import LORAZEPAM, OXYMORPHONE, File, Fill, Record, Story, npi_of, prescriber_fields
 from tests.correction.views import report_of
@@ -89,11 +90,15 @@ async def _close_errors(site: Site, wrong: Record) -> None:
 
 async def _deny_being_a_program(site: Site, wrong: Record) -> None:
     """A corrected record does not end the protection. See "Treatment programs" in docs/publishing/pharmacy-files.md."""
-    (row,) = await site.read_list("dispensers", administrator=CHIEF, only=wrong["PHA03"])
-    entry = {name: row.get(name) for name in ("dea", "npi", "ncpdp", "name", "dispenser_kind", "contact_phone")}
-    await site.send(
-        DispenserChanged(**entry, dispenser=row["number"], contact_email=row["contacts"][0], facility="none")
-    )
+    # A store that once reported with this pharmacy's NPI is listed as its possible second site, and needs a decision too.
+    undecided = await site.store.read(treatment_statuses.load_undecided)
+    second_sites = [program.number for program in undecided if program.status == "shared"]
+    for number in (wrong["PHA03"], *second_sites):
+        (row,) = await site.read_list("dispensers", administrator=CHIEF, only=number)
+        entry = {name: row.get(name) for name in ("dea", "npi", "ncpdp", "name", "dispenser_kind", "contact_phone")}
+        await site.send(
+            DispenserChanged(**entry, dispenser=row["number"], contact_email=row["contacts"][0], facility="none")
+        )
 
 
 async def _close_mix_up(site: Site, wrong: Record) -> None:
