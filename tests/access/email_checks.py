@@ -82,9 +82,10 @@ def _list_current_emails(story: Story) -> Iterator[Email]:
     """Yield the new emails, except those whose reader's situation was changed by a later decision."""
     for email in story.list_new_emails():
         readers = set(story.cast.list_holders(email.recipient))
-        letters = (letter for letter in story.letters.values() if letter.decisions and letter.concerns & readers)
-        times = [letter.decided_at for letter in letters if letter.decided_at and letter.decided_at >= email.queued_at]
-        if times in ([], [email.queued_at]):
+        letters = [one for one in story.letters.values() if one.decided_at and one.decided_at >= email.queued_at]
+        if [letter.decided_at for letter in letters].count(email.queued_at) == 1:  # That one has caused the email.
+            letters = [letter for letter in letters if letter.decided_at > email.queued_at]
+        if not any(letter.decisions and letter.concerns & readers for letter in letters):
             yield email
 
 
