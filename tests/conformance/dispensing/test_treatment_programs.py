@@ -394,6 +394,6 @@ async def test_the_manual_s_query_finds_earlier_disclosures(registry):
     await registry.ask_as_clinician()
     await registry.investigate_patient("Quentin")
     disclosures = [await registry.investigate_patient(), await registry.investigate(pharmacy=CLINIC)]
-    manual = (Path(__file__).parents[3] / "docs/publishing/pharmacy-files.md").read_text("utf-8")
-    query = re.search(r"```sql\n(.*?);\n```", manual.partition("### Find earlier disclosures")[2], re.DOTALL)[1]
+    manual = (Path(__file__).parents[3] / "docs/operations/pharmacy-registry.md").read_text("utf-8")
+    query = re.search(r"```sql\n(.*?);\n```", manual.partition("## Find earlier disclosures")[2], re.DOTALL)[1]
     assert {row[0] for row in await rows(registry.store, query)} == {answer.request_id for answer in disclosures}
