@@ -60,22 +60,8 @@ async def _end_expired_suspensions(context: Context, account_id: str) -> None:
 @daily(DAILY_TIMES["credential_expiry"], catches_up=True)
 async def credential_expiry(context: Context) -> AsyncIterator[None]:
     """Warn users whose credentials will expire soon, and suspend accounts with an expired credential (rule 21)."""
-    # These are the dates since the last run, including today, so that the warnings of missed days are sent as well.
-    days_to_cover = await sweep_runs.days_since_last_run(context.tx, "credential_expiry", context.today)
-    expiry_dates = {
-        day + timedelta(days=days_left) for day in days_to_cover for days_left in context.policy.credential_warning_days
-    }
-    expiry_dates = {day for day in expiry_dates if day > context.today}
-    for lapses_on in sorted({*expiry_dates, *map(compute_day_after, expiry_dates)}):
-        async for holders in credentials.iter_holders_lapsing(context.tx, lapses_on):
-            for holder in holders:
-                with skipping_failure(context):
-                    expires_on = compute_expiration_date(lapses_on, holder.source)
-                    # A role's ``credentials`` are the kinds that it needs, such as a DEA registration or a state license.
-                    is_required = holder.kind in context.programme.roles.named(holder.role).credentials
-                    if is_required and expires_on in expiry_dates:
-                        _warn_of_expiry(context, holder, expires_on)
-            yield
+    async for _ in _warn_of_coming_expirations(context):
+        yield
     # This also finds credentials that expired during a downtime, or before the account was opened.
     listed_expirations = []
     async for lapsed in credentials.lapsed_without_suspension(context.tx, context.today):
@@ -95,6 +81,30 @@ async def credential_expiry(context: Context) -> AsyncIterator[None]:
     # This comes last, so that an account whose role needs another credential instead is not reinstated in between.
     async for _ in _end_unneeded_suspensions(context):
         yield
+
+
+async def _warn_of_coming_expirations(context: Context) -> AsyncIterator[None]:
+    expiry_dates = await _find_expiry_dates_to_warn_of(context)
+    for lapses_on in sorted({*expiry_dates, *map(compute_day_after, expiry_dates)}):
+        async for holders in credentials.iter_holders_lapsing(context.tx, lapses_on):
+            for holder in holders:
+                with skipping_failure(context):
+                    expires_on = compute_expiration_date(lapses_on, holder.source)
+                    # A role's ``credentials`` are the kinds that it needs, such as a DEA registration or a state license.
+                    is_required = holder.kind in context.programme.roles.named(holder.role).credentials
+                    if is_required and expires_on in expiry_dates:
+                        _warn_of_expiry(context, holder, expires_on)
+            yield
+
+
+async def _find_expiry_dates_to_warn_of(context: Context) -> set[date]:
+    """Return the future expiration dates for which a warning is due."""
+    # These are the dates since the last run, including today, so that the warnings of missed days are sent as well.
+    days_to_cover = await sweep_runs.days_since_last_run(context.tx, "credential_expiry", context.today)
+    expiry_dates = {
+        day + timedelta(days=days_left) for day in days_to_cover for days_left in context.policy.credential_warning_days
+    }
+    return {day for day in expiry_dates if day > context.today}
 
 
 async def _end_unneeded_suspensions(context: Context) -> AsyncIterator[None]:

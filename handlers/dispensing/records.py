@@ -66,38 +66,22 @@ RecordContext = HandlerContext[DispensationRecordSubmitted]
 @handles(DispensationRecordSubmitted, bulk=True)
 async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcome]:
     """Store, revise or void each record, or refuse it with the id of its check (rules 45 to 49)."""
+    tx = contexts[0].tx
     records = [normalize_record(context.message) for context in contexts]
     batch = await _Batch.open(contexts[0], records)
-    outcomes: dict[int, Outcome] = {}
-    valid: list[CheckedRecord] = []
-    for context, normalized in zip(contexts, records, strict=True):
-        checked = batch.check_record(context, normalized)
-        if isinstance(checked, CheckedRecord):
-            valid.append(checked)
-        else:
-            outcomes[context.seq] = checked
-    await unauthorized_submissions.put_all(contexts[0].tx, batch.unauthorized)
+    valid, outcomes = batch.check_all(contexts, records)
+    await unauthorized_submissions.put_all(tx, batch.unauthorized)
 
     outcomes |= await _relocate(valid)
     valid = [record for record in valid if record.context.seq not in outcomes]
 
     # Imported copies of these records may be stored under another number of the same pharmacy.
     contents_by_message = [([record.content], record.context.seq) for record in valid]
-    await other_numbers.move_imported_twins(contexts[0].tx, contents_by_message, now=contexts[0].now)
+    await other_numbers.move_imported_twins(tx, contents_by_message, now=contexts[0].now)
+    outcomes |= await _store_records(valid)
 
-    # Consecutive new records are inserted together. All others are stored one by one, in their order.
-    for status, group in groupby(valid, key=lambda record: record.context.message.status):
-        run = list(group)
-        if status == "new" and await _insert_new_records(run):
-            outcomes |= {record.context.seq: record.outcome("stored") for record in run}
-            continue
-        for record in run:
-            outcomes[record.context.seq] = await _store_record(record)
-
-    for record, finding in await _find_duplicates(valid):
-        outcomes[record.context.seq] = record.add_warning(outcomes[record.context.seq], finding)
     accepted = [record for record in valid if isinstance(outcomes[record.context.seq], Done)]
-    await protect_records(contexts[0].tx, ((record.source, [record.content]) for record in accepted if record.source))
+    await protect_records(tx, ((record.source, [record.content]) for record in accepted if record.source))
     await batch.update_dispensers(accepted, {seq: _get_verdict(outcome) for seq, outcome in outcomes.items()})
     return [outcomes[context.seq] for context in contexts]
 
@@ -182,6 +166,20 @@ class _Batch:
             first.tx, numbers, products, today=first.received_on, programme=first.programme
         )
         return cls(rules, checks, register_checks)
+
+    def check_all(
+        self, contexts: Sequence[RecordContext], records: Sequence[DispensationRecordSubmitted]
+    ) -> tuple[list[CheckedRecord], dict[int, Outcome]]:
+        """Return the records that pass all checks, and the outcomes of the others by sequence number."""
+        valid: list[CheckedRecord] = []
+        rejections: dict[int, Outcome] = {}
+        for context, record in zip(contexts, records, strict=True):
+            checked = self.check_record(context, record)
+            if isinstance(checked, CheckedRecord):
+                valid.append(checked)
+            else:
+                rejections[context.seq] = checked
+        return valid, rejections
 
     def check_record(self, context: RecordContext, record: DispensationRecordSubmitted) -> CheckedRecord | Outcome:
         """Run all checks on a message's normalized record. Return the checked record, or the outcome that rejects it.
@@ -287,23 +285,36 @@ def _list_reported_days(
             groups[record.dispenser.dispenser, record.made_on].append(record)
     parts = []
     for (_, made_on), group in groups.items():
-        fills = [record for record in group if record.context.message.status != "void"]
-        new_fills = [record for record in fills if verdicts[record.context.seq] == "stored"]
-        voids = [record for record in group if verdicts[record.context.seq] == "voided"]
-        filled_days = {date.fromisoformat(record.content.filled_on) for record in fills}
-        sold_days = {date.fromisoformat(record.dispensed_on) for record in fills}
-        reported = ReportedDays(
-            made_on,
-            frozenset(filled_days | sold_days),
-            is_routine=bool(new_fills),
-            new_fills=Counter(date.fromisoformat(record.content.filled_on) for record in new_fills),
-            new_sales=Counter(date.fromisoformat(record.dispensed_on) for record in new_fills),
-            only_filled_on=frozenset(filled_days - sold_days),
-            voided_fills=Counter(date.fromisoformat(record.content.filled_on) for record in voids),
-        )
-        assert group[-1].dispenser is not None
-        parts.append(DispenserSubmission(group[-1].context, group[-1].dispenser, reported))
+        latest = group[-1]
+        assert latest.dispenser is not None
+        parts.append(DispenserSubmission(latest.context, latest.dispenser, _summarize_days(group, verdicts, made_on)))
     return parts
+
+
+def _summarize_days(records: Sequence[CheckedRecord], verdicts: Mapping[int, JsonValue], made_on: date) -> ReportedDays:
+    """Return the days that one dispenser's records report, and how many fills they add to each day or take from it."""
+    fills = [record for record in records if record.context.message.status != "void"]
+    new_fills = [record for record in fills if verdicts[record.context.seq] == "stored"]
+    voids = [record for record in records if verdicts[record.context.seq] == "voided"]
+    filled_days = frozenset(_count_by_day_filled(fills))
+    sold_days = frozenset(_count_by_day_sold(fills))
+    return ReportedDays(
+        made_on,
+        filled_days | sold_days,
+        is_routine=bool(new_fills),
+        new_fills=_count_by_day_filled(new_fills),
+        new_sales=_count_by_day_sold(new_fills),
+        only_filled_on=filled_days - sold_days,
+        voided_fills=_count_by_day_filled(voids),
+    )
+
+
+def _count_by_day_filled(records: Sequence[CheckedRecord]) -> Counter[date]:
+    return Counter(date.fromisoformat(record.content.filled_on) for record in records)
+
+
+def _count_by_day_sold(records: Sequence[CheckedRecord]) -> Counter[date]:
+    return Counter(date.fromisoformat(record.dispensed_on) for record in records)
 
 
 async def _close_corrected_errors(records: Sequence[CheckedRecord]) -> None:
@@ -367,6 +378,22 @@ def _original(context: RecordContext) -> str:
     if context.envelope.content_encoding:
         return context.message.model_dump_json(exclude_none=True)
     return decode_file(context.envelope.body).lstrip()
+
+
+async def _store_records(records: Sequence[CheckedRecord]) -> dict[int, Outcome]:
+    """Store, revise or void the records. Return their outcomes by sequence number, with any warnings of duplicates."""
+    outcomes: dict[int, Outcome] = {}
+    # Consecutive new records are inserted together. All others are stored one by one, in their order.
+    for status, group in groupby(records, key=lambda record: record.context.message.status):
+        run = list(group)
+        if status == "new" and await _insert_new_records(run):
+            outcomes |= {record.context.seq: record.outcome("stored") for record in run}
+            continue
+        for record in run:
+            outcomes[record.context.seq] = await _store_record(record)
+    for record, finding in await _find_duplicates(records):
+        outcomes[record.context.seq] = record.add_warning(outcomes[record.context.seq], finding)
+    return outcomes
 
 
 async def _insert_new_records(run: Sequence[CheckedRecord]) -> bool:

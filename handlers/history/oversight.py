@@ -6,8 +6,9 @@ Only administrators and, for accesses, the patient see these.
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Iterable, Set
-from dataclasses import replace
+from collections.abc import Collection, Iterable, Sequence, Set
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from handlers.history.audit_rows import typed_names
@@ -31,6 +32,25 @@ _ACCESS_MAX: Final = 2000
 _NO_SUFFIX: Final = "-"
 """No real suffix begins with this, so a key that is followed by it matches only the bare key."""
 _SEX_CODES: Final = ("F", "M", "U")
+
+
+@dataclass(frozen=True, slots=True)
+class _AuditedPatient:
+    """The patient whom an auditor asks about, with everything by which a search can refer to them."""
+
+    ids: Set[str]
+    name_variants: Set[NameVariant]
+    corrections: Sequence[Correction]
+    has_records: bool
+    """Whether the auditor's search found anybody. Otherwise, the IDs and the name come from what the auditor typed."""
+
+    @property
+    def keys(self) -> list[str]:
+        return sorted(_list_stored_keys(self.ids, self.corrections))
+
+    @property
+    def birth_dates(self) -> list[str]:
+        return sorted({variant.born_on for variant in self.name_variants})
 
 
 async def load_accesses(
@@ -62,43 +82,59 @@ async def find_patient_searches(
     typed name counts, and a search for that name is returned no matter whose fills it released. ``span`` is the period of
     time in which the searches were made. Once the newest ``limit`` searches are found, older ones may be left out.
     """
-    born_on = typed.date_of_birth.isoformat()
-    name_variants = {_build_name_variant(typed.last_name, typed.first_name, born_on)}
-    if people:
-        all_ids = await _find_equivalent_ids(tx, people)
-        name_variants = await _load_name_variants(tx, people, born_on) or name_variants
-    else:  # A query (the message `review.requested`) is stored under a patient key, even for somebody without fills.
-        persons = [Person(typed.last_name, typed.first_name, born_on, sex, typed.zip or "") for sex in _SEX_CODES]
-        all_ids = {patient_key(person) for person in persons}
-
-    followed = await _load_corrections(tx, all_ids) if people else []
-    keys = sorted(_list_stored_keys(all_ids, followed))
-    birth_dates = sorted({variant.born_on for variant in name_variants})
-
-    async def read(step: Span) -> list[Search]:
-        searches_by_seq: dict[int, Search] = {}  # A search can be found both ways; its sequence number identifies it.
-        for key in keys:
-            for search in await searches.by_key(tx, key, step):
-                if _matches_any_id(search.patient_id, all_ids):
-                    searches_by_seq[search.seq] = search
-                elif _is_about_patient(search.patient_id, format_db_timestamp(search.asked_at), (), followed):
-                    searches_by_seq.setdefault(search.seq, _hide_former_spelling(search, name_variants))
-        for birth_date in birth_dates:
-            for search in await searches.by_birth_date(tx, birth_date, step):
-                if people and search.patient_ids:  # The search released a report, which shows who was meant.
-                    is_about_patient = any(_matches_any_id(patient_id, all_ids) for patient_id in search.patient_ids)
-                else:
-                    is_about_patient = _has_similar_name(search, name_variants)
-                if is_about_patient:
-                    searches_by_seq[search.seq] = search
-        return list(searches_by_seq.values())
-
-    found = await searches.by_patient(tx, keys, birth_dates, span, read, limit=limit)
+    patient = await _load_audited_patient(tx, typed, people)
+    read_step = partial(_read_searches, tx, patient)
+    found = await searches.by_patient(tx, patient.keys, patient.birth_dates, span, read_step, limit=limit)
     former_keys = await find_former_keys(tx, people)
-    if found and former_keys:
-        found_span = span._replace(from_at=min(search.asked_at for search in found))
-        return await _hide_other_names(tx, found, name_variants, former_keys, born_on, found_span)
-    return found
+    if not found or not former_keys:
+        return found
+    born_on = typed.date_of_birth.isoformat()
+    found_span = span._replace(from_at=min(search.asked_at for search in found))
+    return await _hide_other_names(tx, found, patient.name_variants, former_keys, born_on, found_span)
+
+
+async def _load_audited_patient(tx: Transaction, typed: Criteria, people: Collection[str]) -> _AuditedPatient:
+    born_on = typed.date_of_birth.isoformat()
+    typed_variants = {_build_name_variant(typed.last_name, typed.first_name, born_on)}
+    if (
+        not people
+    ):  # A query (the message `review.requested`) is stored under a patient key, even for somebody without fills.
+        persons = [Person(typed.last_name, typed.first_name, born_on, sex, typed.zip or "") for sex in _SEX_CODES]
+        typed_keys = {patient_key(person) for person in persons}
+        return _AuditedPatient(typed_keys, typed_variants, corrections=(), has_records=False)
+    all_ids = await _find_equivalent_ids(tx, people)
+    reported_variants = await _load_name_variants(tx, people, born_on)
+    followed = await _load_corrections(tx, all_ids)
+    return _AuditedPatient(all_ids, reported_variants or typed_variants, corrections=followed, has_records=True)
+
+
+async def _read_searches(tx: Transaction, patient: _AuditedPatient, span: Span) -> list[Search]:
+    """Return the searches for a patient in one period. They are found by patient key, and by birth date."""
+    searches_by_seq: dict[int, Search] = {}  # A search can be found both ways; its sequence number identifies it.
+    for key in patient.keys:
+        for search in await searches.by_key(tx, key, span):
+            if _matches_any_id(search.patient_id, patient.ids):
+                searches_by_seq[search.seq] = search
+            elif _found_former_spelling(search, patient):
+                searches_by_seq.setdefault(search.seq, _hide_former_spelling(search, patient.name_variants))
+    for birth_date in patient.birth_dates:
+        for search in await searches.by_birth_date(tx, birth_date, span):
+            if _is_meant_for(search, patient):
+                searches_by_seq[search.seq] = search
+    return list(searches_by_seq.values())
+
+
+def _found_former_spelling(search: Search, patient: _AuditedPatient) -> bool:
+    """Return whether a search found records that have since been corrected to this patient."""
+    asked_at = format_db_timestamp(search.asked_at)
+    return any(correction.covers(search.patient_id, asked_at) for correction in patient.corrections)
+
+
+def _is_meant_for(search: Search, patient: _AuditedPatient) -> bool:
+    """Return whether a search with the patient's birth date was a search for the patient."""
+    if patient.has_records and search.patient_ids:  # The search released a report, which shows who was meant.
+        return any(_matches_any_id(patient_id, patient.ids) for patient_id in search.patient_ids)
+    return _has_similar_name(search, patient.name_variants)
 
 
 async def find_former_keys(tx: Transaction, people: Collection[str]) -> set[str]:

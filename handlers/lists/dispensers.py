@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from datetime import date
-from typing import Final
+from typing import Final, NamedTuple
 
 from handlers.context import AnyContext
 from handlers.dispensing.contact_access import find_contact_problems
@@ -30,6 +30,7 @@ from messages.lists.dispensers import (
     ListedGap,
     ListedSender,
     UncorrectedFile,
+    ZeroReportDays,
 )
 from messages.values.typed import normalize_identifier
 from store.contract import Row, Value
@@ -107,7 +108,6 @@ async def _describe_dispenser(
     ``reporting_status`` has the last reported day, the zero reports and the exemptions, even if the dispenser is not overdue.
     Deadlines from ``processed_before`` on do not count as missed, because those submissions may still be in our queue.
     """
-    tx = context.tx
     dispenser_key = dispenser.dispenser
     is_single = bool(context.message.only)
     # When a dispenser is closed, its reminders about unreported days can be stopped.
@@ -124,9 +124,9 @@ async def _describe_dispenser(
             excused=[*skipped, *postponed],
         )
     gaps = [gap for gap in reporting_status.gaps if gap.number and not is_within(gap.missing_from, postponed)]
-    closing_rows: Sequence[Row] = ()  # the times that errors were closed without a correction
-    if is_single:
-        closing_rows = await tx.rows("lists_dispensers.closings", dispenser=dispenser_key, most=_CLOSINGS_MAX)
+    closings = await _list_error_closings(context, dispenser_key) if is_single else []
+    open_errors = await read_count(context.tx, "lists_dispensers.open_errors", dispenser=dispenser_key)
+    details = await _load_details(context, dispenser, reporting_status) if is_single else _Details()
     optional_columns = {
         name: row[name] or None for name in ("facility", "dea", "npi", "ncpdp", "contact_phone", "last_report_on")
     }
@@ -135,6 +135,7 @@ async def _describe_dispenser(
         ListedDispenser,
         row,
         **optional_columns,
+        **details._asdict(),
         number=_primary_number(row),
         former_numbers=sorted({*dispenser.numbers, *dispenser.shared_numbers}.difference(dispenser.current_numbers)),
         dispenser_kind=dispenser.kind,
@@ -142,18 +143,39 @@ async def _describe_dispenser(
         submitters=dispenser.submitters,  # the senders that may report for it
         missing_from=overdue and overdue.missing_from,
         days_overdue=overdue and overdue.business_days,
-        open_errors=await read_count(tx, "lists_dispensers.open_errors", dispenser=dispenser_key),
+        open_errors=open_errors,
         exemptions=_list_exemptions(dispenser),
         stops_reminders=stops_reminders,
-        closings=[row_to_model(ErrorClosing, closing_row) for closing_row in closing_rows],
-        contact_changes=await _list_contact_changes(context, dispenser_key) if is_single else (),
+        closings=closings,
         gaps=_list_gaps(gaps, context.policy),
         closed_weekdays=[WEEKDAYS[weekday] for weekday in dispenser.closed_weekdays],
-        daily_fills=(round(estimate_daily_fills(reporting_status)) or None) if is_single else None,
-        zero_report_days=await describe_zero_days(context, reporting_status) if is_single else None,
-        may_be_treatment_program=await is_undecided(tx, dispenser) if is_single else None,
-        contacts_in_question=await _list_contacts_in_question(context, dispenser) if is_single else None,
     )
+
+
+class _Details(NamedTuple):
+    """The fields of ``ListedDispenser`` that stay empty unless the dispenser is requested alone."""
+
+    contact_changes: Sequence[ListedContactChange] = ()
+    daily_fills: int | None = None
+    zero_report_days: ZeroReportDays | None = None
+    may_be_treatment_program: bool | None = None
+    contacts_in_question: Sequence[ContactInQuestion] | None = None
+
+
+async def _load_details(context: AnyContext, dispenser: Dispenser, reporting_status: OverdueDispenser) -> _Details:
+    return _Details(
+        contact_changes=await _list_contact_changes(context, dispenser.dispenser),
+        daily_fills=round(estimate_daily_fills(reporting_status)) or None,
+        zero_report_days=await describe_zero_days(context, reporting_status),
+        may_be_treatment_program=await is_undecided(context.tx, dispenser),
+        contacts_in_question=await _list_contacts_in_question(context, dispenser),
+    )
+
+
+async def _list_error_closings(context: AnyContext, dispenser_key: str) -> list[ErrorClosing]:
+    """Return the times that errors were closed without a correction."""
+    rows = await context.tx.rows("lists_dispensers.closings", dispenser=dispenser_key, most=_CLOSINGS_MAX)
+    return [row_to_model(ErrorClosing, row) for row in rows]
 
 
 async def _list_contacts_in_question(context: AnyContext, dispenser: Dispenser) -> list[ContactInQuestion]:

@@ -56,6 +56,16 @@ class _Explanation(NamedTuple):
         return f"{sentences[0]} {self.freshness}".strip() if self.freshness else " ".join(sentences[:2])
 
 
+class _Request(NamedTuple):
+    """Who reads the list, and which part of it. The default is the first page of every section."""
+
+    reader: str | None = None
+    only: str | None = None
+    """The key of the one section that is requested."""
+    offset: int = 0
+    limit: int = PAGE_ROWS
+
+
 def _find_next_offset(context: AnyContext, items: Sequence[TodaySection]) -> str | None:
     """Return the offset of the next page, if one section was requested and has more rows."""
     message = context.message
@@ -67,15 +77,7 @@ def _find_next_offset(context: AnyContext, items: Sequence[TodaySection]) -> str
 @computed_list(owners.administrator, is_slow=True, find_next=_find_next_offset)
 async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
     """Sections of the dashboard and daily email, most urgent first; `only` accepts a section's `key`."""
-    reader = only = None
-    offset = 0
-    limit = PAGE_ROWS
-    if isinstance(context, HandlerContext):
-        message = context.message
-        reader = message.administrator
-        only = message.only
-        offset = int(message.after or 0) if only else 0
-        limit = min(message.limit or PAGE_ROWS, PAGE_ROWS)
+    request = _read_request(context)
     last_digest_on = await sweep_runs.find_previous_run_date(context.tx, "administrators_digest", context.today)
     digest = DigestContext(
         tx=context.tx,
@@ -83,36 +85,57 @@ async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
         now=context.now,
         last_on=last_digest_on,
         includes_today=True,
-        reader=reader,
+        reader=request.reader,
     )
-    is_summary = only is None and await accounts.count(context.tx, limit=_QUICK_ACCOUNTS_MAX + 1) > _QUICK_ACCOUNTS_MAX
+    is_summary = request.only is None and await _has_many_accounts(context.tx)
     items = []
     for section in sections():
-        if not section.is_listed or only not in (None, section.key):
-            continue
-        content, explanation = await _load_section(digest, section, is_summary=is_summary)
-        entries = await content.read(offset, limit)
-        if not entries:
-            continue
-        if section.add_details:
-            entries = [await section.add_details(digest, entry) for entry in entries]
-        rows = [await _describe_entry(context.tx, entry, section) for entry in entries]
-        items.append(
-            TodaySection(
-                title=section.title,
-                to_do=explanation.full,
-                brief=explanation.brief,
-                needs_you=section.needs_you and content.number > 0,
-                number=content.number,
-                page=section.page or None,
-                rows=tuple(rows),
-                left_out=max(content.row_count - offset - len(rows), 0),
-                follow_up=section.follow_up or None,
-                key=section.key,
-                is_standing=section.is_standing,
-            )
-        )
+        is_requested = section.is_listed and request.only in (None, section.key)
+        if is_requested and (item := await _describe_section(digest, section, request, is_summary=is_summary)):
+            items.append(item)
     return items
+
+
+def _read_request(context: Context) -> _Request:
+    if not isinstance(context, HandlerContext):
+        return _Request()
+    message = context.message
+    return _Request(
+        reader=message.administrator,
+        only=message.only,
+        offset=int(message.after or 0) if message.only else 0,
+        limit=min(message.limit or PAGE_ROWS, PAGE_ROWS),
+    )
+
+
+async def _has_many_accounts(tx: Transaction) -> bool:
+    return await accounts.count(tx, limit=_QUICK_ACCOUNTS_MAX + 1) > _QUICK_ACCOUNTS_MAX
+
+
+async def _describe_section(
+    digest: DigestContext, section: Section, request: _Request, *, is_summary: bool
+) -> TodaySection | None:
+    """Return a section with the requested page of its rows, or None if that page is empty."""
+    content, explanation = await _load_section(digest, section, is_summary=is_summary)
+    entries = await content.read(request.offset, request.limit)
+    if not entries:
+        return None
+    if section.add_details:
+        entries = [await section.add_details(digest, entry) for entry in entries]
+    rows = [await _describe_entry(digest.tx, entry, section) for entry in entries]
+    return TodaySection(
+        title=section.title,
+        to_do=explanation.full,
+        brief=explanation.brief,
+        needs_you=section.needs_you and content.number > 0,
+        number=content.number,
+        page=section.page or None,
+        rows=tuple(rows),
+        left_out=max(content.row_count - request.offset - len(rows), 0),
+        follow_up=section.follow_up or None,
+        key=section.key,
+        is_standing=section.is_standing,
+    )
 
 
 async def _load_section(

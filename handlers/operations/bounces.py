@@ -117,11 +117,7 @@ async def _describe_failure(
     attempted_at = bounce.at if is_rejection else _find_bounced_email(bounce.at, unbounced_times, bounced_times)
     tried_at = attempted_at or bounce.at
     delivered_at = next((sent_at for sent_at in unbounced_times if sent_at < tried_at), None)
-    failing_since = None
-    if earlier and (suppression or _is_still_failing(earlier[0], delivered_at, bounce.at)):
-        failing_since = earlier[0].failing_since
-    elif suppression:  # Releases before 0.8.0 stored no failures.
-        failing_since = suppression.bounced_at
+    failing_since = _find_failing_since(bounce, earlier, suppression, delivered_at)
     return Failure(
         address_key,
         bounce.status or "",
@@ -132,6 +128,17 @@ async def _describe_failure(
         failing_since=failing_since or tried_at,
         onset=None if failing_since else _classify_onset(delivered_at, tried_at),
     )
+
+
+def _find_failing_since(
+    bounce: Bounce, earlier: Sequence[Failure], suppression: SuppressedAddress | None, delivered_at: datetime | None
+) -> datetime | None:
+    """Return since when the address has been failing, or None if it had worked until this bounce."""
+    if earlier and (suppression or _is_still_failing(earlier[0], delivered_at, bounce.at)):
+        return earlier[0].failing_since
+    if suppression:  # Releases before 0.8.0 stored no failures.
+        return suppression.bounced_at
+    return None
 
 
 def _find_bounced_email(

@@ -24,6 +24,7 @@ from handlers.registration.license_check import find_license_warnings
 from messages.errors import FieldFault
 from messages.lists.registrations import FormWarning, WarningCode
 from messages.registration import Applicant, Consent
+from messages.values.ages import compute_age
 from messages.values.typed import (
     normalize_identifier,
     read_dea,
@@ -128,12 +129,9 @@ def _normalize_numbers(form: Applicant) -> Applicant:
 def find_impossible_values(form: Applicant, today: date) -> Iterator[tuple[str, str]]:
     """Yield each field with a value that nobody can have, and what is wrong with it."""
     if (birth_date := form.date_of_birth) is not None:
-        age = today.year - birth_date.year
-        if (today.month, today.day) < (birth_date.month, birth_date.day):
-            age -= 1
         if birth_date > today:
             yield "date_of_birth", "must be in the past"
-        elif not _AGE_MIN_YEARS <= age <= _AGE_MAX_YEARS:
+        elif not _AGE_MIN_YEARS <= compute_age(birth_date, today) <= _AGE_MAX_YEARS:
             yield (
                 "date_of_birth",
                 f"must be between {_AGE_MIN_YEARS} and {_AGE_MAX_YEARS} years ago. Please check the year",

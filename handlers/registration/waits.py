@@ -149,12 +149,22 @@ def _choose_action(wait: Wait, stored: WaitRecord | None, today: date, policy: P
     if wait.expire and today >= expires_on:
         return _Expiration(expires_on) if record.is_announced else unscheduled
 
-    number = max((day for day in wait.reminder_days if day <= days_waiting), default=None)
-    if number is None or (record.reminded_on and record.reminded_on >= began_on + timedelta(days=number)):
+    number = _find_unsent_reminder(wait, began_on, record.reminded_on, today)
+    if number is None:
         return None
     is_punctual = number == days_waiting
     has_enough_notice = is_punctual or record.is_announced or unscheduled.expires_on == expires_on
     return Reminder(number, expires_on, is_punctual) if has_enough_notice else unscheduled
+
+
+def _find_unsent_reminder(wait: Wait, began_on: date, reminded_on: date | None, today: date) -> int | None:
+    """Return the latest day of the schedule that has come, unless a reminder was sent on that day or since."""
+    days_waiting = (today - began_on).days
+    number = max((day for day in wait.reminder_days if day <= days_waiting), default=None)
+    if number is None:
+        return None
+    is_sent = reminded_on is not None and reminded_on >= began_on + timedelta(days=number)
+    return None if is_sent else number
 
 
 def _is_postponed(context: Context, wait: Wait, expires_on: date, held: HeldMessages) -> bool:

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Collection, Iterable, Iterator
 from datetime import date
+from decimal import Decimal
 from itertools import repeat
 from typing import Final, NamedTuple
 
@@ -33,6 +34,13 @@ class DoseRise(NamedTuple):
     """The baseline, if it was lower than the dose of the previous rise."""
 
 
+class _Dose(NamedTuple):
+    """A daily dose, and a day on which the patient took it."""
+
+    mme_tenths: int
+    taken_on: date
+
+
 def find_dose_rises(
     levels: Iterable[Level], alert_days: Collection[date], opioids: Collection[Supply]
 ) -> Iterator[DoseRise]:
@@ -48,26 +56,40 @@ def find_dose_rises(
         return
     began_on = all_levels[0].first_on
     regimens = find_regimens(supply for supply in opioids if supply.counted_on and supply.counted_on[1] >= began_on)
-    unknown_periods = {supply.counted_on for supply in opioids if supply.is_doubted or daily_mme(supply) is None}
-    announced = highest_announced = baseline = 0
-    baseline_on = began_on  # On this day, the patient took the baseline dose.
-    recent_doses: deque[tuple[int, date]] = deque(maxlen=_HELD_DAYS)  # This has one dose for each day.
-    for level in all_levels:
-        dose = round(level.value * 10)
-        if has_risen_by_half(baseline, dose) and level.first_on in alert_days:
-            returned = round(sum_returned_mme(regimens, paused_on=baseline_on, today=level.first_on) * 10)
-            reference = min(baseline + returned, highest_announced)
+    announced = highest_announced = 0
+    baseline = _Dose(0, began_on)
+    for level, held in zip(all_levels, _find_held_doses(all_levels, opioids), strict=True):
+        today = level.first_on
+        dose = _to_tenths(level.value)
+        if today in alert_days and has_risen_by_half(baseline.mme_tenths, dose):
+            returned = _to_tenths(sum_returned_mme(regimens, paused_on=baseline.taken_on, today=today))
+            reference = min(baseline.mme_tenths + returned, highest_announced)
             if has_risen_by_half(reference, dose):
-                yield DoseRise(level.first_on, dose, reference if reference < announced else None)
-                announced = baseline = dose
-                baseline_on = level.first_on
+                yield DoseRise(today, dose, lowered_baseline=reference if reference < announced else None)
+                announced = dose
                 highest_announced = max(highest_announced, dose)
+                baseline = _Dose(dose, today)
+        if held is not None and held.mme_tenths < baseline.mme_tenths:
+            baseline = held
 
-        # Days without any supply, or with a supply whose dose is unknown, do not show that the patient took less.
-        if not dose or any(period and period[0] <= level.first_on <= period[1] for period in unknown_periods):
+
+def _find_held_doses(levels: Iterable[Level], opioids: Iterable[Supply]) -> Iterator[_Dose | None]:
+    """Yield for each level the highest dose of the 14 days up to its end, or None if that is not known.
+
+    Days without any supply, or with a supply whose dose is unknown, do not show that the patient took less. They are skipped.
+    """
+    unknown_periods = {supply.counted_on for supply in opioids if supply.is_doubted or daily_mme(supply) is None}
+    recent_doses: deque[_Dose] = deque(maxlen=_HELD_DAYS)  # This has one dose for each day.
+    for level in levels:
+        dose = _to_tenths(level.value)
+        is_unknown = any(first_on <= level.first_on <= last_on for first_on, last_on in filter(None, unknown_periods))
+        if not dose or is_unknown:
+            yield None
             continue
         days = min((level.last_on - level.first_on).days + 1, _HELD_DAYS)
-        recent_doses.extend(repeat((dose, level.last_on), days))
-        held_dose, held_on = max(recent_doses)
-        if len(recent_doses) == _HELD_DAYS and held_dose < baseline:
-            baseline, baseline_on = held_dose, held_on
+        recent_doses.extend(repeat(_Dose(dose, level.last_on), days))
+        yield max(recent_doses) if len(recent_doses) == _HELD_DAYS else None
+
+
+def _to_tenths(mme: Decimal | float) -> int:
+    return round(mme * 10)

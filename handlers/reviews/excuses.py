@@ -21,7 +21,7 @@ from handlers.patients.persons import LoadedPatient, load_patients
 from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Transaction
 from store.patients import patients, proposals, similar_names
-from store.patients.similar_names import Link
+from store.patients.similar_names import Link, SearchReview
 
 
 class _Candidate(NamedTuple):
@@ -39,23 +39,36 @@ async def load_excusing_days(tx: Transaction, patient_ids: Collection[str]) -> d
     if not links:
         return {}
     people = await load_patients(tx, {key for link in links for key in link})
-    candidates = _build_candidates(links, people)
-    doubted_ids = {one.patient.decided_id for one in candidates if await _may_be_confused(tx, one)}
-    candidates = [one for one in candidates if one.patient.decided_id not in doubted_ids]
+    candidates = await _drop_confusable(tx, _build_candidates(links, people))
     if not candidates:
         return {}
     offers = await similar_names.load_offers(tx, {id_ for one in candidates for id_ in _list_ids(one.patient)})
     reviews = await similar_names.load_reviews(tx, {key for one in candidates for key in one.searched_keys})
-    keys_with_records = {entry.key for person in people for entry in person.entries}
-    reviews = [one for one in reviews if not one.is_report or one.review.patient_key in keys_with_records]
     days = defaultdict(set)
-    for candidate, (seq, _, review) in product(candidates, reviews):
-        if review.patient_key not in candidate.searched_keys:
-            continue
-        if offers.isdisjoint((patient_id, seq) for patient_id in _list_ids(candidate.patient)):
-            for number in review.numbers:
-                days[candidate.patient.decided_id, number].add(review.reviewed_on)
+    for candidate, search in product(candidates, _drop_emptied_reports(reviews, people)):
+        if _excuses(search, candidate, offers):
+            for number in search.review.numbers:
+                days[candidate.patient.decided_id, number].add(search.review.reviewed_on)
     return dict(days)
+
+
+async def _drop_confusable(tx: Transaction, candidates: Sequence[_Candidate]) -> list[_Candidate]:
+    """Leave out every candidate of a patient who may be confused with another person under any searched name."""
+    doubted_ids = {one.patient.decided_id for one in candidates if await _may_be_confused(tx, one)}
+    return [one for one in candidates if one.patient.decided_id not in doubted_ids]
+
+
+def _drop_emptied_reports(searches: Iterable[SearchReview], people: Iterable[LoadedPatient]) -> list[SearchReview]:
+    """Leave out the reports whose records have since been voided, or corrected to another name."""
+    keys_with_records = {entry.key for person in people for entry in person.entries}
+    return [search for search in searches if not search.is_report or search.review.patient_key in keys_with_records]
+
+
+def _excuses(search: SearchReview, candidate: _Candidate, offers: Set[tuple[str, int]]) -> bool:
+    """Return whether a search was for a name like the patient's, and did not offer the patient as a choice."""
+    if search.review.patient_key not in candidate.searched_keys:
+        return False
+    return offers.isdisjoint((patient_id, search.seq) for patient_id in _list_ids(candidate.patient))
 
 
 def _build_candidates(links: Iterable[Link], people: Sequence[LoadedPatient]) -> list[_Candidate]:

@@ -162,17 +162,10 @@ async def count_new(
     # This keeps the records that create a duty to review, each as a patient, a record and its DEA schedule.
     controlled_fills = await load_scheduled_fills(tx, new_records)
     new_reviews = [review for review in found if review.patient_key not in merged_or_split]
-    changed_days = [((patient, record.prescriber), record.filled_on) for patient, record, _ in controlled_fills]
-    changed_days += [
-        ((review.patient_key, prescriber), review.reviewed_on)
-        for review in new_reviews
-        for prescriber in review.numbers  # A prescriber can have several DEA numbers and an NPI.
-    ]
-    first_change_by_pair = earliest_days(changed_days)
 
     stored_reviews = await reviews.load_reviews_by_start_day(tx, _find_first_review_days(controlled_fills, policy))
     review_days = _group_review_days((review.patient_key, review) for review in (*new_reviews, *stored_reviews))
-    stored_courses = await treatments.load_by_pairs(tx, first_change_by_pair)
+    stored_courses = await treatments.load_by_pairs(tx, _find_first_changes(controlled_fills, new_reviews))
     courses = _build_courses(stored_courses, controlled_fills, review_days, policy)
     return CountResult(before=stored_courses, after=courses, marks=recount_from)
 
@@ -312,6 +305,17 @@ def _build_courses(
         for pair, courses in courses_by_pair.items()
         for course in join_courses(courses)
     ]
+
+
+def _find_first_changes(fills: Iterable[ScheduledFill], new_reviews: Iterable[Review]) -> dict[tuple[str, str], str]:
+    """Return for each pair of patient and prescriber the first day on which a fill or a review changes their courses."""
+    fill_days = [((patient, record.prescriber), record.filled_on) for patient, record, _ in fills]
+    review_days = [
+        ((review.patient_key, prescriber), review.reviewed_on)
+        for review in new_reviews
+        for prescriber in review.numbers  # A prescriber can have several DEA numbers and an NPI.
+    ]
+    return earliest_days(fill_days + review_days)
 
 
 def _find_first_review_days(fills: Iterable[ScheduledFill], policy: Policy) -> dict[str, str]:

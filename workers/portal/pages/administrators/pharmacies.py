@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import date
 from typing import Any, Final
 
 from pydantic import TypeAdapter, ValidationError
@@ -282,62 +283,82 @@ async def show_pharmacy(context: RequestContext) -> Response:
 async def change_pharmacy(context: RequestContext) -> Response:
     """Change name, numbers and contacts, and undo a closing."""
     pharmacy = await _load_pharmacy(context)
-    is_closed = pharmacy.closed_on is not None and pharmacy.closed_on <= context.today
-    label = "Reopen this pharmacy" if is_closed else "Cancel the scheduled closure"
-    reopen_fields = [Checkbox("reopens", label, is_optional=True)] if pharmacy.closed_on else []
-    if is_closed or pharmacy.closed_weekdays:
-        reopen_fields.append(_WAS_MISTAKE_FIELD)
-    main_contact, *additional_contacts = pharmacy.contacts or ("",)
-    initial = dict(pharmacy) | {
-        "facility": pharmacy.facility or "none",
-        "contact_email": main_contact,
-        "further_contacts": additional_contacts,
-        "reopens": "reopens" in context.request.query_params,
-        "was_mistake": "reopens" in context.request.query_params,
-        "shown_contacts": _join_addresses(pharmacy.contacts),
-    }
-    # The form carries the contacts that it showed, so that a concurrent change can be detected. ``is_sent=False`` leaves
-    # them out of the message to the back end.
-    shown_contacts = Hidden("shown_contacts", is_optional=True, is_sent=False)
-    wrong_numbers = Choice(
-        "wrong_numbers",
-        "Former numbers that were entered by mistake",
-        hint="Select a number only if it never belonged to this pharmacy. The pharmacy must first void any records "
-        "under that number. After a sale, do not select the previous number.",
-        options={number: number for number in pharmacy.former_numbers},
-        is_multiple=True,
-        is_optional=True,
-    )
-    is_protected = pharmacy.facility == "treatment_programme" or pharmacy.may_be_treatment_program
-    type_fields = [*_TYPE_FIELDS, *([_NOT_A_PROGRAM_FIELD] if is_protected else [])]
-    detail_fields = _list_detail_fields(pharmacy)
-    fields = [*reopen_fields, *type_fields, *detail_fields, *([wrong_numbers] if pharmacy.former_numbers else [])]
-    form = Form(context, *fields, shown_contacts, button="Save changes", initial=initial)
+    initial = _build_initial_values(pharmacy, reopens="reopens" in context.request.query_params)
+    form = Form(context, *_list_change_fields(pharmacy, context.today), button="Save changes", initial=initial)
     _validate_decision(form, pharmacy)
     if form.is_posted and _has_outdated_contacts(form, pharmacy):
         form.fail(
             "The contacts were changed after you opened this page. The current contacts are now shown. Please review "
             "them and save again."
         )
-        form.show(
-            form.values | {name: initial[name] for name in ("contact_email", "further_contacts", "shown_contacts")}
-        )
+        form.show(form.values | _build_contact_values(pharmacy))
     if answer := await form.send(DispenserChanged, **_validate_details(form), dispenser=pharmacy.number):
         number = form.values["dea"] or form.values["npi"] or form.values["ncpdp"]
         changed = await context.read_one("dispensers", ListedDispenser, number)
         if answer.result and not changed.may_be_treatment_program:  # The page itself warns of an open decision.
             notice = f"Warning: {answer.result['warning']} Your changes have been saved."
-            return _redirect_to_pharmacy(context, changed, notice)
-        return _redirect_to_pharmacy(
-            context,
-            changed,
-            "Your changes have been saved. Any new contacts will receive reporting instructions by email.",
-        )
+        else:
+            notice = "Your changes have been saved. Any new contacts will receive reporting instructions by email."
+        return _redirect_to_pharmacy(context, changed, notice)
     advice = (
         "If you add or remove a contact, the existing contacts will be notified by email. The pharmacy’s authorized "
         "data submitters will not change."
     )
     return _render_action_form(context, pharmacy, form, "Edit pharmacy details", advice)
+
+
+def _build_initial_values(pharmacy: ListedDispenser, *, reopens: bool) -> dict[str, Any]:
+    """Return what the form shows at first. ``reopens`` checks the boxes that undo a mistaken closing."""
+    choices = {"facility": pharmacy.facility or "none", "reopens": reopens, "was_mistake": reopens}
+    return dict(pharmacy) | choices | _build_contact_values(pharmacy)
+
+
+def _build_contact_values(pharmacy: ListedDispenser) -> dict[str, Any]:
+    main_contact, *additional_contacts = pharmacy.contacts or ("",)
+    return {
+        "contact_email": main_contact,
+        "further_contacts": additional_contacts,
+        "shown_contacts": _join_addresses(pharmacy.contacts),
+    }
+
+
+def _list_change_fields(pharmacy: ListedDispenser, today: date) -> list[Field | Group]:
+    """Return the fields that apply to this dispenser, from the top of the form to its end."""
+    fields: list[Field | Group] = [*_list_reopening_fields(pharmacy, today), *_TYPE_FIELDS]
+    is_protected = pharmacy.facility == "treatment_programme" or pharmacy.may_be_treatment_program
+    if is_protected:
+        fields.append(_NOT_A_PROGRAM_FIELD)
+    fields += _list_detail_fields(pharmacy)
+    if pharmacy.former_numbers:
+        fields.append(_build_wrong_numbers_field(pharmacy.former_numbers))
+    # The form carries the contacts that it showed, so that a concurrent change can be detected. ``is_sent=False`` leaves
+    # them out of the message to the back end.
+    fields.append(Hidden("shown_contacts", is_optional=True, is_sent=False))
+    return fields
+
+
+def _list_reopening_fields(pharmacy: ListedDispenser, today: date) -> list[Field]:
+    """Return the checkboxes that undo a closing, or days that are closed every week."""
+    is_closed = pharmacy.closed_on is not None and pharmacy.closed_on <= today
+    fields: list[Field] = []
+    if pharmacy.closed_on:
+        label = "Reopen this pharmacy" if is_closed else "Cancel the scheduled closure"
+        fields.append(Checkbox("reopens", label, is_optional=True))
+    if is_closed or pharmacy.closed_weekdays:
+        fields.append(_WAS_MISTAKE_FIELD)
+    return fields
+
+
+def _build_wrong_numbers_field(former_numbers: Sequence[str]) -> Choice:
+    return Choice(
+        "wrong_numbers",
+        "Former numbers that were entered by mistake",
+        hint="Select a number only if it never belonged to this pharmacy. The pharmacy must first void any records "
+        "under that number. After a sale, do not select the previous number.",
+        options={number: number for number in former_numbers},
+        is_multiple=True,
+        is_optional=True,
+    )
 
 
 def _list_detail_fields(pharmacy: ListedDispenser) -> Sequence[Field | Group]:
