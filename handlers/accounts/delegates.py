@@ -7,7 +7,7 @@ both people by email address.
 
 from __future__ import annotations
 
-from typing import Final, Literal
+from typing import Literal
 
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
@@ -17,10 +17,8 @@ from messages.delegate import DelegateConfirmed, DelegateDecided, DelegateLinked
 from messages.errors import FieldFault
 from messages.message import normalize_address
 from store.accounts import accounts, delegates, roster_reminders
-from store.accounts.accounts import Account
+from store.accounts.accounts import OPEN_STATES, Account
 from store.accounts.delegates import OpenLink
-
-_OPEN_ACCOUNT_STATES: Final = ("active", "suspended")
 
 
 async def load_supervisors(context: AnyContext, addresses: tuple[str, ...]) -> list[Account]:
@@ -70,7 +68,7 @@ def notify_delegate(
     "start now", so it is not sent to a suspended account or to a user who has only requested a delegate's role.
     """
     can_start = delegate.state == "active" and context.programme.roles.named(delegate.role).is_delegate
-    should_notify = can_start if decision == "approved" else delegate.state in _OPEN_ACCOUNT_STATES
+    should_notify = can_start if decision == "approved" else delegate.state in OPEN_STATES
     if not should_notify:
         return
     context.notify(
@@ -210,7 +208,7 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
     roster = [link for link in links if link.state == "approved"]
     allowed_addresses = {normalize_address(link.delegate_email) for link in roster}
     required_addresses = {
-        normalize_address(link.delegate_email) for link in roster if link.delegate_state in _OPEN_ACCOUNT_STATES
+        normalize_address(link.delegate_email) for link in roster if link.delegate_state in OPEN_STATES
     }
     confirmed_addresses = [normalize_address(address) for address in message.delegates]
 

@@ -98,7 +98,7 @@ async def _find_supervisor_id(context: AnyContext, account: Account) -> str | No
     if not context.programme.roles.named(account.role).is_delegate:
         return None
     links = await delegates.list_supervisors(context.tx, account.account_id)
-    linked_ids = [link.supervisor_id for link in links if link.state == "approved" and link.is_supervisor_active]
+    linked_ids = [link.supervisor_id for link in links if link.is_in_force]
     supervisors = [linked_id for linked_id in linked_ids if await can_have_delegates(context, linked_id)]
     if len(supervisors) != 1:
         raise Refuse(

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from handlers.context import Context
 from messages.credential import SANCTIONS
 from store.accounts import credentials, license_scopes
+from store.accounts.accounts import OPEN_STATES
 from store.accounts.credentials import CredentialStatus
 from store.accounts.license_scopes import LicenseHolder, build_scope, get_owner_id
 from store.accounts.numbers import PersonDetails
@@ -94,7 +95,7 @@ async def _has_other_holder(context: Context, scope: str, holders: list[LicenseH
 
 
 def _is_open(holder: LicenseHolder) -> bool:
-    return holder.state in ("active", "suspended")
+    return holder.state in OPEN_STATES
 
 
 async def _is_same_licensee(context: Context, registration_id: str, other_id: str) -> bool:

@@ -140,7 +140,7 @@ async def log_in(context: HandlerContext[AccountLoginAttempted, LoginCredentials
         await check_session_unused(context, message.session)
     await check_not_locked(context, message.address)
     if owner is None or not password.is_right:
-        account_to_notify = owner if isinstance(owner, Account) and owner.state in ("active", "suspended") else None
+        account_to_notify = owner if isinstance(owner, Account) and owner.is_open else None
         # This returns the refusal to raise: the one that is passed, or a lockout after too many failures.
         raise await count_login_failure(context, message.address, account_to_notify, _WRONG_LOGIN)
     if isinstance(owner, Account):

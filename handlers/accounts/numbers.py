@@ -76,7 +76,7 @@ async def add_dea_number(tx: Transaction, account_id: str, number: str, *, field
     main_number = await credentials.get_number(tx, account_id, kind="dea")
     if normalize_identifier(number) in (main_number, normalize_identifier(form.institution_dea_number or "")):
         return
-    if account.state in ("active", "suspended"):
+    if account.is_open:
         await check_numbers_unused(tx, account_id, [number], field=field)
     if main_number is None:
         await credentials.set_number(tx, account_id, "dea", number)

@@ -124,7 +124,7 @@ async def reset_password(context: HandlerContext[AccountPasswordReset, NewPasswo
         raise _LINK_NOT_VALID
     applicant = await applicants.get_for_update(context.tx, reset_link.account_id)
     account = await accounts.get_for_update(context.tx, reset_link.account_id)
-    owner = account if account is not None and account.state in ("active", "suspended") else applicant
+    owner = account if account is not None and account.is_open else applicant
     if owner is None:
         raise _LINK_NOT_VALID
     _check_unchanged(owner, context.prepared)

@@ -49,7 +49,7 @@ _LINK_NOT_VALID = Refuse(
 
 
 def _check_open(account: Account) -> None:
-    if account.state not in ("active", "suspended"):
+    if not account.is_open:
         raise Refuse("account_closed", "This account has been revoked or deactivated (rule 20).", field="account_id")
 
 
@@ -135,7 +135,7 @@ async def keep_eligibility(context: HandlerContext[AccountEligibilityKept]) -> D
 
 async def _keep_if_delisted(context: Context, account: Account) -> bool:
     """End the task about a user who is not on the agency's list. Return False if there is none."""
-    if account.state not in ("active", "suspended"):  # A closed account's address may be another account's now.
+    if not account.is_open:  # A closed account's address may be another account's now.
         return False
     listed_roles = context.programme.roles.needing_agency_list()
     return await agencies.keep_account_open(context.tx, account.email, context.today, listed_roles=listed_roles)

@@ -47,7 +47,7 @@ async def refresh_credential_warning(
     A credential is a state or DEA registration or a license, and ``kind`` says which.
     """
     account = await accounts.get(tx, account_id)
-    if account is None or account.state not in ("active", "suspended"):
+    if account is None or not account.is_open:
         return None
     for credential in await credentials.list_for_account(tx, account_id):
         expires_on = compute_expiration_date(credential.lapses_on, credential.source)

@@ -26,7 +26,7 @@ async def record_renewal(context: HandlerContext[AccountRenewalRecorded]) -> Don
     """Store the new expiration date, and end the account's suspension for the old one."""
     message = context.message
     account = await lock_account(context, message.account_id)
-    if account.state not in ("active", "suspended"):
+    if not account.is_open:
         raise Refuse("not_possible", f"This account is {account.state} (rule 20).", field="account_id")
     if not context.today <= message.expires_on <= context.today + timedelta(days=366 * _TERM_MAX_YEARS):
         text = f"The new expiration date must be between today and {_TERM_MAX_YEARS} years from now."

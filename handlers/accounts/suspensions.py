@@ -133,7 +133,7 @@ async def update_credential_suspensions(context: Context, held_credentials: Iter
     changed_count = 0
     for credential in held_credentials:
         account = await accounts.get_for_update(context.tx, credential.account_id)
-        if account is None or account.state not in ("active", "suspended"):
+        if account is None or not account.is_open:
             continue
         if credential.kind not in context.programme.roles.named(account.role).credentials:
             changed_count += await end_unneeded_suspension(context, account, credential.kind, actor=ROLES_ACTOR)

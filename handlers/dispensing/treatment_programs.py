@@ -36,6 +36,11 @@ async def is_undecided(tx: Transaction, dispenser: Dispenser) -> bool:
     return dispenser.facility != PROGRAM and await treatment_statuses.load_status(tx, dispenser.dispenser) in UNDECIDED
 
 
+async def counts_as_program(tx: Transaction, dispenser: Dispenser) -> bool:
+    """Return whether a dispenser is a program, or is protected as one until that is decided."""
+    return dispenser.facility == PROGRAM or await is_undecided(tx, dispenser)
+
+
 async def protect_exempt_dispenser(tx: Transaction, dispenser: str, reason: str) -> None:
     """Protect a dispenser whose new exemption is a treatment program's. The protection outlasts the exemption."""
     if reason == "treatment":
@@ -138,7 +143,7 @@ async def follow_entry(tx: Transaction, before: Dispenser | None, after: Dispens
     """Update the statuses of a dispenser and of its other sites after its entry has been stored."""
     if after.facility != (before.facility if before else ""):
         await _follow_type(tx, after.dispenser, is_decided=not is_imported and after.facility not in ("", PROGRAM))
-    if after.facility == PROGRAM or await is_undecided(tx, after):
+    if await counts_as_program(tx, after):
         await _protect_other_sites(tx, after.dispenser)
 
 

@@ -43,7 +43,7 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
         "request_id": request.request_id,
         "asked_at_text": format_local_datetime(request.asked_at, context.policy),
     }
-    if investigator.state in ("active", "suspended"):  # A closed account's address may be someone else's by now.
+    if investigator.is_open:  # A closed account's address may be someone else's by now.
         context.notify("history.decided", investigator.email, template_context, occasion=occasion)
     return DONE
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Mapping, Sequence
-from datetime import datetime, time
 from typing import Final
 
 from handlers.accounts.launches import check_launch
@@ -85,7 +84,7 @@ async def _load_page(context: HandlerContext[HistoryRequestsListed], role: Role,
         context.tx,
         case_number=message.decided.case_number or "",
         account_id=message.decided.investigator or "",
-        before_at=datetime.combine(last_day + DAY, time(), context.policy.zone),
+        before_at=context.policy.day_begins(last_day + DAY),
         before_no=message.before,
         limit=limit,
     )

@@ -18,7 +18,7 @@ _WEEK: Final = timedelta(days=7)
 async def explain_lost_purpose(tx: Transaction, request: Request, today: date) -> str | None:
     """Return why the report of a request could not be retrieved even after an approval, or None if it could."""
     account = await accounts.get(tx, request.requester_id)
-    if account is None or account.state not in ("active", "suspended"):
+    if account is None or not account.is_open:
         return "The requester's account was closed before a decision was made."
     if request.case_number and not await reviews.is_case_active(
         tx, request.case_number, request.requester_id, today=today

@@ -93,9 +93,8 @@ async def _find_other_due_reviews(
     links = await delegates.list_supervisors(context.tx, asker.actor.account_id) if asker.on_behalf_of else ()
     due = []
     for link in links:
-        if link.state != "approved" or not link.is_supervisor_active or link.supervisor_id == asker.on_behalf_of:
-            continue
-        if not await can_have_delegates(context, link.supervisor_id):
+        is_other_supervisor = link.is_in_force and link.supervisor_id != asker.on_behalf_of
+        if not (is_other_supervisor and await can_have_delegates(context, link.supervisor_id)):
             continue
         numbers = await reviews.load_prescriber_numbers(context.tx, link.supervisor_id)
         for shared_id in sorted(shared_ids):

@@ -26,6 +26,7 @@ from messages.lists.accounts import (
 )
 from messages.values.typed import normalize_identifier
 from store.accounts import change_requests, factors, last_uses, numbers
+from store.accounts.accounts import OPEN_STATES
 from store.accounts.credentials import HeldCredential, match_key
 from store.contract import Row
 from store.fields import build_from_row
@@ -126,7 +127,7 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
 
 async def _find_delisting_agency(context: AnyContext, account_row: Row) -> str | None:
     """Return the law enforcement agency that has dropped the user of an open account from its staff list, if any."""
-    if account_row["state"] not in ("active", "suspended"):
+    if account_row["state"] not in OPEN_STATES:
         return None
     listed_roles = context.programme.roles.needing_agency_list()
     return await agencies.find_dropping_agency(context.tx, account_row["email"], listed_roles=listed_roles)

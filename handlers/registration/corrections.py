@@ -161,7 +161,7 @@ async def apply_correction(context: Context, account: Account, message: AccountC
             changed_kinds.append(kind)
     # The name and numbers decide which prescriptions are this user's, so the reviews that are due must be recalculated.
     await flag_patients_for_recount(tx, account.account_id)
-    if account.state in ("active", "suspended"):  # the address of a closed account may be another person's by now
+    if account.is_open:  # the address of a closed account may be another person's by now
         corrected_account = await lock_account(context, account.account_id)
         template_vars = {"name": corrected_account.name, "changes": "\n".join(plan.lines), "reason": message.reason}
         context.notify("account.corrected", account.email, template_vars)

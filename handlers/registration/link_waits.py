@@ -75,7 +75,7 @@ async def _load_application_expiry(
 ) -> date | None:
     """Return when the registration or role change behind a request expires, or None if it does not wait for a supervisor."""
     links = await delegates.list_supervisors(context.tx, registration.registration_id)
-    if any(link.state == "approved" and link.is_supervisor_active for link in links):  # One approval is enough.
+    if any(link.is_in_force for link in links):  # One approval is enough.
         return None
     if account is not None:
         return await load_role_change_expiry(context, account.account_id)

@@ -9,7 +9,7 @@ from pydantic import JsonValue
 
 from handlers.accounts.delegates import list_awaited_supervisors
 from handlers.context import Context
-from handlers.registration.states import STEP_VERDICTS, compute_pending_state, list_applicant_tasks
+from handlers.registration.states import STEP_VERDICTS, compute_pending_state, compute_wait_start, list_applicant_tasks
 from handlers.registration.transitions import load_progress, name_registration_wait
 from handlers.registration.waits import Reminder, Wait
 from store.accounts import delegates
@@ -69,7 +69,7 @@ async def _remind(
 
 async def _expire(registration: Registration, missing_texts: Sequence[str], context: Context) -> None:
     registration_id = registration.registration_id
-    began_on = max(context.policy.local_date(registration.state_since), context.policy.first_day)
+    began_on = compute_wait_start(registration.state_since, context.policy)
     missing = "".join(f"\n- {text}" for text in missing_texts)
     reason = f"The following items were still outstanding after {(context.today - began_on).days} days:{missing}"
     if not await registrations.decide(context.tx, registration, "expired", now=context.now, by="sweep", reason=reason):

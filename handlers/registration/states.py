@@ -127,9 +127,14 @@ class Requirement:
         return FieldFault(field=self.field, code=self.code, text=self.text)
 
 
+def compute_wait_start(since: datetime, policy: Policy) -> date:
+    """Return the day from which a wait counts. The time before the site goes live does not (rule 12)."""
+    return max(policy.local_date(since), policy.first_day)
+
+
 def compute_registration_expiry(state_since: datetime, policy: Policy) -> date:
     """Return the day on which a registration expires if its state stays the same (rule 12)."""
-    return max(policy.local_date(state_since), policy.first_day) + timedelta(days=policy.registration_expiry_days)
+    return compute_wait_start(state_since, policy) + timedelta(days=policy.registration_expiry_days)
 
 
 def list_unmet_requirements(progress: RegistrationProgress, role: Role) -> tuple[Requirement, ...]:

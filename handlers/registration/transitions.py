@@ -85,7 +85,7 @@ async def load_progress(tx: Transaction, registration: Registration) -> Registra
     return RegistrationProgress(
         is_verified=registration.verified_at is not None,
         documents=await documents.latest(tx, registration.registration_id),
-        is_supervisor_approved=any(link.state == "approved" and link.is_supervisor_active for link in links),
+        is_supervisor_approved=any(link.is_in_force for link in links),
         is_listed=is_listed,
         listed_by=await agencies.list_agencies(tx, registration.email) if may_be_listed_elsewhere else (),
         is_authorised=registration.authorised_at is not None,

@@ -18,7 +18,7 @@ from typing import Final
 
 from handlers.context import Context
 from handlers.program.policy import Policy
-from handlers.registration.states import compute_registration_expiry
+from handlers.registration.states import compute_registration_expiry, compute_wait_start
 from handlers.secrets.held_messages import POSTPONEMENT_MAX, HeldMessages
 from handlers.sweeps import change
 from store.registration import waits
@@ -140,7 +140,7 @@ def _choose_action(wait: Wait, stored: WaitRecord | None, today: date, policy: P
     if today < policy.first_day:  # No reminder is sent before the site goes live, so that time does not count.
         return None
     record = stored if stored and stored.since == wait.since else WaitRecord(wait.since)
-    began_on = max(policy.local_date(wait.since), policy.first_day)
+    began_on = compute_wait_start(wait.since, policy)
     days_waiting = (today - began_on).days
     expires_on = _compute_expiry(wait.since, stored, policy)
     unscheduled = Reminder(days_waiting, max(expires_on, today + _NOTICE))

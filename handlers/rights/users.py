@@ -105,7 +105,7 @@ async def check_applicant_or_user(context: AnyContext, registration_id: str, fie
 async def check_holder(context: AnyContext, account_id: str, field: str) -> Account:
     """Return an active or suspended account. Wait for one that does not exist yet."""
     account = await lock_account(context, account_id)
-    if account.state not in ("active", "suspended"):
+    if not account.is_open:
         raise Refuse("account_closed", f"This account is {account.state} (rule 20).", field=field)
     return account
 

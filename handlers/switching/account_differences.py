@@ -31,7 +31,7 @@ async def iter_differences(context: AnyContext, row: ImportedAccount, account: A
     elif row.state == "suspended" and await _is_suspended_for_less_time(context, row):
         text = f"is suspended, but the account's suspension in this system can end sooner than the row's. {_ADVICE}"
         yield FieldFault(field="state", code="changed", text=text)
-    if account.state not in ("active", "suspended"):
+    if not account.is_open:
         return
     roles = context.programme.roles
     role = roles.find_ignoring_punctuation(row.role)

@@ -28,13 +28,13 @@ from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_ce
 from messages.values.person_names import is_placeholder, placeholder_names
 from messages.values.typed import normalize_identifier
 from store.accounts import accounts, credentials, numbers, prescriber_numbers, suspensions
+from store.accounts.accounts import OPEN_STATES
 from store.accounts.credentials import HeldCredential
 from store.registration import agencies, registrations
 from store.registration.registrations import Registration
 from store.switching import imports
 from store.switching.imports import IMPORT
 
-_OPEN_STATES = ("active", "suspended")
 _ESSENTIAL_FIELD_GROUPS: Final = (
     ("csp_number",),
     ("license_number",),
@@ -77,7 +77,7 @@ def find_account_errors(row: ImportedAccount, roles: Roles, today: date) -> list
 
 def _find_missing_essentials(row: ImportedAccount, role: Role, today: date) -> dict[str, str]:
     """Return an error text for each essential field that an open account lacks. It says why, if the value was left out."""
-    if row.state not in _OPEN_STATES:
+    if row.state not in OPEN_STATES:
         return {}
     cleaned_row, impossible = _drop_impossible_values(row, today)
     unreadable = list_dropped_cells(row)
@@ -98,7 +98,7 @@ def list_account_warnings(row: ImportedAccount, roles: Roles, today: date) -> li
     unreadable = list_dropped_cells(row)
     already_reported = {fault.field for fault in (*unreadable, *impossible)}
     role = roles.find_ignoring_punctuation(row.role)
-    missing_fields = role.missing(cleaned_row) if role and row.state in _OPEN_STATES else ()
+    missing_fields = role.missing(cleaned_row) if role and row.state in OPEN_STATES else ()
     warnings = [build_dropped_cell_warning(fault) for fault in impossible]
     for name in missing_fields:
         if name not in already_reported:
@@ -145,7 +145,7 @@ async def _find_account_warnings(context: AnyContext, rows: Mapping[int, Importe
         for warning in list_account_warnings(row, roles, context.today):
             yield position, warning
         account = await accounts.get(tx, row.account_id)
-        if account is None or account.state not in _OPEN_STATES:
+        if account is None or account.state not in OPEN_STATES:
             continue
         held_kinds = {credential.kind for credential in await credentials.list_for_account(tx, row.account_id)}
         if "csp" in roles.named(account.role).credentials and "csp" not in held_kinds:
@@ -169,7 +169,7 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> AcceptedR
     row, _ = _drop_impossible_values(row, context.today)
     role = context.programme.roles.find_ignoring_punctuation(row.role)
     assert role is not None  # An unknown role was rejected above.
-    is_open = row.state in _OPEN_STATES
+    is_open = row.state in OPEN_STATES
     if is_open and await registrations.address_in_use(tx, row.email):
         raise RowRefused("email", "belongs to another open account or registration")
     form = await _build_registration_form(context, row, role)
@@ -233,7 +233,7 @@ async def _check_is_repetition(context: AnyContext, row: ImportedAccount, regist
         raise RowRefused(
             "account_id", "already exists with a different email address. An import does not change existing accounts"
         )
-    if account.state in _OPEN_STATES and row.state not in ("active", account.state):
+    if account.is_open and row.state not in ("active", account.state):
         raise RowRefused(
             "state",
             f"does not match the existing account, which is {account.state}. "
@@ -249,7 +249,7 @@ async def _build_registration_form(context: AnyContext, row: ImportedAccount, ro
         return await validate_form(context, form, role_without_required_fields)
     except Refuse as refusal:
         field = refusal.faults[0].field.removeprefix("applicant.")
-        if row.state in _OPEN_STATES:
+        if row.state in OPEN_STATES:
             raise RowRefused(field, "belongs to another open account. Two people cannot share this number") from None
         return form  # A person may have had another account before the current one.
 

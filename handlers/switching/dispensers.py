@@ -11,7 +11,12 @@ from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.contact_changes import track_contacts
 from handlers.dispensing.entry_numbers import list_numbers
 from handlers.dispensing.gaps import restore_gaps, restore_gaps_of_former_veterinarian, update_gaps
-from handlers.dispensing.treatment_programs import follow_entry, is_undecided, protect_imported_program
+from handlers.dispensing.treatment_programs import (
+    counts_as_program,
+    follow_entry,
+    is_undecided,
+    protect_imported_program,
+)
 from handlers.outcomes import Outcome
 from handlers.registry import handles
 from handlers.switching.dispenser_updates import plan_update, read_entry_values
@@ -155,7 +160,7 @@ async def _check_protection(context: AnyContext, row: ImportedDispenser, existin
     """Reject a row that says that a protected dispenser is not a treatment program (rule 98)."""
     if row.facility in (None, PROGRAM, existing.facility):
         return
-    if existing.facility == PROGRAM or await is_undecided(context.tx, existing):
+    if await counts_as_program(context.tx, existing):
         raise RowRefused("facility", _ENDS_PROTECTION)
 
 

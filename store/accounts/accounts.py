@@ -20,6 +20,8 @@ from store.paging import SortColumn, paged
 from store.registration.registrations import Registration
 
 State = Literal["active", "suspended", "revoked", "deactivated"]
+OPEN_STATES = ("active", "suspended")
+"""An account in any other state is closed, and its email address may be another person's by now."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +42,11 @@ class Account:
     def name(self) -> str:
         """Return the name of the person, as emails address them."""
         return format_full_name(self.first_name, self.last_name)
+
+    @property
+    def is_open(self) -> bool:
+        """Return whether the account is active or suspended."""
+        return self.state in OPEN_STATES
 
 
 @dataclass(frozen=True, slots=True)

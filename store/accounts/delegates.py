@@ -28,6 +28,11 @@ class SupervisorLink:
         """Return whether the supervisor approved the link or can still do so."""
         return self.is_supervisor_active and self.state in ("asked", "approved")
 
+    @property
+    def is_in_force(self) -> bool:
+        """Return whether the supervisor approved the link and is still active."""
+        return self.is_supervisor_active and self.state == "approved"
+
 
 @dataclass(frozen=True, slots=True)
 class OpenLink:
