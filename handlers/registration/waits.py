@@ -18,7 +18,7 @@ from typing import Final
 
 from handlers.context import Context
 from handlers.program.policy import Policy
-from handlers.registration.states import compute_registration_expiry
+from handlers.registration.states import compute_registration_expiry, compute_wait_start
 from handlers.secrets.held_messages import POSTPONEMENT_MAX, HeldMessages
 from handlers.sweeps import change
 from store.registration import waits
@@ -140,7 +140,7 @@ def _choose_action(wait: Wait, stored: WaitRecord | None, today: date, policy: P
     if today < policy.first_day:  # No reminder is sent before the site goes live, so that time does not count.
         return None
     record = stored if stored and stored.since == wait.since else WaitRecord(wait.since)
-    began_on = max(policy.local_date(wait.since), policy.first_day)
+    began_on = compute_wait_start(wait.since, policy)
     days_waiting = (today - began_on).days
     expires_on = _compute_expiry(wait.since, stored, policy)
     unscheduled = Reminder(days_waiting, max(expires_on, today + _NOTICE))
@@ -149,12 +149,22 @@ def _choose_action(wait: Wait, stored: WaitRecord | None, today: date, policy: P
     if wait.expire and today >= expires_on:
         return _Expiration(expires_on) if record.is_announced else unscheduled
 
-    number = max((day for day in wait.reminder_days if day <= days_waiting), default=None)
-    if number is None or (record.reminded_on and record.reminded_on >= began_on + timedelta(days=number)):
+    number = _find_unsent_reminder(wait, began_on, record.reminded_on, today)
+    if number is None:
         return None
     is_punctual = number == days_waiting
     has_enough_notice = is_punctual or record.is_announced or unscheduled.expires_on == expires_on
     return Reminder(number, expires_on, is_punctual) if has_enough_notice else unscheduled
+
+
+def _find_unsent_reminder(wait: Wait, began_on: date, reminded_on: date | None, today: date) -> int | None:
+    """Return the latest day of the schedule that has come, unless a reminder was sent on that day or since."""
+    days_waiting = (today - began_on).days
+    number = max((day for day in wait.reminder_days if day <= days_waiting), default=None)
+    if number is None:
+        return None
+    is_sent = reminded_on is not None and reminded_on >= began_on + timedelta(days=number)
+    return None if is_sent else number
 
 
 def _is_postponed(context: Context, wait: Wait, expires_on: date, held: HeldMessages) -> bool:
