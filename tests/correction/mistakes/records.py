@@ -89,7 +89,7 @@ async def _close_errors(site: Site, wrong: Record) -> None:
 
 
 async def _deny_being_a_program(site: Site, wrong: Record) -> None:
-    """A corrected record does not end the protection. See "Treatment programs" in docs/publishing/pharmacy-files.md."""
+    """A corrected record does not end the protection. See "Treatment programs" in docs/operations/pharmacy-registry.md."""
     # A store that once reported with this pharmacy's NPI is listed as its possible second site, and needs a decision too.
     undecided = await site.store.read(treatment_statuses.load_undecided)
     second_sites = [program.number for program in undecided if program.status == "shared"]
