@@ -4,8 +4,8 @@ A regimen is a series of supplies in which each continues the one before, at abo
 15-day supply that is refilled every two months is one regimen. A taper from 30 mg to 10 mg tablets is one too, and the return to
 30 mg begins another.
 
-A stretch is a part of a regimen without a pause. A lasting stretch after only short ones is new, and not a return: five days
-after surgery do not explain a monthly prescription.
+Lasting use after only short courses is new, and not a return: five days after surgery do not explain a monthly prescription.
+Use is measured in the calendar days that it covers, so it does not matter how these are divided into fills.
 """
 
 from __future__ import annotations
@@ -22,9 +22,13 @@ from handlers.reviews.supply import Supply, daily_mme
 _SAME_DOSE_FACTOR: Final = Decimal("1.1")
 """A smaller increase is the same dose. Entering a month as 28 days instead of 30 adds 7%."""
 _NEAR_DAYS: Final = 14
-"""A supply that begins closer than this to the end of another may take its place."""
-_LASTING_DAYS: Final = 28
-"""A stretch with this many days' supply is lasting. A month is often dispensed as four weeks."""
+"""A supply that begins closer than this to the end of another may take its place. A longer gap is a pause."""
+_MONTH_DAYS: Final = 28
+"""Fewer days are never lasting, and one supply of this length always is. A month is often dispensed as four weeks."""
+_LASTING_DAYS: Final = 56
+"""This many days are always lasting."""
+_PERIOD_FACTOR: Final = 1.5
+"""Lasting use covers two thirds of a period. So refills may be late, but occasional supplies do not add up."""
 _LONGER_FACTOR: Final = 2
 """The supplies of a drug that is used as needed vary in length, so only more than this multiple is a change."""
 _CANDIDATES_MAX: Final = 50
@@ -82,29 +86,31 @@ def sum_returned_mme(regimens: Iterable[Sequence[Use]], *, paused_on: date, toda
 
 
 def _has_become_lasting(regimen: Sequence[Use], paused_on: date, today: date) -> bool:
-    """Return whether the regimen had only short stretches before a pause, and today's is lasting and much longer.
+    """Return whether the regimen had only short courses before a pause, and lasts much longer from today on.
 
-    Today's stretch includes its later refills, so that a rise is dated to its first day, whichever fill makes it lasting.
+    Later refills count too, so that a rise is dated to its first day, whichever fill makes it lasting.
     """
-    earlier_days = current_days = 0
-    for stretch in _split_at_pauses(regimen):
-        days = sum(use.supply.days for use in stretch)
-        if stretch[0].first_on < paused_on:
-            earlier_days = max(earlier_days, days)
-        if stretch[0].first_on <= today:
-            current_days = days
-    return earlier_days < _LASTING_DAYS <= current_days and current_days > earlier_days * _LONGER_FACTOR
+    earlier = [use for use in regimen if use.first_on < paused_on]
+    if any(use.supply.days >= _MONTH_DAYS for use in earlier):
+        return False
+    earlier_days = max(_count_covered_days(earlier, use.first_on, _LASTING_DAYS) for use in earlier)
+    if earlier_days >= _LASTING_DAYS:
+        return False
+    needed_days = min(max(earlier_days * _LONGER_FACTOR + 1, _MONTH_DAYS), _LASTING_DAYS)
+    return _count_covered_days(regimen, today, needed_days) >= needed_days
 
 
-def _split_at_pauses(regimen: Sequence[Use]) -> list[list[Use]]:
-    """Return the stretches of a regimen. A gap is a pause if it is at least half as long as the supply before it."""
-    stretches = [[regimen[0]]]
-    for earlier, use in pairwise(regimen):
-        gap_days = (use.first_on - earlier.last_on).days - 1
-        if gap_days >= earlier.supply.days / 2:
-            stretches.append([])
-        stretches[-1].append(use)
-    return stretches
+def _count_covered_days(uses: Iterable[Use], first_on: date, needed_days: int) -> int:
+    """Count the days with a supply in a period that allows for late refills. The count ends at the first pause."""
+    period_days = int(needed_days * _PERIOD_FACTOR)
+    covered_days = passed_days = 0
+    for use in uses:
+        start = max((use.first_on - first_on).days, passed_days)
+        if start >= period_days or start - passed_days >= _NEAR_DAYS:
+            break
+        passed_days = min(max((use.last_on - first_on).days + 1, start), period_days)
+        covered_days += passed_days - start
+    return covered_days
 
 
 def _link(uses: Sequence[Use], predecessors: dict[int, int], can_follow: Callable[[Use, Use], bool]) -> None:

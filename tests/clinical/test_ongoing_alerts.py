@@ -211,6 +211,46 @@ async def test_a_short_course_does_not_hide_a_lasting_rise(practice, course_days
     assert sum(counts.get(2, 0) for counts in emails.values()) == (prescriber == 2)
 
 
+def _list_fills(days, *fill_days):
+    return [(on - 240, days, 0) for on in fill_days]
+
+
+@pytest.mark.parametrize(
+    ("course", "lasting", "emailed_on"),
+    [
+        (_list_fills(7, 10, 15, 20, 25), _list_fills(30, 70, 100, 130), [100]),
+        (_list_fills(14, 10, 24), _list_fills(30, 70, 100, 130), [100]),
+        (_list_fills(11, 10, 21, 32, 43, 54), _list_fills(28, 90, 118, 146), [118]),
+        (_list_fills(14, 10, 24, 38, 52), _list_fills(28, 90, 118, 146), []),
+        (_list_fills(5, 10), _list_fills(7, 40, 47, 54, 65, 72, 79, 90, 97, 104), [65]),
+        (_list_fills(5, 10), _list_fills(7, 40, 51, 62, 75, 86), [75]),
+        (_list_fills(5, 10), _list_fills(7, 40, 52, 64, 76, 88), []),
+        (_list_fills(5, 10), _list_fills(30, 29, 59), [29]),
+        (_list_fills(5, 10), _list_fills(30, 28, 58), []),
+        (_list_fills(14, 10, 24), _list_fills(14, 70, 98, 112, 126, 140, 154), [140]),
+        (_list_fills(5, 10), _list_fills(7, 40, 47, 54, 61) + _list_fills(7, 90, 97, 104, 111), [61]),
+        (_list_fills(30, 10), _list_fills(30, 60, 90, 120), []),
+    ],
+    ids=[
+        "after overlapping weekly fills",
+        "after two 14-day fills",
+        "after a course of 55 days",
+        "after eight weeks, which were lasting already",
+        "weekly fills that are sometimes late",
+        "28 of 42 days",
+        "27 of 42 days",
+        "after a pause of 14 days",
+        "after 13 days, which continue the rise that was emailed",
+        "with a pause at its start",
+        "another four weeks later on",
+        "a monthly drug whose first refill is late",
+    ],
+)
+async def test_a_lasting_rise_is_judged_by_the_days_that_it_covers(practice, course, lasting, emailed_on):
+    emails = await _add_oxycodone_to_morphine(practice, [*course, *lasting])
+    assert [on + 240 for on in emails if on >= lasting[0][0]] == emailed_on
+
+
 @pytest.mark.parametrize(
     "later_fills",
     [

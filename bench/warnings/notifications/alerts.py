@@ -154,6 +154,37 @@ def _rise_after_a_short_course(story: Story, *, doctors: tuple[int, int]) -> Non
         story.fill(OXYCODONE[strength], 60 / strength, supply_days, day, doctor=lasting_doctor, pharmacy=1)
 
 
+def _fill_oxycodone_in_a_row(story: Story, day: int, supply_days: int, gaps: Sequence[int]) -> int:
+    """Fill 90 MME/day once for each gap, which follows its supply. Return the day after the last gap."""
+    for gap_days in gaps:
+        story.fill(OXYCODONE[15], 4, supply_days, day)
+        day += supply_days + gap_days
+    return day
+
+
+def _rise_after_a_renewed_course(story: Story) -> None:
+    """Add 90 MME/day to 120 in two to four short fills, for up to six weeks. After a pause, add it for three months."""
+    day = _fill_morphine_all_year(story) + story.chance.randint(10, 40)
+    supply_days, fills = story.chance.choice(((5, 3), (7, 2), (7, 4), (10, 3), (14, 2), (14, 3)))
+    day = _fill_oxycodone_in_a_row(story, day, supply_days, story.chance.choices((-1, 0, 0, 2), k=fills))
+    day += story.chance.randint(20, 120)
+    _fill_oxycodone_in_a_row(story, day, story.chance.choice((28, 30)), story.chance.choices(_LATE_DAYS, k=3))
+
+
+def _rise_in_late_short_fills(story: Story) -> None:
+    """Add 90 MME/day to 120 for up to two weeks. After a pause, add it in ten short fills, many of which are late."""
+    day = _fill_morphine_all_year(story) + story.chance.randint(10, 40)
+    day = _fill_oxycodone_in_a_row(story, day, story.chance.choice((3, 5, 7, 14)), [story.chance.randint(20, 90)])
+    _fill_oxycodone_in_a_row(story, day, story.chance.choice((7, 10, 14)), story.chance.choices((0, 0, 4, 5), k=10))
+
+
+def _continue_a_short_course(story: Story) -> None:
+    """Add 90 MME/day to 120 for up to two weeks, and monthly from less than two weeks later. That is one rise."""
+    day = _fill_morphine_all_year(story) + story.chance.randint(10, 40)
+    day = _fill_oxycodone_in_a_row(story, day, story.chance.choice((3, 5, 7, 14)), [story.chance.randint(0, 13)])
+    _fill_oxycodone_in_a_row(story, day, 30, story.chance.choices((0, 0, 3, 20), k=5))
+
+
 def _repeat_short_courses(story: Story, *, doctors: Sequence[int]) -> None:
     """Add 90 MME/day of oxycodone to 120 now and then, each time for up to three weeks."""
     first_day = _fill_morphine_all_year(story)
@@ -211,6 +242,9 @@ _COURSES = (
         alerts_due=3,
         alerts_due_to_others=1,
     ),
+    _Course("a lasting rise after a course of several fills", _rise_after_a_renewed_course, alerts_due=3),
+    _Course("a lasting rise in short fills that are often late", _rise_in_late_short_fills, alerts_due=3),
+    _Course("a short course is continued within two weeks", _continue_a_short_course, alerts_due=2),
     _Course("short courses as needed, from one prescriber", partial(_repeat_short_courses, doctors=(0,)), alerts_due=2),
     _Course(
         "short courses as needed, from several prescribers",
