@@ -165,6 +165,7 @@ async def _start_relay(process: Process, renderer: Renderer) -> None:
         open_links=partial(decrypt_links, vault=processor.programme.vault),
         connections=settings.smtp_connections,
         policy=settings.programme,  # This setting has the program's deadlines, thresholds and time zone.
+        roles=processor.programme.roles,
     )
     # Each reply or event is published only after its commit is in the recovery journal (``notes``).
     journaled_store = JournaledStore(process.notes)

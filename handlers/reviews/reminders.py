@@ -13,7 +13,9 @@ from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.lookup import load_patient_lookup
 from handlers.program.dates import earliest_days
 from handlers.program.policy import Policy
+from handlers.program.roles import Roles
 from handlers.reviews.treatments import add_days, apply_reviews, list_reminder_due_dates
+from handlers.rights.review_duty import is_exempt_role
 from store.accounts import accounts
 from store.contract import Transaction
 from store.reviews import reviews, treatments
@@ -40,6 +42,12 @@ def list_triggering_due_dates(days: Collection[date], policy: Policy) -> list[da
 def last_announced_due_date(today: date, policy: Policy) -> date:
     """Return the latest due date that today's reminder counts as due soon."""
     return today + timedelta(days=max(policy.review_reminder_days, default=0))
+
+
+async def has_lost_review_duty(tx: Transaction, account_id: str, roles: Roles) -> bool:
+    """Return whether an account now has a role to which the jobs send neither review reminders nor clinical alerts."""
+    account = await accounts.get(tx, account_id)
+    return account is not None and is_exempt_role(roles, account.role)
 
 
 async def refresh_review_reminder(

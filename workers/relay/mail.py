@@ -25,6 +25,7 @@ from handlers.operations.bounces import record_recovery
 from handlers.operations.mail_blocks import end_finished_blocks
 from handlers.operations.mail_quota import SCHEDULED_TEMPLATES
 from handlers.program.policy import Policy
+from handlers.program.roles import Roles, standard_roles
 from messages import errors
 from messages.errors import Invalid, MailerMisconfigured, RecipientRefused, Transient, UnknownKind
 from messages.mail import UNDEFINED_STATUS, is_about_sender
@@ -115,6 +116,8 @@ class MailSender:
     """The maximum number of concurrent sends. More would queue in the transport, ahead of an urgent one."""
     policy: Policy = field(default_factory=Policy)
     """Says how long links work, which reminders are still true, and how many emails may be sent in a day."""
+    roles: Roles = field(default_factory=standard_roles)
+    """Says who still gets review reminders and clinical alerts."""
     handovers: HandoverLog = field(init=False)
     """Writes handover marks and results to the outbox, with group commit."""
     _pace: Throttle = field(init=False)
@@ -321,7 +324,9 @@ class MailSender:
         self._pace.in_preparation += 1
         try:
             checked = await self.store.read(
-                lambda tx: check_reminders(tx, notices, self.policy, self.clock(), leased_by=self.leased_by)
+                lambda tx: check_reminders(
+                    tx, notices, self.policy, self.clock(), leased_by=self.leased_by, roles=self.roles
+                )
             )
             for reminder in checked.changed:
                 await self.store.write(partial(outbox.replace_payload, leased=reminder, leased_by=self.leased_by))

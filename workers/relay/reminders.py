@@ -6,7 +6,8 @@ earlier release stored are checked in the same way.
 
 The reminders to one person about one subject form a series. Only the newest of a series is sent, and at most one a day.
 
-Emails about a suspension and its end are checked too, as ``access_emails.py`` describes.
+Emails about a suspension and its end are checked too, as ``access_emails.py`` describes. So is the role of the
+recipient of a clinical alert.
 
 One email can combine several outbox rows, its *parts*.
 """
@@ -25,8 +26,9 @@ from pydantic import JsonValue
 from handlers.accounts import reminders as account_reminders
 from handlers.history.reminders import is_report_retrievable
 from handlers.program.policy import Policy
+from handlers.program.roles import Roles, standard_roles
 from handlers.registration.reminders import is_change_open, is_link_requested, is_registration_waiting
-from handlers.reviews.reminders import refresh_review_reminder
+from handlers.reviews.reminders import has_lost_review_duty, refresh_review_reminder
 from store.contract import Transaction
 from store.messaging import outbox
 from store.messaging.outbox import LeasedMessage, SendingOutcome, SeriesEntry
@@ -52,6 +54,9 @@ _KEY_PATTERNS = {
 The position is a date, except for a registration, where it is the number of days waited since the time ``since``.
 """
 
+_PRESCRIBER_TEMPLATES = frozenset({"review.alert_digest", "review.due_digest"})
+"""These are sent only while the recipient's role has a review duty."""
+
 _SERIES_DAYS = 366
 """How far back a series is read. An older reminder can still be waiting only if the site was down for more than a year."""
 _EARLIER_REMINDER_DELAY = timedelta(seconds=10)
@@ -72,7 +77,7 @@ class CheckedEmail:
 
 def is_reminder(mail: LeasedMessage) -> bool:
     """Return whether an email is checked against the database before it is sent."""
-    return mail.name in access_emails.PAIRED_TEMPLATES or _parse_key(mail) is not None
+    return mail.name in access_emails.PAIRED_TEMPLATES or mail.name in _PRESCRIBER_TEMPLATES or bool(_parse_key(mail))
 
 
 def _parse_key(mail: LeasedMessage) -> re.Match[str] | None:
@@ -81,15 +86,24 @@ def _parse_key(mail: LeasedMessage) -> re.Match[str] | None:
 
 
 async def check_reminders(
-    tx: Transaction, parts: Sequence[LeasedMessage], policy: Policy, now: datetime, *, leased_by: str
+    tx: Transaction,
+    parts: Sequence[LeasedMessage],
+    policy: Policy,
+    now: datetime,
+    *,
+    leased_by: str,
+    roles: Roles | None = None,
 ) -> CheckedEmail:
-    """Check the parts of one email. Parts that are not reminders, such as clinical alerts, are sent as they are."""
+    """Check the parts of one email. Only reminders are updated. ``roles`` are the site's, by default the standard ones."""
     today = policy.local_date(now)
     midnight = policy.day_begins(today)
     checked = CheckedEmail()
     for part in parts:
         if outcome := await _check_access_email(tx, part, leased_by, now):
             checked.withheld.append(outcome)
+            continue
+        if await _is_for_former_prescriber(tx, part, roles):
+            checked.withheld.append(_discard(part, "the recipient's role has changed", now))
             continue
         key = _parse_key(part)
         if key is None or not _has_readable_facts(part):
@@ -120,6 +134,11 @@ async def _check_access_email(
     if action == "wait":
         return _delay(mail, now)
     return _discard(mail, access_emails.DISCARD_REASON, now) if action == "discard" else None
+
+
+async def _is_for_former_prescriber(tx: Transaction, mail: LeasedMessage, roles: Roles | None) -> bool:
+    key = _ACCOUNT_AND_DAY.fullmatch(mail.key or "") if mail.name in _PRESCRIBER_TEMPLATES else None
+    return key is not None and await has_lost_review_duty(tx, key["owner"], roles or standard_roles())
 
 
 def _has_readable_facts(mail: LeasedMessage) -> bool:

@@ -16,13 +16,14 @@ from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
 from tests.helpers.account_life import ROBIN, csp, log_in, secret_link
 from tests.helpers.databases import change, rows
-from tests.helpers.people import DELEGATE, example_renderer, link, open_account
+from tests.helpers.people import DELEGATE, PRESCRIBER, example_renderer, link, open_account
 from tests.helpers.records import know_drugs
 from tests.helpers.reminders import DAY, UNREACHABLE, Practice
 from tests.unit.handlers.bench import DOCUMENTS, Bench, document_judged, document_received, example_programme
 
 FRIDAY, SATURDAY, SUNDAY, MONDAY, TUESDAY = (date(2026, 6, day) for day in range(12, 17))
 REVIEW = "review.due_digest"
+ALERT = "review.alert_digest"
 PASSWORD_WARNING = "account.password_expiring"
 
 
@@ -63,6 +64,22 @@ async def test_after_an_outage_a_prescriber_gets_one_reminder_with_current_count
     assert await practice.deliver(MONDAY, 14) == ["2 PMP reviews overdue, the oldest since June 12"]
     assert await practice.states(REVIEW) == ["discarded", "discarded", "sent"]
     assert not await practice.has_mail_held_alert()
+
+
+@pytest.mark.parametrize(("role", "state"), [("Pharmacist", "discarded"), (PRESCRIBER, "sent")])
+async def test_waiting_emails_for_prescribers_follow_a_change_of_role(practice, role, state):
+    await practice.treat("ROBIN", due_on=FRIDAY)
+    await practice.run_jobs(FRIDAY, "review_due")
+    facts = {"name": "Sam", "alert_count": 1}
+    alerts = [
+        OutgoingMessage("mail", ALERT, "dr-1@example.org", facts, key=f"{ALERT}:DR-1:{FRIDAY - days * DAY}")
+        for days in (2, 1)
+    ]
+    await practice.store.write(lambda tx: outbox.stage_all(tx, alerts, practice.bench.now))
+    await change(practice.store, f"UPDATE accounts SET role = '{role}'")
+    await practice.deliver(FRIDAY)
+    assert await practice.states(REVIEW) == [state]
+    assert await practice.states(ALERT) == [state, state]
 
 
 async def test_a_waiting_reminder_is_recounted_and_is_the_only_one_of_its_day(practice):
