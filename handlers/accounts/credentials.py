@@ -14,7 +14,7 @@ from typing import Final, get_args
 from pydantic import JsonValue
 
 from handlers.accounts.holds import apply_list
-from handlers.accounts.license_scopes import Reach, find_reach, share_license_status
+from handlers.accounts.license_scopes import find_reach, share_license_status
 from handlers.accounts.numbers import check_numbers_unused, flag_patients_for_recount, has_lapsed_dea
 from handlers.accounts.precedence import Report, store_reports
 from handlers.accounts.states import compute_lapse_date
@@ -59,10 +59,11 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
     is_new_number = account is not None and await _check_new_number(context, account.account_id, status)
 
     reach = await find_reach(context, status, message.account_id)
-    reports = await _store_in_scopes(context, status, reach)
+    reports = [(await store_reports(context, [replace(status, scope=scope)]))[0] for scope in reach.scopes]
     is_accepted = any(report.is_accepted for report in reports)
-    is_superseded = not (is_accepted or is_new_number or await _repeats_main_number(context, reports[0]))
-    if is_superseded:
+    if is_accepted and message.account_id is None and "" not in reach.scopes:
+        await store_reports(context, [status])  # The next holder of the number starts from this status.
+    if not is_accepted and not is_new_number and not await _repeats_main_number(context, reports[0]):
         raise Refuse("superseded", _SUPERSEDED_TEXT, field="as_of", superseded_by=reports[0].overtaken_by)
 
     if account is not None and is_new_number:
@@ -75,29 +76,10 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
         changed_count += await update_credential_suspensions(context, held_credentials)
     changed_count += await _apply_changed_statuses(context)
     context.publish("credential.changed", {"credential": message.credential, "account_id": message.account_id})
-    return _reply({"accounts_changed": changed_count}, _list_warnings(reports, reach))
-
-
-async def _store_in_scopes(
-    context: HandlerContext[CredentialChanged], status: CredentialStatus, reach: Reach
-) -> list[Report]:
-    """Store a status in each scope that the message concerns, and return one report for each."""
-    reports = []
-    for scope in reach.scopes:
-        reports += await store_reports(context, [replace(status, scope=scope)])
-    is_about_number = context.message.account_id is None
-    if is_about_number and "" not in reach.scopes and any(report.is_accepted for report in reports):
-        await store_reports(context, [status])  # The next holder of the number starts from this status.
-    return reports
-
-
-def _list_warnings(reports: Sequence[Report], reach: Reach) -> list[str]:
-    warnings = []
-    if any(map(_erases_expiration, reports)):
-        warnings.append(_ERASED_TEXT)
+    warnings = [_ERASED_TEXT] if any(map(_erases_expiration, reports)) else []
     if reach.keeps_sanction:
         warnings.append(_SANCTION_KEPT_TEXT)
-    return warnings
+    return _reply({"accounts_changed": changed_count}, warnings)
 
 
 def _reply(result: dict[str, JsonValue], warnings: Sequence[str]) -> Done:

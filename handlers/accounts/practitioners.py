@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final, NamedTuple, Protocol
+from typing import Final, Protocol
 
 from handlers.patients.names import name_words, surname
 from messages.values.identifier_systems import ACCOUNT, DEA, LICENSE, NPI
@@ -56,15 +56,6 @@ class AccountMatch:
     """The reason why the identifiers do not point to one person. Empty if there is no conflict."""
 
 
-class _NumberLookup(NamedTuple):
-    """The accounts that have one NPI, DEA number or license number. A pending registration is neither open nor closed."""
-
-    open_holders: dict[str, NumberHolder]
-    """The active and suspended accounts, by ID. An account has the ID of its registration."""
-    former_holder: NumberHolder | None = None
-    """The newest revoked or deactivated account, if the number is unique and no open account has it."""
-
-
 async def find_practitioner_account(tx: Transaction, user: _User) -> AccountMatch:
     """Return the one account that the identifiers point to. An identifier that no account has is ignored."""
     account_ids = [identifier for identifier in user.identifiers if identifier.system == ACCOUNT]
@@ -72,35 +63,34 @@ async def find_practitioner_account(tx: Transaction, user: _User) -> AccountMatc
     preferred = (account_ids or other_identifiers)[0]
     placeholder_id = f"{_PREFIXES[preferred.system]}{preferred.value[:_VALUE_LENGTH_MAX]}"
 
-    lookups = []
+    candidate_sets = [{identifier.value} for identifier in account_ids]
+    open_holders: dict[str, NumberHolder] = {}
+    former_holders: list[NumberHolder] = []
     for identifier in other_identifiers:
+        is_unique_number = identifier.system != LICENSE
         # If several accounts claim the same number, only an account ID can tell which of them is meant.
-        if not account_ids and _is_unique(identifier) and await numbers.find_competing_accounts(tx, identifier.value):
+        if not account_ids and is_unique_number and await numbers.find_competing_accounts(tx, identifier.value):
             return AccountMatch(placeholder_id, _SHARED_NUMBER)
-        lookups.append(await _look_up_number(tx, identifier, user.last_names))
-    return _choose_account(account_ids, lookups, placeholder_id)
-
-
-def _is_unique(identifier: _Identifier) -> bool:
-    """Return whether a number is issued to only one person, as an NPI and a DEA number are."""
-    return identifier.system != LICENSE
-
-
-async def _look_up_number(tx: Transaction, identifier: _Identifier, last_names: Sequence[str]) -> _NumberLookup:
-    holders = await _find_holders(tx, identifier, last_names)
-    open_holders = {holder.registration_id: holder for holder in holders if holder.is_open}
-    closed_holders = [holder for holder in holders if holder.is_closed]
-    if closed_holders and not open_holders and _is_unique(identifier):
-        return _NumberLookup(open_holders={}, former_holder=closed_holders[-1])
-    return _NumberLookup(open_holders)
+        holders = await _find_holders(tx, identifier, user.last_names)
+        # An account has the ID of its registration. It is open if it is active or suspended, and closed if it is revoked or
+        # deactivated. A pending registration is neither.
+        candidates = {holder.registration_id: holder for holder in holders if holder.is_open}
+        if candidates:
+            candidate_sets.append(set(candidates))
+            open_holders |= candidates
+        elif is_unique_number:
+            closed_holders = [holder for holder in holders if holder.is_closed]
+            former_holders += closed_holders[-1:]  # only the newest
+    return _choose_account(candidate_sets, open_holders, former_holders, placeholder_id)
 
 
 def _choose_account(
-    account_ids: Sequence[_Identifier], lookups: Sequence[_NumberLookup], placeholder_id: str
+    candidate_sets: list[set[str]],
+    open_holders: dict[str, NumberHolder],
+    former_holders: list[NumberHolder],
+    placeholder_id: str,
 ) -> AccountMatch:
-    """Return the only account that fits every account ID, and every number that an open account has."""
-    candidate_sets = [{identifier.value} for identifier in account_ids]
-    candidate_sets += [set(lookup.open_holders) for lookup in lookups if lookup.open_holders]
+    """Return the only account that is in every set, unless one of the numbers belonged to another person's closed account."""
     if not candidate_sets:
         return AccountMatch(placeholder_id)
     common_ids = set.intersection(*candidate_sets)
@@ -109,20 +99,12 @@ def _choose_account(
     if len(common_ids) > 1:
         return AccountMatch(placeholder_id, _SHARED_NUMBER)
     (account_id,) = common_ids
-    if _has_number_of_another_person(account_id, lookups):
-        return AccountMatch(placeholder_id, _DIFFERENT_PERSONS)
+    if account_id in open_holders:
+        # An identity is the name, email address and birth date by which two accounts are recognized as one person's.
+        identity = open_holders[account_id].identity
+        if not all(identity.is_same(holder.identity) for holder in former_holders):
+            return AccountMatch(placeholder_id, _DIFFERENT_PERSONS)
     return AccountMatch(account_id)
-
-
-def _has_number_of_another_person(account_id: str, lookups: Sequence[_NumberLookup]) -> bool:
-    """Return whether one of the numbers belonged to the closed account of somebody other than this account's user."""
-    own_holders = [lookup.open_holders[account_id] for lookup in lookups if account_id in lookup.open_holders]
-    if not own_holders:
-        return False
-    # An identity is the name, email address and birth date by which two accounts are recognized as one person's.
-    identity = own_holders[-1].identity
-    former_holders = [lookup.former_holder for lookup in lookups if lookup.former_holder is not None]
-    return not all(identity.is_same(holder.identity) for holder in former_holders)
 
 
 async def _find_holders(tx: Transaction, identifier: _Identifier, last_names: Sequence[str]) -> list[NumberHolder]:

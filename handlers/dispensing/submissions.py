@@ -13,7 +13,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
 from pydantic import JsonValue
 
@@ -91,11 +91,32 @@ async def store_submission(
     tx = context.tx
     sender = context.envelope.sender
     earlier = await submissions.find_processed(tx, sender, submission.control_number, contact)
-    attempt = await _plan_attempt(context, submission, earlier, body_bytes=body_bytes, contact=contact)
-    if isinstance(attempt, Done):
-        return attempt
-    submission, settled, completes_seq = attempt
+
+    settled = SettledPharmacies()  # The pharmacies that an earlier attempt already processed.
+    completes_seq = 0  # The earlier attempt that this one completes, if any.
+    # ``submission.report`` is the parser's result, and its ``form`` is the type of submission: records, zero_report, test,
+    # void (of a whole transaction) or failed. ``is_used`` says that the earlier attempt has used up its number.
+    if earlier is not None and earlier.is_used and submission.report.form in ("records", "zero_report"):
+        if earlier.is_same(submission.content_digest, submission.created_at, body_bytes):
+            settled = SettledPharmacies.of(submission, json.loads(earlier.report))
+            completes_seq = earlier.seq
+            # ``places`` has the indexes of the settled pharmacies. ``build_outcome`` raises ``Refuse`` if the report says
+            # that it failed.
+            if len(settled.places) == len(submission.pharmacies):
+                return build_outcome(settled.report)
+            submission = settled.drop_settled(submission)
+        else:
+            submission = _fail_for_used_number(submission)
+
     submission_type = submission.report.form
+    if submission_type == "void":
+        void_report = await _load_finished_void_report(context, submission, contact)
+        if void_report is not None:
+            return build_outcome(void_report)
+    if submission_type == "records" and earlier is not None:
+        # If the same content was sent before, it gets the ``created_at`` of that attempt, so that it undoes no correction made
+        # since.
+        submission = await backdate_to_first_attempt(context, submission, contact)
 
     register_checks, sources = await load_checks_and_registrations(
         context, submission.pharmacies, _collect_products(submission)
@@ -157,52 +178,6 @@ async def store_submission(
     # The event has the status report without its list of validation errors ("faults").
     context.publish("submission.processed", {name: value for name, value in result.items() if name != "faults"})
     return build_outcome(result)
-
-
-class _Attempt(NamedTuple):
-    """What is left to store of a submission, after the earlier attempts under its transaction number."""
-
-    submission: ParsedSubmission
-    settled: SettledPharmacies = SettledPharmacies()
-    """The pharmacies that an earlier attempt already processed."""
-    completes_seq: int = 0
-    """The earlier attempt that this one completes, if any."""
-
-
-async def _plan_attempt(
-    context: AnyContext,
-    submission: ParsedSubmission,
-    earlier: EarlierSubmission | None,
-    *,
-    body_bytes: int,
-    contact: str,
-) -> _Attempt | Done:
-    """Return what is left to store, or the earlier outcome if nothing is.
-
-    Raises:
-        Refuse: Nothing is left to store, and the earlier report says that the submission failed.
-    """
-    # The parser's ``form`` is the type of submission: records, zero_report, test, void (of a whole transaction) or failed.
-    submission_type = submission.report.form
-    if submission_type == "void":
-        void_report = await _load_finished_void_report(context, submission, contact)
-        return _Attempt(submission) if void_report is None else build_outcome(void_report)
-    if earlier is None or submission_type not in ("records", "zero_report"):
-        return _Attempt(submission)
-
-    attempt = _Attempt(submission)
-    if earlier.is_used:  # The earlier attempt has used up the number, so only the same content may follow.
-        if not earlier.is_same(submission.content_digest, submission.created_at, body_bytes):
-            return _Attempt(_fail_for_used_number(submission))
-        settled = SettledPharmacies.of(submission, json.loads(earlier.report))
-        is_all_settled = len(settled.places) == len(submission.pharmacies)
-        if is_all_settled:
-            return build_outcome(settled.report)
-        attempt = _Attempt(settled.drop_settled(submission), settled, completes_seq=earlier.seq)
-    if submission_type == "zero_report":
-        return attempt
-    # If the same content was sent before, it gets the ``created_at`` of that attempt, so that it undoes no correction made since.
-    return attempt._replace(submission=await backdate_to_first_attempt(context, attempt.submission, contact))
 
 
 def _is_everything_barred(read: ParsedSubmission, checked: CheckedSubmission) -> bool:

@@ -394,19 +394,15 @@ def _validate_choice(
     if len(chosen_ids) != len(list_numbers):
         raise Refuse("not_listed", "The search results do not include a patient with this number.", field="persons")
     in_report = [candidates[patient_id] for patient_id in (*request.patient_ids, *new_ids) if patient_id in candidates]
-    if _mixes_people_and_animals(in_report):
+    has_person = any(candidate.animal_name is None for candidate in in_report)
+    has_animal = any(candidate.animal_name is not None for candidate in in_report)
+    if has_person and has_animal:
         raise Refuse(
             "person_and_animal",
             "A report cannot combine human and animal patients. Select one or the other.",
             field="persons",
         )
     return new_ids
-
-
-def _mixes_people_and_animals(listed: Sequence[ListedPerson]) -> bool:
-    has_person = any(patient.animal_name is None for patient in listed)
-    has_animal = any(patient.animal_name is not None for patient in listed)
-    return has_person and has_animal
 
 
 def persons_to_choose(context: HandlerContext[Any], request: Request) -> tuple[ListedPerson, ...]:

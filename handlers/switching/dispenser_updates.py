@@ -44,37 +44,24 @@ def plan_update(
     row: ImportedDispenser, existing: Dispenser, closed_on: date | None, edited: Container[str]
 ) -> DispenserUpdate:
     """Return the entry that results from a row. ``closed_on`` and ``edited`` belong to the existing dispenser."""
-    applied_values, kept_columns = _plan_fields(row, existing, edited)
+    changes = {field: value for field, value in read_entry_values(row).items() if _differs(existing, field, value)}
+    kept = [field for field, value in changes.items() if _is_edited(field, value, edited)]
+    applied = {field: value for field, value in changes.items() if field not in kept}
 
     new_submitters = [sender for sender in dict.fromkeys(row.submitters) if sender not in existing.submitters]
     added_submitters = [sender for sender in new_submitters if not _is_removed(sender, edited)]
     if added_submitters != new_submitters:
-        kept_columns.append("submitters")
+        kept.append("submitters")
 
-    has_new_closing_date = row.closed_on not in (None, closed_on)
-    if has_new_closing_date and "closed_on" in edited:
-        kept_columns.append("closed_on")
-    elif has_new_closing_date:
-        closed_on = row.closed_on
-
-    dispenser = replace(existing, **applied_values, submitters=(*existing.submitters, *added_submitters))
-    return DispenserUpdate(dispenser, closed_on, tuple(kept_columns))
-
-
-def _plan_fields(
-    row: ImportedDispenser, existing: Dispenser, edited: Container[str]
-) -> tuple[dict[str, Any], list[str]]:
-    """Return the row's new values by field, and the columns that are not applied because their field was edited."""
-    applied_values = {}
-    kept_columns = []
-    for field, value in read_entry_values(row).items():
-        if not _differs(existing, field, value):
-            continue
-        if _is_edited(field, value, edited):
-            kept_columns.append("dispenser_kind" if field == "kind" else field)
+    if row.closed_on not in (None, closed_on):
+        if "closed_on" in edited:
+            kept.append("closed_on")
         else:
-            applied_values[field] = value
-    return applied_values, kept_columns
+            closed_on = row.closed_on
+
+    dispenser = replace(existing, **applied, submitters=(*existing.submitters, *added_submitters))
+    kept_columns = tuple("dispenser_kind" if field == "kind" else field for field in kept)
+    return DispenserUpdate(dispenser, closed_on, kept_columns)
 
 
 def _differs(existing: Dispenser, field: str, value: Any) -> bool:

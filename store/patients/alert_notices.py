@@ -10,7 +10,7 @@ causes no second email. Two periods count as one if only a short gap lies betwee
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Final, NamedTuple
@@ -130,32 +130,20 @@ def decide_notifications(
         if predecessor is not None:
             notice = predecessor.notice
             moved = [alert for alert in moved if alert is not predecessor]
+        elif covering:  # Another alert's email already says it all.
+            notice = covering[0].notice._replace(is_quiet=1)
         else:
-            notice = _decide_without_predecessor(risk, covering, same_day, today)
-        notices[raised_on] = _update_to_risk(notice, risk)
+            stored_notice = same_day[0].notice if same_day else None
+            notice = _decide_unannounced(risk, stored_notice, today)
+        notices[raised_on] = notice._replace(
+            continued_on=risk.continued_on.isoformat(),
+            last_on=risk.last_on.isoformat(),
+            # After a correction has lowered the dose, a later rise is measured from the corrected dose.
+            notified_mme_tenths=min(notice.notified_mme_tenths, risk.mme_tenths),
+        )
         # From here on, this alert's email can cover the earlier alerts that are still to be decided.
         previous.append(StoredAlert(raised_on, notices[raised_on]))
     return notices
-
-
-def _decide_without_predecessor(
-    risk: Risk, covering: Sequence[StoredAlert], same_day: Sequence[StoredAlert], today: date
-) -> NotificationState:
-    """Return the state of an alert to which no stored alert passes on its own."""
-    if covering:  # Another alert's email already says it all.
-        return covering[0].notice._replace(is_quiet=1)
-    stored_notice = same_day[0].notice if same_day else None
-    return _decide_unannounced(risk, stored_notice, today)
-
-
-def _update_to_risk(notice: NotificationState, risk: Risk) -> NotificationState:
-    """Return a state with the days and the dose that the alert has now."""
-    return notice._replace(
-        continued_on=risk.continued_on.isoformat(),
-        last_on=risk.last_on.isoformat(),
-        # After a correction has lowered the dose, a later rise is measured from the corrected dose.
-        notified_mme_tenths=min(notice.notified_mme_tenths, risk.mme_tenths),
-    )
 
 
 def _covers(

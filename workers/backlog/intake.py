@@ -40,31 +40,6 @@ _TIMESTAMP_TOLERANCE = timedelta(seconds=2)
 _WAIT_MAX_WITHOUT_CHECKPOINT = timedelta(days=1)
 
 
-@dataclass(frozen=True, slots=True)
-class _BacklogReasons:
-    """What may send the messages of one batch to the backlog."""
-
-    now: datetime
-    is_bulk_slow: bool
-    """Whether the batch's files and lists would keep the queue waiting."""
-    backlog_senders: frozenset[str]
-    """The senders that already have stored messages."""
-    receipt_times: Sequence[datetime]
-    """When each message counts as received, in the order of the batch."""
-    arrival_times: Mapping[Key, datetime]
-
-    def apply_to_any(self) -> bool:
-        """Return whether any message of the batch may have to be stored."""
-        has_backdated = bool(self.arrival_times) or min(self.receipt_times) < self.now
-        return self.is_bulk_slow or bool(self.backlog_senders) or has_backdated
-
-    def apply_to(self, envelope: Envelope, received_at: datetime) -> bool:
-        """Return whether a message is backdated, is slow, or has to wait for its sender's stored messages."""
-        is_backdated = received_at < self.now or envelope.key in self.arrival_times
-        is_slow = self.is_bulk_slow and envelope.kind in BULK_KINDS
-        return is_backdated or is_slow or envelope.sender in self.backlog_senders
-
-
 @dataclass(slots=True)
 class Intake:
     """Receives the batches of one queue. The caller acknowledges a batch when ``receive`` returns."""
@@ -92,45 +67,35 @@ class Intake:
             StoreAway: not all messages are committed. Call this again with the same deliveries when the store is available.
         """
         envelopes = [delivery.envelope for delivery in deliveries]
-        reasons = await self._find_backlog_reasons(envelopes)
-        if not reasons.apply_to_any():  # This is the usual case.
+        now = self.processor.clock()
+        bulk = [envelope for envelope in envelopes if envelope.kind in BULK_KINDS]
+        is_bulk_slow = _would_block_queue(bulk)
+        backlog_senders = set(await self._load_backlog_senders(is_exact=bool(bulk)))
+        receipt_times = await self._compute_receipt_times(envelopes, now)
+        arrival_times = await self._compute_arrival_times(bulk, now)
+        has_backdated = bool(arrival_times) or min(receipt_times) < now
+        if not (is_bulk_slow or backlog_senders or has_backdated):  # This is the usual case.
             await self.process(deliveries)
             return
 
         # Reload the senders' permissions, because only the messages of authorized senders are stored.
         await self.processor.refresh_senders(envelopes)
-        to_process, to_store = self._divide(deliveries, reasons)
-        if to_process:
-            await self.process(to_process)
-        if to_store:
-            self._backlog_senders = reasons.backlog_senders | {arrival.envelope.sender for arrival in to_store}
-            await self._store_in_backlog(to_store, reasons.arrival_times)
-
-    async def _find_backlog_reasons(self, envelopes: Sequence[Envelope]) -> _BacklogReasons:
-        now = self.processor.clock()
-        bulk = [envelope for envelope in envelopes if envelope.kind in BULK_KINDS]
-        return _BacklogReasons(
-            now=now,
-            is_bulk_slow=_would_block_queue(bulk),
-            backlog_senders=await self._load_backlog_senders(is_exact=bool(bulk)),
-            receipt_times=await self._compute_receipt_times(envelopes, now),
-            arrival_times=await self._compute_arrival_times(bulk, now),
-        )
-
-    def _divide(self, deliveries: Sequence[Delivery], reasons: _BacklogReasons) -> tuple[list[Delivery], list[Arrival]]:
-        """Return the deliveries to process now, and the messages to store."""
+        slow_kinds = BULK_KINDS if is_bulk_slow else ()
         to_process: list[Delivery] = []
         to_store: list[Arrival] = []
-        stored_senders: set[str] = set()
-        for delivery, received_at in zip(deliveries, reasons.receipt_times, strict=True):
-            envelope = delivery.envelope
-            belongs_in_backlog = envelope.sender in stored_senders or reasons.apply_to(envelope, received_at)
+        for delivery, envelope, received_at in zip(deliveries, envelopes, receipt_times, strict=True):
+            is_backdated = received_at < now or envelope.key in arrival_times
+            belongs_in_backlog = envelope.sender in backlog_senders or is_backdated or envelope.kind in slow_kinds
             if belongs_in_backlog and self._may_be_stored(envelope):
-                stored_senders.add(envelope.sender)
+                backlog_senders.add(envelope.sender)
                 to_store.append(Arrival(envelope, received_at))
             else:
                 to_process.append(delivery)
-        return to_process, to_store
+        if to_process:
+            await self.process(to_process)
+        if to_store:
+            self._backlog_senders = frozenset(backlog_senders)
+            await self._store_in_backlog(to_store, arrival_times)
 
     async def _store_in_backlog(self, messages: Sequence[Arrival], arrival_times: Mapping[Key, datetime]) -> None:
         await self.processor.write_and_journal(
