@@ -37,9 +37,12 @@ from store.accounts.reset_links import SentLink
 from store.contract import Conflict, Transaction
 from store.dispensing import contact_access
 from store.help_desk import tickets
-from store.messaging import bounces
+from store.messaging import bounces, mail_order
 from store.registration import agencies
 
+_REQUESTER_EMAILS = tuple(
+    f"ticket.{step}" for step in ("opened", "answered", "recategorised", "escalated", "resolved", "closed", "reopened")
+)
 _LINK_NOT_VALID = Refuse(
     "link_not_valid",
     "This link is invalid, has expired, has already been used, or was replaced by a newer link. "
@@ -316,6 +319,7 @@ async def change_account_address(context: Context, account: Account, link: SentL
     # Tickets belong to an address. Those that are open, or can still be reopened, follow the account (rule 75).
     reopenable_since = context.policy.day_begins(context.today - timedelta(days=context.policy.ticket_reopen_days))
     await tickets.change_requester(context.tx, account.email, link.new_email, ended_since=reopenable_since)
+    await mail_order.readdress(context.tx, _REQUESTER_EMAILS, old_address=account.email, new_address=link.new_email)
     await reset_links.invalidate_all(context.tx, account.account_id)
     await sessions.end_all_for_holder(context.tx, account.account_id)
     # This deletes the old address's failed logins and any lockout.

@@ -6,7 +6,7 @@ DEA registration or the state license.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from handlers.accounts.access_notices import notify_of_access
 from handlers.accounts.change_requests import end_request
@@ -79,10 +79,27 @@ async def _notify_delegates(context: Context, supervisor: Account, *, has_access
     async for page in delegates.active_delegates(context.tx, supervisor.account_id):
         for delegate in page:
             template_vars = {"name": delegate.name, "supervisor_name": supervisor.name}
-            if has_access:
-                context.notify("delegate.access_resumed", delegate.email, template_vars, occasion=occasion)
-            else:
-                context.notify("delegate.access_rests", delegate.email, template_vars, occasion=occasion)
+            _notify_delegate(context, delegate.email, template_vars, occasion, has_access=has_access)
+
+
+async def _notify_of_missed_changes(context: Context, delegate: Account) -> None:
+    """Tell a reinstated delegate of the supervisors who lost or regained access while the delegate had none."""
+    for link in await delegates.list_supervisors(context.tx, delegate.account_id):
+        if link.state != "approved":
+            continue
+        if await suspensions.has_changed_during_absence(context.tx, link.supervisor_id, absent_id=delegate.account_id):
+            template_vars = {"name": delegate.name, "supervisor_name": link.name}
+            occasion = f"{link.supervisor_id}:{context.occasion}"
+            _notify_delegate(context, delegate.email, template_vars, occasion, has_access=link.is_supervisor_active)
+
+
+def _notify_delegate(
+    context: Context, address: str, template_vars: Mapping[str, str], occasion: str, *, has_access: bool
+) -> None:
+    if has_access:
+        context.notify("delegate.access_resumed", address, template_vars, occasion=occasion)
+    else:
+        context.notify("delegate.access_rests", address, template_vars, occasion=occasion)
 
 
 async def end_suspension(context: Context, account: Account, cause: Cause, reason: str, *, actor: str) -> bool:
@@ -120,6 +137,7 @@ async def reinstate(context: Context, account: Account, reason: str | None) -> N
     """Make an account active again, and email its user."""
     await set_account_state(context, account, "active")
     await notify_of_access(context, account, reason=reason)
+    await _notify_of_missed_changes(context, account)
     context.publish("account.reinstated", {"account_id": account.account_id})
 
 

@@ -92,6 +92,11 @@ async def list_withdrawals_after(tx: Transaction, account_id: str, moment: datet
     return {row["what"] for row in rows}
 
 
+async def has_changed_during_absence(tx: Transaction, account_id: str, *, absent_id: str) -> bool:
+    """Return whether an account has lost or regained access since another one last lost its own."""
+    return await tx.row("standing.change_during_absence", account_id=account_id, absent_id=absent_id) is not None
+
+
 async def reported_changes(tx: Transaction, since: datetime, until: datetime) -> dict[str, list[str]]:
     """Return the fields that users changed between two times, by account (rule 22)."""
     changed: dict[str, set[str]] = {}

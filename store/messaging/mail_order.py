@@ -86,3 +86,9 @@ async def _lease_early(tx: Transaction, numbers: Collection[int], lease: Lease) 
         recheck_reply=RECHECK_REPLY,
     )
     return outbox.read_leased(await tx.rows("mail_order.lease_early", **parameters))
+
+
+async def readdress(tx: Transaction, names: Collection[str], *, old_address: str, new_address: str) -> None:
+    """Send the waiting emails of these templates to another address."""
+    for name in names:
+        await tx.run("mail_order.readdress", name=name, address_key=old_address.lower(), new_address=new_address)

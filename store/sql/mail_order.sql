@@ -37,3 +37,9 @@ WHERE no = ANY (ARRAY(
         AND (state = 'due' OR (state = 'refused' AND reply LIKE 'undeliverable: will be retried: %')) IS TRUE
     FOR UPDATE SKIP LOCKED))
 RETURNING no, channel, name, destination, key, facts, seq, correlation_id, attempts, created_at, due_at, reply, '' AS sender
+
+-- name: readdress
+-- The first condition on the state is that of the index outbox_unsent_by_address.
+UPDATE outbox SET destination = :new_address
+WHERE channel = 'mail' AND state IN ('due', 'claimed', 'handed_over', 'unknown') AND lower(destination) = :address_key
+    AND state = 'due' AND name = :name

@@ -29,6 +29,12 @@ VALUES (:account_id, :what, :ground, :actor, :reason, :changed_at)
 SELECT what FROM account_history
 WHERE account_id = :account_id AND what IN ('suspended', 'deactivated', 'revoked') AND changed_at > :moment
 
+-- name: change_during_absence
+SELECT 1 AS found FROM account_history
+WHERE account_id = :account_id AND what IN ('suspended', 'deactivated', 'revoked', 'reinstated', 'suspension_ended')
+    AND no > (SELECT max(no) FROM account_history WHERE account_id = :absent_id AND what IN ('suspended', 'deactivated', 'revoked'))
+LIMIT 1
+
 -- name: linked_delegates
 -- Rule 23: Active delegates with an approved link to a supervisor in any state, page by page.
 SELECT delegate_links.no, delegates.account_id, delegates.email, delegates.first_name, delegates.last_name

@@ -31,8 +31,9 @@ def with_running_site_settings(settings: Settings, local: Path = LOCAL, *, is_po
     With ``is_portal``, the command connects to RabbitMQ as the portal's own user.
     """
     updates: dict[str, object] = {}
-    if not settings.amqp_url.get_secret_value() and (local / SITE_FILE).is_file():
-        variables = _read_variables(local / SITE_FILE)
+    variables = _read_variables(local / SITE_FILE) if (local / SITE_FILE).is_file() else {}
+    # A shell that has loaded the file has the site's URL, but not its permissions.
+    if variables and settings.amqp_url.get_secret_value() in ("", variables.get("PMP_AMQP_URL")):
         updates = _broker_settings(settings, variables)
         if "PORTAL_KINDS" in variables:  # the site runs a portal
             if "portal_url" not in settings.model_fields_set:

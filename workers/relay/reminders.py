@@ -33,6 +33,7 @@ from store.messaging.outbox import LeasedMessage, SendingOutcome, SeriesEntry
 from workers.relay import access_emails
 
 _ACCOUNT_AND_DAY = re.compile(r"[\w.]+:(?P<owner>.+):(?P<position>\d{4}-\d\d-\d\d)")
+_DAY_AND_ADDRESS = re.compile(r"[\w.]+:(?P<position>\d{4}-\d\d-\d\d):(?P<owner>.+)")
 _KEY_PATTERNS = {
     "account.change_incomplete": _ACCOUNT_AND_DAY,
     "account.password_expired": _ACCOUNT_AND_DAY,
@@ -45,7 +46,8 @@ _KEY_PATTERNS = {
     "registration.reminder": re.compile(r"[\w.]+:(?P<owner>.+):(?P<since>\d{4}-\d\d-\d\dT.+):(?P<position>\d+)"),
     "registration.supervisor_asked": _ACCOUNT_AND_DAY,
     "review.due_digest": _ACCOUNT_AND_DAY,
-    "submission.error_reminder": re.compile(r"[\w.]+:(?P<position>\d{4}-\d\d-\d\d):(?P<owner>.+)"),
+    "submission.error_reminder": _DAY_AND_ADDRESS,
+    "ticket.awaiting": _DAY_AND_ADDRESS,
 }
 """The key of each type of reminder. ``owner`` is an account, a request or an address. ``position`` orders the series.
 
@@ -180,7 +182,7 @@ async def _load_current_facts(
             return await refresh_review_reminder(tx, owner, facts, today, policy)
         case "credential.expiring":
             return await account_reminders.refresh_credential_warning(tx, owner, key["kind"], facts, today)
-        case "submission.error_reminder":  # Each day's reminder lists all errors that are still open.
+        case "submission.error_reminder" | "ticket.awaiting":  # Each day's email lists all that is still open.
             is_true = not is_from_earlier_day
         case "account.password_expiring":  # A missed day is not made up later (rule 33).
             is_true = not is_from_earlier_day and await account_reminders.is_password_expiring(tx, owner, facts, today)

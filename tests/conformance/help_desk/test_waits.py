@@ -138,6 +138,17 @@ async def test_a_ticket_that_is_open_or_can_be_reopened_follows_its_account(site
     assert site.bench.sent == [("ticket.answered", "kim@example.org")]
 
 
+async def test_an_answer_that_is_still_queued_follows_the_account_too(site):
+    await open_account(site.bench.store, "bo")
+    await site.do(opened(category="low").model_copy(update={"requester_email": "Bo@example.org"}))
+    await site.bench.send(ACTS["answered"])
+    await site.bench.send(AccountEmailChangeRequested(account_id="bo", new_email="new@example.org"))
+    change_id, token = secret_link(site.bench)
+    await site.bench.send(AccountEmailChangeConfirmed(change_id=change_id, token=site.bench.seal(token)))
+    await site.next_morning()
+    assert [email.to for email in site.emails if "replied" in email.subject] == ["new@example.org"]
+
+
 def complaint_about(address):
     return ConductReported(case_id="C-1", what="suspected_misuse", text=SECRET, account_email=address)
 

@@ -66,6 +66,8 @@ class Account:
     causes: dict[str, date | None] = field(default_factory=dict)
     is_trained: bool = False
     expiry_expected: set[date] = field(default_factory=set)
+    missed_supervisors: set[str] = field(default_factory=set)
+    """The supervisors who lost or regained access while this delegate had none."""
 
     @property
     def expires_on(self) -> date:

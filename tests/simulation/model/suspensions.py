@@ -106,6 +106,8 @@ class Suspensions:
     def _move(self, at: datetime, account: Account, state: str) -> None:
         """Tell delegates that a link is suspended or active again (rule 23)."""
         before, account.state = account.state, state
+        if state == "active":
+            self._tell_of_missed_changes(at, account)
         if before == state or "active" not in (before, state) or account.role not in PRESCRIBERS:
             return
         for (delegate, supervisor), link in self.book.links.items():
@@ -114,6 +116,17 @@ class Suspensions:
             if is_linked and other is not None and other.state == "active":
                 notice = "delegate.access_resumed" if state == "active" else "delegate.access_rests"
                 self.book.expect(at, notice, other.email)
+            elif is_linked and other is not None:
+                other.missed_supervisors.add(supervisor)
+
+    def _tell_of_missed_changes(self, at: datetime, delegate: Account) -> None:
+        for supervisor in delegate.missed_supervisors:
+            if self.book.links[delegate.account_id, supervisor] == "approved":
+                is_active = self.book.accounts[supervisor].state == "active"
+                self.book.expect(
+                    at, "delegate.access_resumed" if is_active else "delegate.access_rests", delegate.email
+                )
+        delegate.missed_supervisors.clear()
 
     def _lift(self, at: datetime, account: Account, cause: str) -> None:
         del account.causes[cause]

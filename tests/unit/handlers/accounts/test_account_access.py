@@ -173,6 +173,29 @@ async def test_rule_2_an_account_whose_address_is_used_again_cannot_be_reinstate
     assert _code(await bench.send(_act("reinstated"))) == "address_in_use"
 
 
+@pytest.mark.parametrize(
+    ("before", "meanwhile", "expected"),
+    [
+        (["suspended"], ["reinstated"], ["delegate.access_resumed"]),
+        ([], ["suspended"], ["delegate.access_rests"]),
+        (["suspended"], [], []),
+    ],
+)
+async def test_rule_23_a_reinstated_delegate_hears_what_she_missed(bench: Bench, before, meanwhile, expected) -> None:
+    await open_as(bench, "SUP", "Dentist", email="sam@example.org")
+    await open_as(bench, "D1", "Prescriber Delegate – Licensed", email="d1@example.org")
+    await bench.store.write(lambda tx: delegates.request_link(tx, "D1", "SUP", now=NOW))
+    await bench.store.write(lambda tx: delegates.decide(tx, "D1", "SUP", "approved", now=NOW))
+    for act, account_id in [
+        *((act, "SUP") for act in before),
+        ("suspended", "D1"),
+        *((act, "SUP") for act in meanwhile),
+    ]:
+        await bench.send(_act(act, account_id))
+    await bench.send(_act("reinstated", "D1"))
+    assert [notice for notice, _ in bench.sent] == ["account.reinstated", *expected]
+
+
 @pytest.mark.parametrize("act", ["suspended", "revoked", "deactivated"])
 async def test_rule_23_delegates_get_an_email_when_their_supervisor_loses_access(bench: Bench, act: Decision) -> None:
     """Only active delegates with an approved link get it."""

@@ -108,3 +108,12 @@ async def test_a_lost_audit_key_is_named_by_its_file():
         Path(".local/audit-key").unlink()
         with pytest.raises(Misconfigured, match="audit-key is missing"):
             await refuse_lost_key_files(store, await with_own_keys(load_settings()), Path(".local"), print)
+
+
+@pytest.mark.parametrize(
+    ("url", "is_this_site"), [("amqp://own:pw@127.0.0.1:1/", True), ("amqp://other@127.0.0.1:2/", False)]
+)
+def test_a_shell_with_the_sites_url_gets_its_permissions(tmp_path, url, is_this_site):
+    (tmp_path / "env").write_text("PMP_AMQP_URL=amqp://own:pw@127.0.0.1:1/\nRABBITMQ_USER=own\n")
+    settings = with_running_site_settings(load_settings(amqp_url=url), tmp_path)
+    assert ("own" in settings.publishers) == is_this_site
