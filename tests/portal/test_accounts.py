@@ -99,7 +99,8 @@ async def test_a_reported_change_leads_from_todays_list_to_the_decision(portal):
     assert "they have retired" in staff.text
     await staff.follow("Confirm eligibility")
     await staff.press("Confirm eligibility")
-    assert "You have no tasks" in (await staff.open("/admin/today")).text
+    assert "retired" not in (await staff.open("/admin/today")).text
+    assert "Name changes to confirm (1)" in staff.text
 
 
 async def test_a_new_address_needs_the_password_and_its_link_works_once(portal):

@@ -13,7 +13,7 @@ from importlib import metadata
 from pathlib import Path
 from typing import Annotated
 
-from cyclopts import App, CycloptsError, Parameter, Token, validators
+from cyclopts import App, CycloptsError, Parameter, Token, UnusedCliTokensError, validators
 
 from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import AuditKeyMissing, Misconfigured, PmpError, Transient
@@ -69,6 +69,11 @@ def _run_command(argv: Sequence[str]) -> int:
             raise
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return EXIT_BROKEN_PIPE
+    except UnusedCliTokensError as error:
+        command = " ".join(("pmp", *(error.command_chain or ())))
+        surplus = " ".join(error.unused_tokens or ())
+        print_notice(f'pmp: `{command}` does not take "{surplus}". Leave that out, or see `{command} --help`.')
+        return EXIT_USAGE
     except CycloptsError as error:
         print_notice(f"pmp: {error}")
         return EXIT_USAGE

@@ -103,6 +103,7 @@ GUESSES: Mapping[str, str] = MappingProxyType(
         "history": "search report",
         "trace": "log logs",
         "recover": "restore",
+        "--version": "version",
     }
 )
 """The words that people try for a command. They are no commands, but their error names it."""

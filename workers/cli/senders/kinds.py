@@ -12,7 +12,7 @@ from cyclopts import App, Parameter
 
 from messages.answer import Answer, AnsweredField
 from messages.envelope import ASAP, JSON, Envelope
-from messages.errors import BrokerAway, Permanent
+from messages.errors import BrokerAway, Invalid, Permanent
 from messages.files.archives import ArchiveLimits, unpack_single_file
 from messages.message import Message, kinds
 from messages.samples import load_sample
@@ -208,6 +208,9 @@ async def publish(
     """
     settings = load_site_settings()
     model = find_model(kind)
+    if str(file).lstrip().startswith(("{", "[{")) and ":" in str(file):
+        # The usual error would repeat the argument, which may contain a password or patient data.
+        raise WrongUse("FILE is the name of a file. Save the JSON in a file, and give that file's name.")
     body = read_file_bytes(file)
     message_id = message_id or new_message_id()
     if model.content_type == JSON:  # The workers unpack ASAP files themselves, but not JSON.
@@ -269,5 +272,7 @@ def _print_outcome(kind: str, message_id: str, answer: Answer | None, *, json: b
         print_json(document)
     elif answer is not None:
         print_reply(message_id, answer)
+        if answer.code == Invalid.code:
+            print_line(f"Run `pmp kinds show {kind}` to see a sample and all fields.")
     else:
         print_line(f"Sent as {message_id}. Run `pmp trace {message_id}` to track the message.")

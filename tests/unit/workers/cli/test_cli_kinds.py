@@ -68,6 +68,7 @@ def test_a_kind_that_is_none_is_2(pmp: Pmp) -> None:
     [
         ("queues", 2, "Did you mean status? Run `pmp --help`"),
         ("send", 2, "Did you mean publish or submit?"),
+        ("messages list", 2, '`pmp messages` does not take "list". Leave that out'),
         ("statsu", 2, "Did you mean status?"),
         ("xyzzy", 2, '"xyzzy". Run `pmp --help`'),
         ("kinds show ticket.created", 2, "ticket.opened"),

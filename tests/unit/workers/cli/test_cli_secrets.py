@@ -85,3 +85,9 @@ def test_each_sample_with_a_secret_is_published_so_that_the_workers_can_read_it(
         assert (published[-1].content_type, type(decode(published[-1], Limits()))) == (JSON, model)
         assert all(open_secret(published[-1], field) for field in sealed_fields(model) & json.loads(text).keys())
     assert len(published) > 5
+
+
+def test_json_in_place_of_a_file_name_is_not_repeated(pmp, published):
+    code, out, err = pmp("publish", SIGN_IN, json.dumps({"address": "robin@example.org", "password": PASSWORD}))
+    assert (code, published, PASSWORD in out + err) == (2, [], False)
+    assert "Save the JSON in a file" in err
