@@ -9,15 +9,20 @@ from collections.abc import AsyncIterator, Container
 from typing import Final
 
 from handlers.context import Context
+from handlers.patients.name_variants import normalize_phone
+from handlers.registration.applicant_names import is_same_name
 from messages.lists.registrations import FormWarning, WarningCode
 from messages.message import normalize_address
+from messages.registration import Applicant
 from messages.values.sentences import format_full_name
 from messages.values.typed import normalize_identifier
 from store.registration import earlier_applications
+from store.registration.agencies import normalise_agency
 from store.registration.earlier_applications import EarlierApplication
 from store.registration.registrations import Registration
 
 _AGREEMENTS_MIN: Final = 2
+_PHONE_DIGITS: Final = 10
 
 
 async def find_earlier_warnings(
@@ -27,7 +32,12 @@ async def find_earlier_warnings(
 
     ``already_linked`` has the accounts whose current state another warning gives.
     """
-    for earlier in await earlier_applications.list_candidates(context.tx, registration.email, registration.applicant):
+    form = registration.applicant
+    phone_digits = _read_phone_digits(form.phone)
+    candidates = await earlier_applications.list_candidates(
+        context.tx, registration.email, form, phone_digits=phone_digits
+    )
+    for earlier in candidates:
         if earlier.registration_id == registration.registration_id or not _is_same_person(registration, earlier):
             continue
         if earlier.registration_id in already_linked and earlier.state != "deactivated":
@@ -35,22 +45,45 @@ async def find_earlier_warnings(
         if description := await _describe_outcome(context, earlier):
             # Released clients would reject a new code. These two tell them which page ``other_id`` belongs to.
             code: WarningCode = "open_registration" if earlier.state == "rejected" else "own_closed_account"
-            text = f"The {description} of {earlier.name} ({earlier.email}) appears to belong to the same person."
+            name = format_full_name(earlier.first_name, earlier.last_name)
+            text = f"The {description} of {name} ({earlier.email}) appears to belong to the same person."
             yield FormWarning(field="last_name", code=code, text=text, other_id=earlier.registration_id)
 
 
 def _is_same_person(registration: Registration, earlier: EarlierApplication) -> bool:
     """Return whether at least two details agree. One proves nothing, because even professions can share a license number."""
     form = registration.applicant
-    earlier_names = (earlier.name, format_full_name(earlier.form.first_name, earlier.form.last_name))
+    current_form = earlier.form.model_copy(update={"first_name": earlier.first_name, "last_name": earlier.last_name})
+    has_same_name = is_same_name(form, earlier.form) or is_same_name(form, current_form)
     agreements = (
-        registration.name.casefold() in map(str.casefold, earlier_names),
+        has_same_name,
+        has_same_name and _has_same_workplace(form, earlier),  # Colleagues and twins share it under other names.
         normalize_address(registration.email) in map(normalize_address, (earlier.email, earlier.form_email)),
         form.date_of_birth is not None and form.date_of_birth == earlier.form.date_of_birth,
         _is_same_number(form.license_number, earlier.form.license_number),
         _is_same_number(form.badge_number, earlier.form.badge_number),
     )
     return agreements.count(True) >= _AGREEMENTS_MIN
+
+
+def _has_same_workplace(form: Applicant, earlier: EarlierApplication) -> bool:
+    """Return whether the phone number or the agency agrees, and nothing shows that the applicant is a namesake."""
+    other = earlier.form
+    if form.date_of_birth and other.date_of_birth and form.date_of_birth != other.date_of_birth:
+        return False
+    phone = _read_phone_digits(form.phone)
+    if phone and phone in map(_read_phone_digits, (earlier.phone, other.phone)):
+        return True
+    if form.badge_number and other.badge_number and not _is_same_number(form.badge_number, other.badge_number):
+        return False
+    agency = normalise_agency(form.agency_name or "")
+    return bool(agency) and agency == normalise_agency(other.agency_name or "")
+
+
+def _read_phone_digits(phone: str | None) -> str:
+    """Return the ten digits without a country code or an extension, or an empty string for a placeholder."""
+    digits = "".join(filter(str.isdecimal, phone or "")).lstrip("1")  # No area code begins with 1.
+    return normalize_phone(digits[:_PHONE_DIGITS])
 
 
 def _is_same_number(number: str | None, other: str | None) -> bool:

@@ -7,36 +7,39 @@ from dataclasses import dataclass
 from messages.message import normalize_address
 from messages.registration import Applicant
 from store.contract import Transaction
-from store.fields import build_from_row, full_name
+from store.fields import build_from_row
 
 
 @dataclass(frozen=True, slots=True)
 class EarlierApplication:
-    """An account in any state, or a rejected registration."""
+    """An account that is not active, or a rejected registration."""
 
     registration_id: str
     state: str
     """The state of the account, or ``rejected``."""
-    name: str
+    first_name: str
+    last_name: str
     email: str
+    phone: str | None
     form: Applicant
     form_email: str
-    """The address with which the person registered. ``name`` and ``email`` are the current values."""
+    """The address with which the person registered. The names, ``email`` and ``phone`` are the current values."""
 
 
-async def list_candidates(tx: Transaction, email: str, form: Applicant) -> list[EarlierApplication]:
-    """Return those that have this email address, or the form's date of birth or badge number, oldest first."""
+async def list_candidates(
+    tx: Transaction, email: str, form: Applicant, *, phone_digits: str
+) -> list[EarlierApplication]:
+    """Return those with the same email address, phone number, date of birth, badge number or agency, oldest first."""
     rows = await tx.rows(
         "earlier_applications.candidates",
         email_key=normalize_address(email),
         born_on=form.date_of_birth.isoformat() if form.date_of_birth else None,
         badge_number=form.badge_number,
+        agency_name=form.agency_name,
+        phone_digits=phone_digits or None,
     )
     return [
-        build_from_row(
-            EarlierApplication, row, name=full_name(row), form=Applicant.model_validate_json(row["applicant"])
-        )
-        for row in rows
+        build_from_row(EarlierApplication, row, form=Applicant.model_validate_json(row["applicant"])) for row in rows
     ]
 
 

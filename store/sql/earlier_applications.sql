@@ -1,24 +1,34 @@
 -- name: candidates sqlite
--- Rule 6: The accounts and rejected registrations with an email address, date of birth or badge number, oldest first.
+-- Rule 6: The inactive accounts and rejected registrations that share a detail with an applicant, oldest first.
 SELECT r.registration_id, coalesce(a.state, r.state) AS state, r.email AS form_email, coalesce(a.email, r.email) AS email,
-    coalesce(a.first_name, r.first_name) AS first_name, coalesce(a.last_name, r.last_name) AS last_name, r.applicant
+    coalesce(a.first_name, r.first_name) AS first_name, coalesce(a.last_name, r.last_name) AS last_name, a.phone, r.applicant
 FROM registrations AS r LEFT JOIN accounts AS a ON a.account_id = r.registration_id
-WHERE (r.state || '' = 'rejected' OR a.no IS NOT NULL) AND r.registration_id IN (
+WHERE (r.state || '' = 'rejected' OR a.state || '' <> 'active') AND r.registration_id IN (
     SELECT registration_id FROM registrations WHERE email_key = :email_key
     UNION SELECT account_id FROM accounts WHERE email_key = :email_key
     UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS TEXT) ->> 'date_of_birth' = :born_on
-    UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS TEXT) ->> 'badge_number' = :badge_number)
+    UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS TEXT) ->> 'badge_number' = :badge_number
+    UNION SELECT registration_id FROM registrations WHERE lower(CAST(applicant AS TEXT) ->> 'agency_name') = lower(:agency_name)
+    UNION SELECT registration_id FROM registrations WHERE :phone_digits =
+        substr(ltrim(replace(replace(replace(replace(replace(CAST(applicant AS TEXT) ->> 'phone', ' ', ''), '-', ''), '.', ''), '(', ''), ')', ''), '+1'), 1, 10)
+    UNION SELECT account_id FROM accounts WHERE :phone_digits =
+        substr(ltrim(replace(replace(replace(replace(replace(phone, ' ', ''), '-', ''), '.', ''), '(', ''), ')', ''), '+1'), 1, 10))
 ORDER BY r.no
 
 -- name: candidates postgres
 SELECT r.registration_id, coalesce(a.state, r.state) AS state, r.email AS form_email, coalesce(a.email, r.email) AS email,
-    coalesce(a.first_name, r.first_name) AS first_name, coalesce(a.last_name, r.last_name) AS last_name, r.applicant
+    coalesce(a.first_name, r.first_name) AS first_name, coalesce(a.last_name, r.last_name) AS last_name, a.phone, r.applicant
 FROM registrations AS r LEFT JOIN accounts AS a ON a.account_id = r.registration_id
-WHERE (r.state || '' = 'rejected' OR a.no IS NOT NULL) AND r.registration_id IN (
+WHERE (r.state || '' = 'rejected' OR a.state || '' <> 'active') AND r.registration_id IN (
     SELECT registration_id FROM registrations WHERE email_key = :email_key
     UNION SELECT account_id FROM accounts WHERE email_key = :email_key
     UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS jsonb) ->> 'date_of_birth' = :born_on
-    UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS jsonb) ->> 'badge_number' = :badge_number)
+    UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS jsonb) ->> 'badge_number' = :badge_number
+    UNION SELECT registration_id FROM registrations WHERE lower(CAST(applicant AS jsonb) ->> 'agency_name') = lower(:agency_name)
+    UNION SELECT registration_id FROM registrations WHERE :phone_digits =
+        substr(ltrim(replace(replace(replace(replace(replace(CAST(applicant AS jsonb) ->> 'phone', ' ', ''), '-', ''), '.', ''), '(', ''), ')', ''), '+1'), 1, 10)
+    UNION SELECT account_id FROM accounts WHERE :phone_digits =
+        substr(ltrim(replace(replace(replace(replace(replace(phone, ' ', ''), '-', ''), '.', ''), '(', ''), ')', ''), '+1'), 1, 10))
 ORDER BY r.no
 
 -- name: last_sanction

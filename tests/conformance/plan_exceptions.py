@@ -69,7 +69,8 @@ BOUNDED = {
     "the messages of one backlog of the projection": "similar_names.first_searched:searched_names",
     "only staff roles are asked for": "addresses.of_role:accounts",
     "the officers of one role, who are a few hundred in a state": "trainings.outstanding:accounts",
-    "the officers with one badge number, about one for each agency": "earlier_applications.candidates:registrations",
+    "the users with one badge number, agency or phone number": "earlier_applications.candidates:registrations "
+    "earlier_applications.candidates:accounts",
     "the ids that begin with one patient's key": "releases.of_keys:history_releases sharing.merged:patient_aliases "
     "searches.offers_of:history_offers searches.releases_of:history_releases searches.start_of:history_releases "
     "sharing.standing:clinical_alerts sharing.standing:patient_aliases sharing.standing:treatments",

@@ -9,7 +9,7 @@ import pytest
 from handlers.context import Context
 from handlers.outcomes import Done
 from handlers.registration.form import find_form_warnings
-from messages.account import AccountDeactivated, AccountReinstated, AccountRevoked
+from messages.account import AccountDeactivated, AccountProfileChanged, AccountReinstated, AccountRevoked
 from messages.approval import ApprovalAdministratorDecided
 from store.registration import registrations
 from tests.helpers.account_life import suspension
@@ -98,3 +98,68 @@ async def test_an_account_that_a_number_reveals_is_not_shown_twice(bench):
     await accept(bench, REVOKED)
     warnings = await apply_again(bench, role="Dentist", dea_number=FORM.dea_number)
     assert [warning.field for warning in warnings] == ["dea_number"]
+
+
+def named(name):
+    first_name, last_name = name.split("|")
+    return {"first_name": first_name, "last_name": last_name}
+
+
+@pytest.mark.parametrize(
+    ("name", "new_name", "is_shown"),
+    [
+        ("Robert|O'Neil", "Robert|O’Neil", True),
+        ("Robert|O'Neil", "Robert J.|O Neil", True),
+        ("Robert J.|O'Neil", "Robert James|ONeil Jr.", True),
+        ("José|Garcia-Lopez", "Jose|Garcia Lopez", True),
+        ("Mary Ann|Reed", "Maryann|Reed", True),
+        ("Robert|O'Neil", "Roberta|O'Neil", False),
+        ("Robert J.|O'Neil", "Robert K.|O'Neil", False),
+        ("José Luis|Garcia", "José Antonio|Garcia", False),
+        ("Robert|O'Neil Sr.", "Robert|O'Neil Jr.", False),
+    ],
+)
+async def test_a_name_is_recognized_in_another_spelling_but_a_twin_is_not(bench, name, new_name, is_shown):
+    await bench.open_account(**named(name))
+    await accept(bench, REVOKED)
+    assert len(await apply_again(bench, email=NEW_ADDRESS, license_number="PCT.9", **named(new_name))) == is_shown
+
+
+EXAMINER = {
+    "role": "Medical Examiner",
+    "date_of_birth": None,
+    "license_number": None,
+    "badge_number": None,
+    "agency_name": "Example Police",
+    "phone": "(860) 555-0779 ext. 12",
+}
+OFFICER = EXAMINER | {"role": "State Police", "badge_number": "99"}
+PHARMACIST = {"role": "Pharmacist", "phone": "860-555-0779"}
+NEW_PHONE = {"phone": "203-555-0111"}
+NEW_POST = {"role": "Local", "agency_name": "Town Police", "badge_number": "12"}
+
+
+@pytest.mark.parametrize(
+    ("form", "changed", "is_shown"),
+    [
+        (EXAMINER, {}, True),
+        (EXAMINER, NEW_PHONE | {"agency_name": "EXAMPLE POLICE"}, True),
+        (EXAMINER, {"first_name": "Kim"}, False),
+        (EXAMINER, NEW_PHONE | {"agency_name": "County Coroner"}, False),
+        (OFFICER, NEW_POST | {"phone": "+1 860.555.0779"}, True),
+        (OFFICER, NEW_PHONE | {"badge_number": "12"}, False),
+        (OFFICER | {"phone": "860-000-0000"}, NEW_POST, False),
+        (PHARMACIST, EXAMINER, True),
+        (PHARMACIST, {"date_of_birth": date(1999, 2, 2), "license_number": "PCT.9"}, False),
+    ],
+)
+async def test_a_phone_number_or_agency_identifies_a_person_only_with_the_name(bench, form, changed, is_shown):
+    await bench.open_account(**form)
+    await accept(bench, REVOKED)
+    assert len(await apply_again(bench, email=NEW_ADDRESS, **form | changed)) == is_shown
+
+
+async def test_a_phone_number_from_the_profile_is_recognized(bench):
+    await bench.open_account(**OFFICER)
+    await accept(bench, AccountProfileChanged(account_id="REG-1", **NEW_PHONE), REVOKED)
+    assert len(await apply_again(bench, email=NEW_ADDRESS, **OFFICER | NEW_POST | NEW_PHONE)) == 1
