@@ -9,6 +9,7 @@ import csv
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime
+from difflib import get_close_matches
 from importlib import resources
 from types import MappingProxyType
 from typing import Any, Literal, NamedTuple, get_args
@@ -62,7 +63,7 @@ def _explain_invalid_setting(check: str, setting: object) -> str:
     """Return why the check cannot have this severity, or an empty string if it can."""
     reason = ""
     if check not in CHECKS:
-        reason = "is not a known check"
+        reason = f"is not a known check{_suggest_check(check)}"
     elif setting not in get_args(Setting):
         reason = f"must be one of {', '.join(get_args(Setting))}"
     elif check in FIXED and setting != "file":
@@ -76,6 +77,12 @@ def _explain_invalid_setting(check: str, setting: object) -> str:
     elif check.startswith("F") and setting == "error":
         reason = "applies to the entire file and cannot reject a single record"
     return f"{check} {reason}" if reason else ""
+
+
+def _suggest_check(unknown: str) -> str:
+    by_lowercase = {check.lower(): check for check in CHECKS}
+    nearest = get_close_matches(str(unknown).lower(), by_lowercase, n=1)
+    return f" (did you mean {by_lowercase[nearest[0]]}?)" if nearest else ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import difflib
 import os
-from collections.abc import Iterable, Mapping
+import re
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -24,6 +25,8 @@ PREFIX = "PMP_"
 DEFAULT_FILE = "pmp.toml"
 NON_SETTING_VARIABLES = frozenset({"PMP_SETTINGS_FILE", "PMP_TEST_POSTGRES_URL", "PMP_PRIVATE_RABBITMQ"})
 """Variables that are not settings, but that this module, the tests or deploy/private-rabbitmq read."""
+_PLACE = re.compile(rf"^{PREFIX}(PROGRAM(ME)?_+)?")
+_MISPLACED_SIMILARITY = 0.8
 
 
 class Variables(EnvSettingsSource):
@@ -90,9 +93,16 @@ def warn_of_unknown_variables(setting_names: Iterable[str]) -> list[str]:
         upper = variable.upper()
         if upper in names or any(upper.startswith(f"{name}__") for name in names):
             continue
-        suggestions = difflib.get_close_matches(upper, names, n=1)
+        suggestions = _find_nearest_variables(upper, names)
         warnings.append(f"{variable} is not a setting." + (f" Did you mean {suggestions[0]}?" if suggestions else ""))
     return warnings
+
+
+def _find_nearest_variables(variable: str, names: Collection[str]) -> list[str]:
+    """Return at most one name. The table is ignored at first, because its long name would outweigh the setting's own."""
+    by_own_name = {_PLACE.sub("", name): name for name in sorted(names)}
+    own_names = difflib.get_close_matches(_PLACE.sub("", variable), by_own_name, n=1, cutoff=_MISPLACED_SIMILARITY)
+    return [by_own_name[name] for name in own_names] or difflib.get_close_matches(variable, names, n=1)
 
 
 def describe_error(error: ErrorDetails) -> str:
