@@ -240,6 +240,7 @@ class MissingItems:
     texts: list[str]
     supervisor_names: list[str] | None
     """The supervisors who can still approve, or None if no approval is outstanding."""
+    document_count: int
 
     @property
     def is_stranded(self) -> bool:
@@ -252,7 +253,9 @@ async def load_missing_items(context: Context, account: Account, request: Change
     unmet = await list_request_requirements(context, account, request)
     texts = [requirement.text for requirement in unmet if requirement.state not in WAITS_ON_PROGRAMME]
     needs_approval = any(requirement.state == "supervisor" for requirement in unmet)
-    return MissingItems(texts, await list_awaited_supervisors(context, account.account_id) if needs_approval else None)
+    supervisor_names = await list_awaited_supervisors(context, account.account_id) if needs_approval else None
+    document_count = sum(requirement.state == "documents" for requirement in unmet)
+    return MissingItems(texts, supervisor_names, document_count)
 
 
 async def notify_missing_requirements(context: Context, account_id: str) -> None:
@@ -281,6 +284,7 @@ def send_missing_items(
         "name": account.name,
         "change": describe_request(request),
         "missing": "\n".join(missing.texts),
+        "document_count": missing.document_count,
         "expires_on": expires_on.isoformat(),
     }
     if missing.supervisor_names is not None:
