@@ -52,6 +52,7 @@ async def load_link_wait(context: Context, delegate_id: str, supervisor_id: str)
         requester_email=registration.email,
         reminder_days=list_reminder_days(context.policy),
         is_stranded=is_stranded,
+        is_for_supervisor=not is_stranded,
     )
     delegate = await accounts.get(context.tx, delegate_id)
     if delegate is not None and delegate.state != "active":  # A suspended delegate could neither search nor ask again.

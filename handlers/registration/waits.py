@@ -11,7 +11,7 @@ setting, nor a downtime, nor an upgrade ends one without notice.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
 from functools import partial
 from typing import Final
@@ -27,6 +27,8 @@ from store.registration.waits import WaitRecord
 _NOTICE: Final = timedelta(days=7)
 """The least time that an unscheduled reminder leaves its reader. It includes every day of the working week."""
 _REMINDERS_MAX: Final = 3
+_EARLY_DAYS_MAX: Final = 2
+"""An unscheduled reminder replaces a scheduled one that would repeat it within this many days."""
 _CATCH_UPS_PER_DAY: Final = 50
 """An earlier release may have left years of unanswered requests. This spreads a thousand of them over three weeks."""
 
@@ -40,6 +42,13 @@ class Reminder:
     expires_on: date
     is_punctual: bool = False
     """Whether today is its day in the schedule."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Extension:
+    """More time without an email, after a supervisor has left or returned."""
+
+    expires_on: date
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +68,9 @@ class Wait:
     requester_email: str
     reminder_days: Sequence[int]
     is_stranded: bool
-    """Whether it needs a supervisor's approval, and none of those who were asked can respond. Each change is emailed."""
+    """Whether it needs a supervisor's approval, and none of those who were asked can respond."""
+    is_for_supervisor: bool = False
+    """Whether a reminder would go to the supervisor now, instead of the requester."""
     remind: Callable[[Context, Reminder], Awaitable[None]]
     expire: Callable[[Context], Awaitable[None]] | None
     """None if the wait ends only with another one, as an applicant's link request does with the registration."""
@@ -119,52 +130,80 @@ async def follow_up(context: Context, load: LoadWait, held: HeldMessages) -> Non
     wait = await load(context)
     if wait is None:
         return
-    action = _choose_action(wait, await waits.get(context.tx, wait.key), context.today, context.policy)
+    stored = await waits.get(context.tx, wait.key)
+    record = _get_present_record(wait, stored)
+    action = _choose_action(wait, stored, context.today, context.policy)
+    if action is None:
+        return
+    if isinstance(action, _Expiration):
+        if wait.expire and not _is_postponed(context, wait, action.expires_on, held):
+            await wait.expire(context)
+        return
     if isinstance(action, Reminder):
         await wait.remind(context, action)
-        can_expire = wait.expire is not None
-        record = WaitRecord(
-            since=wait.since,
-            expires_on=action.expires_on if can_expire else None,
-            is_announced=can_expire,
-            is_stranded=wait.is_stranded,
-            reminded_on=context.today,
-        )
-        await waits.put(context.tx, wait.key, record)
-    elif action and wait.expire and not _is_postponed(context, wait, action.expires_on, held):
-        await wait.expire(context)
+        record = _add_reminder(wait, record, context.today)
+    expires_on = action.expires_on if wait.expire else None
+    await waits.put(context.tx, wait.key, replace(record, expires_on=expires_on, is_stranded=wait.is_stranded))
 
 
-def _choose_action(wait: Wait, stored: WaitRecord | None, today: date, policy: Policy) -> Reminder | _Expiration | None:
+def _get_present_record(wait: Wait, stored: WaitRecord | None) -> WaitRecord:
+    return stored if stored and stored.since == wait.since else WaitRecord(wait.since)
+
+
+def _add_reminder(wait: Wait, record: WaitRecord, today: date) -> WaitRecord:
+    record = replace(record, is_announced=wait.expire is not None, reminded_on=today)
+    if wait.is_for_supervisor:
+        return replace(record, supervisor_count=record.supervisor_count + 1)
+    return replace(record, requester_count=record.requester_count + 1)
+
+
+def _choose_action(
+    wait: Wait, stored: WaitRecord | None, today: date, policy: Policy
+) -> Reminder | _Extension | _Expiration | None:
     """Return what is due today."""
     if today < policy.first_day:  # No reminder is sent before the site goes live, so that time does not count.
         return None
-    record = stored if stored and stored.since == wait.since else WaitRecord(wait.since)
+    record = _get_present_record(wait, stored)
     began_on = compute_wait_start(wait.since, policy)
     days_waiting = (today - began_on).days
     expires_on = _compute_expiry(wait.since, stored, policy)
     unscheduled = Reminder(days_waiting, max(expires_on, today + _NOTICE))
     if wait.is_stranded != record.is_stranded:
-        return unscheduled
+        return unscheduled if _should_email_change(wait, record) else _Extension(unscheduled.expires_on)
     if wait.expire and today >= expires_on:
         return _Expiration(expires_on) if record.is_announced else unscheduled
 
     number = _find_unsent_reminder(wait, began_on, record.reminded_on, today)
-    if number is None:
+    if number is None or not _has_scheduled_reminder_left(wait, record):
         return None
     is_punctual = number == days_waiting
     has_enough_notice = is_punctual or record.is_announced or unscheduled.expires_on == expires_on
     return Reminder(number, expires_on, is_punctual) if has_enough_notice else unscheduled
 
 
+def _should_email_change(wait: Wait, record: WaitRecord) -> bool:
+    """Return whether a supervisor's loss or return gives the next step to somebody who may still be reminded."""
+    if wait.is_for_supervisor:
+        return record.supervisor_count < _REMINDERS_MAX
+    # A site's longer schedule must not use up the one email that asks for another supervisor.
+    return wait.is_stranded and record.requester_count < max(_REMINDERS_MAX, len(wait.reminder_days) + 1)
+
+
+def _has_scheduled_reminder_left(wait: Wait, record: WaitRecord) -> bool:
+    """Return whether the reader may be reminded again. While a supervisor can respond, one email is kept for a change."""
+    count = record.supervisor_count if wait.is_for_supervisor else record.requester_count
+    return count < len(wait.reminder_days) or (wait.is_stranded and count < _REMINDERS_MAX)
+
+
 def _find_unsent_reminder(wait: Wait, began_on: date, reminded_on: date | None, today: date) -> int | None:
-    """Return the latest day of the schedule that has come, unless a reminder was sent on that day or since."""
+    """Return the latest day of the schedule that has come, unless a reminder was sent shortly before that day or since."""
     days_waiting = (today - began_on).days
     number = max((day for day in wait.reminder_days if day <= days_waiting), default=None)
-    if number is None:
-        return None
-    is_sent = reminded_on is not None and reminded_on >= began_on + timedelta(days=number)
-    return None if is_sent else number
+    if number is None or reminded_on is None:
+        return number
+    reminded_day = (reminded_on - began_on).days
+    is_replaced = reminded_day >= number - _EARLY_DAYS_MAX and reminded_day not in wait.reminder_days
+    return None if reminded_day >= number or is_replaced else number
 
 
 def _is_postponed(context: Context, wait: Wait, expires_on: date, held: HeldMessages) -> bool:

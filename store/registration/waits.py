@@ -16,12 +16,15 @@ class WaitRecord:
     since: datetime
     """When that wait began."""
     expires_on: date | None = None
-    """The latest expiration date that an email has given, in this wait or an earlier one."""
+    """The latest expiration date that was granted, in this wait or an earlier one."""
     is_announced: bool = False
     """Whether an email has given an expiration date in this wait."""
     is_stranded: bool = False
-    """Whether no supervisor was able to respond when the last email was queued."""
+    """Whether no supervisor was able to respond when the wait was last followed up."""
     reminded_on: date | None = None
+    requester_count: int = 0
+    """How often the requester has been reminded in this wait."""
+    supervisor_count: int = 0
 
 
 async def get(tx: Transaction, wait_key: str) -> WaitRecord | None:

@@ -204,7 +204,52 @@ async def test_a_reinstated_supervisor_is_asked_again_and_gets_a_week(days):
     await days.accept(suspension("SAM"))
     assert {to for _, _, to in await days.until(28)} == {ROBIN}
     await days.accept(returns("SAM"))
-    assert await days.until(37) == [(29, REMINDER, ROBIN), (29, ASKED, SAM), (36, EXPIRED, ROBIN)]
+    assert await days.until(37) == [(29, ASKED, SAM), (36, EXPIRED, ROBIN)]
+    assert "July 21" in days.emails[0].text
+
+
+async def suspend_for(days, account_id, periods):
+    """Suspend a supervisor from the first to the second day of each period, and return the emails of that time."""
+    emails = []
+    for first_day, last_day in periods:
+        emails += await days.until(first_day)
+        await days.accept(suspension(account_id))
+        emails += await days.until(last_day)
+        await days.accept(returns(account_id))
+    return emails
+
+
+@pytest.mark.parametrize("wait", ["registration", "link", "role"])
+async def test_repeated_suspensions_cause_at_most_three_reminders_for_each_person(days, wait):
+    if wait == "registration":
+        await apply_as_delegate(days)
+    elif wait == "role":
+        await request_role(days, "supervisor")
+    else:
+        await days.bench.open_account(role=DELEGATE, supervisors=(ALEX,))
+        await days.accept(DelegateLinked(delegate=ROBIN, supervisor=SAM, by="delegate"))
+    emails = await suspend_for(days, "SAM", [(2, 4), (9, 11), (16, 18), (19, 21)])
+    *reminders, expiration = emails + await days.until(31)
+    assert [day for day, _, to in reminders if to == SAM] == [5, 12, 19]
+    assert [day for day, _, to in reminders if to == ROBIN] == ([3, 10, 17] if wait == "link" else [3, 7, 10])
+    assert expiration[0] == 30
+
+
+async def test_the_loss_of_a_supervisor_is_not_repeated_the_next_day(days):
+    await apply_as_delegate(days)
+    emails = await suspend_for(days, "SAM", [(5, 20)])
+    assert emails == [(6, REMINDER, ROBIN), (14, REMINDER, ROBIN)]
+
+
+@pytest.mark.parametrize(("schedule", "periods"), [((7, 14), [(2, 4)]), ((7, 8, 14), [])])
+async def test_a_late_loss_of_the_supervisor_is_still_emailed(days, schedule, periods):
+    days.set_policy(registration_reminder_days=schedule)
+    await apply_as_delegate(days)
+    emails = await suspend_for(days, "SAM", periods) + await days.until(20)
+    assert [to for _, _, to in emails].count(ROBIN) == len(schedule)
+    await days.accept(leaves("SAM"))
+    assert await days.until(21) == [(21, REMINDER, ROBIN)]
+    assert days.emails[0].subject.startswith("Add another supervisor")
 
 
 async def test_a_supervisor_who_refused_can_be_asked_three_times_in_all(days):
@@ -348,6 +393,14 @@ async def test_an_incomplete_role_change_has_two_reminders_and_expires(days, mis
     assert days.emails[-1].subject == "Your account change request has expired"
     assert await rows(days.bench.store, "SELECT state FROM change_requests WHERE change_id = 'C-1'") == [("expired",)]
     assert await rows(days.bench.store, "SELECT no FROM delegate_links WHERE state = 'asked'") == []
+
+
+@role_requirements
+async def test_a_role_change_reminder_mentions_uploading_only_if_a_document_is_missing(days, missing):
+    await request_role(days, missing)
+    await days.until(7)
+    (email,) = [email for email in days.emails if email.subject == "Your role change request is incomplete"]
+    assert ("upload" in email.text) == (missing == "documents")
 
 
 async def test_a_role_change_ends_with_its_account(days):

@@ -82,7 +82,7 @@ class Links:
                 is_needed = not self.book.supervisors_of(place[0], "approved")
                 if (
                     is_needed
-                    and wait.step(local_day(at), is_stranded=is_stranded, can_expire=False)
+                    and wait.step(local_day(at), is_stranded=is_stranded, can_expire=False, is_link=True)
                     and not is_stranded
                 ):
                     self.book.expect(at, "registration.supervisor_asked", supervisor.email)
@@ -90,7 +90,7 @@ class Links:
                 self.book.links[place] = "ended"
             elif delegate.state == "suspended":
                 continue
-            elif (step := wait.step(local_day(at), is_stranded=is_stranded)) == "expire":
+            elif (step := wait.step(local_day(at), is_stranded=is_stranded, is_link=True)) == "expire":
                 self.book.links[place] = "ended"
                 self.book.expect(at, "delegate.link_decided", delegate.email)
             elif step and is_stranded:
