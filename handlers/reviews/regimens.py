@@ -5,7 +5,7 @@ A regimen is a series of supplies in which each continues the one before, at abo
 30 mg begins another.
 
 Lasting use after only short courses is new, and not a return: five days after surgery do not explain a monthly prescription.
-Use is measured in the calendar days that it covers, so it does not matter how these are divided into fills.
+Use is measured in the calendar days that it covers, so overlapping fills add nothing, and a late refill does not restart it.
 """
 
 from __future__ import annotations
