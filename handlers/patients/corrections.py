@@ -4,6 +4,8 @@ All three are stored under the patient key, which such a correction changes. For
 prescriber reads that report, and the pharmacy then revises the records. Once the last record has left the former key, whatever
 was stored under it until then counts for the corrected key.
 
+A record may be corrected several times. Each former key then leads straight to the current one, if every step can be followed.
+
 The two keys are not merged, because the former spelling may be somebody else's real name. Nothing is copied either, so a
 correction that is reversed leaves no trace. The search for duplicates calls this module for each range of records.
 """
@@ -17,8 +19,8 @@ from itertools import product
 from typing import Final, NamedTuple
 
 from handlers.patients.keys import KEY_DIGITS, Person, is_animal, patient_key
-from handlers.patients.model import ComparisonResult, ValueFrequencies, compare
-from handlers.patients.namesakes import ParsedRecord, collect_name_variants, parse_record
+from handlers.patients.model import PROBABLE_BITS, ComparisonResult, NameVariant, ValueFrequencies, compare
+from handlers.patients.namesakes import ParsedRecord, collect_name_variants, find_connected_components, parse_record
 from handlers.patients.persons import load_patients
 from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Row, Transaction
@@ -37,6 +39,8 @@ class _Move(NamedTuple):
 
     before: ParsedRecord
     after: ParsedRecord
+    via: tuple[ParsedRecord, ...] = ()
+    """The versions under other keys that came between the two, oldest first."""
 
     @property
     def prescription(self) -> Prescription:
@@ -56,10 +60,8 @@ class FormerKey(NamedTuple):
 
 async def find_former_keys(tx: Transaction, span: Span, reported_keys: Set[str]) -> list[FormerKey]:
     """Return the former keys that a range of records concerns. ``reported_keys`` are those of its active records."""
-    versions = await corrections.load_versions(tx, await corrections.find_changed_prescriptions(tx, span))
-    stored = await corrections.load_by_former_keys(tx, reported_keys | set(map(_read_key, versions)))
-    other_prescriptions = {correction.prescription for correction in stored} - set(map(_read_prescription, versions))
-    versions = [*versions, *await corrections.load_versions(tx, other_prescriptions)]
+    changed = await corrections.find_changed_prescriptions(tx, span)
+    versions, stored = await _load_related(tx, changed, reported_keys)
 
     moves_by_key: dict[str, list[_Move]] = {correction.former_key: [] for correction in stored}
     for move in await _find_moves(tx, versions):
@@ -74,6 +76,21 @@ async def store_former_keys(tx: Transaction, former_keys: Iterable[FormerKey]) -
         await corrections.replace(tx, former.key, former.corrections)
         await alerts.continue_alerts(tx, former.known_alerts)
         await treatments.mark_for_recount(tx, former.stale_keys)
+
+
+async def _load_related(
+    tx: Transaction, prescriptions: Set[Prescription], keys: Set[str]
+) -> tuple[list[Row], list[Correction]]:
+    """Return the versions of these prescriptions and the corrections of these keys, and all that either leads to."""
+    versions = [*await corrections.load_versions(tx, prescriptions)]
+    stored: list[Correction] = []
+    loaded_keys: set[str] = set()
+    while new_keys := {*keys, *map(_read_key, versions)} - loaded_keys:
+        loaded_keys |= new_keys
+        stored += await corrections.load_by_former_keys(tx, new_keys)
+        missing = {correction.prescription for correction in stored} - set(map(_read_prescription, versions))
+        versions += await corrections.load_versions(tx, missing)
+    return versions, stored
 
 
 def _read_key(row: Row) -> str:
@@ -97,18 +114,39 @@ async def _find_moves(tx: Transaction, versions: Iterable[Row]) -> list[_Move]:
         if not is_animal(row["species"]):
             rows_by_prescription[_read_prescription(row)].append(row)
     moves = [move for rows in rows_by_prescription.values() for move in _pair_versions(rows)]
-    counts = await _load_counts(tx, [entry for move in moves for entry in move])
-    return [move for move in moves if _is_one_person(compare(move.before.form, move.after.form, counts))]
+    counts = await _load_counts(tx, [entry for move in moves for entry in (move.before, *move.via, move.after)])
+    return [move for move in moves if _keeps_person(move, counts) and not await _passes_other_patient(tx, move)]
 
 
 def _pair_versions(rows: Sequence[Row]) -> Iterator[_Move]:
-    """Pair the versions of one prescription number. They must share a date, because a pharmacy may use the number again."""
-    earlier = [row for row in rows if row["superseded_at"]]
+    """Pair each earlier version of one prescription number with each current record under another key."""
+    earlier = sorted((row for row in rows if row["superseded_at"]), key=lambda row: row["version_no"])
     current = [row for row in rows if not row["superseded_at"]]
-    for before, after in product(earlier, current):
-        shares_date = before["written_on"] == after["written_on"] or before["filled_on"] == after["filled_on"]
-        if shares_date and _read_key(before) != _read_key(after):
-            yield _Move(parse_record(before), parse_record(after))
+    for (index, before), after in product(enumerate(earlier), current):
+        if _share_date(before, after) and _read_key(before) != _read_key(after):
+            later = [row for row in earlier[index + 1 :] if _is_same_fill(before, row)]
+            via = _drop_reversed([before, *later, after])[1:-1]
+            yield _Move(parse_record(before), parse_record(after), tuple(map(parse_record, via)))
+
+
+def _share_date(row: Row, other: Row) -> bool:
+    """Return whether two records of one number are of one prescription. A pharmacy may use the number again."""
+    return any(row[column] == other[column] for column in ("written_on", "filled_on"))
+
+
+def _is_same_fill(row: Row, other: Row) -> bool:
+    return _share_date(row, other) and any(row[column] == other[column] for column in ("fill_number", "filled_on"))
+
+
+def _drop_reversed(versions: Iterable[Row]) -> list[Row]:
+    """Leave out the changes that were taken back. For example, the keys A, B, C, B, D become A, B, D."""
+    kept: list[Row] = []
+    for row in versions:
+        keys = [*map(_read_key, kept)]
+        if _read_key(row) in keys:
+            del kept[keys.index(_read_key(row)) :]
+        kept.append(row)
+    return kept
 
 
 async def _load_counts(tx: Transaction, entries: Collection[ParsedRecord]) -> ValueFrequencies:
@@ -118,32 +156,81 @@ async def _load_counts(tx: Transaction, entries: Collection[ParsedRecord]) -> Va
     return counts
 
 
+def _keeps_person(move: _Move, counts: ValueFrequencies) -> bool:
+    """Return whether corrections of one person link all versions of a move, and do not add up to somebody else."""
+
+    def are_linked(variant: NameVariant, other: NameVariant) -> bool:
+        return _is_one_person(compare(variant, other, counts))
+
+    earlier = [version.form for version in (move.before, *move.via)]
+    people = find_connected_components([*earlier, move.after.form], are_linked)
+    return len(people) == 1 and all(_fits_result(variant, move, counts) for variant in earlier)
+
+
+def _fits_result(variant: NameVariant, move: _Move, counts: ValueFrequencies) -> bool:
+    """Return whether a spelling is close enough to the one at which a move ends. Several steps may change more than one."""
+    verdict = compare(variant, move.after.form, counts)
+    return _is_one_person(verdict) or (bool(move.via) and _may_be_one_person(verdict))
+
+
 def _is_one_person(verdict: ComparisonResult) -> bool:
     """Return whether two records probably describe one person, and do not differ as those of twins do."""
-    last, first, birth, sex, middle, _suffix, number = verdict.levels
-    has_other_details = verdict.is_contradicted or middle == "slip" or "identity number" in verdict.differs
-    if has_other_details or not verdict.is_probable:
+    last, first, birth, sex, _middle, _suffix, number = verdict.levels
+    if _has_other_details(verdict) or not verdict.is_probable:
         return False
     differences = [last != "equal", first != "equal", birth != "equal", sex == "other"]
     return number == "equal" or (sum(differences) <= 1 and first in _MISSPELLED_LEVELS)
+
+
+def _may_be_one_person(verdict: ComparisonResult) -> bool:
+    """Return whether two records that differ in several fields are neither strangers, twins, nor parent and child."""
+    last, first, birth, sex, _middle, _suffix, _number = verdict.levels
+    has_other_name_and_birth = last not in _MISSPELLED_LEVELS and birth not in ("equal", "slip")
+    are_strangers = verdict.stranger < PROBABLE_BITS or has_other_name_and_birth
+    are_twins = first not in _MISSPELLED_LEVELS or (first != "equal" and sex == "other")
+    return not (are_strangers or are_twins or birth == "generation" or _has_other_details(verdict))
+
+
+def _has_other_details(verdict: ComparisonResult) -> bool:
+    _last, _first, _birth, _sex, middle, _suffix, _number = verdict.levels
+    return verdict.is_contradicted or middle == "slip" or "identity number" in verdict.differs
+
+
+async def _passes_other_patient(tx: Transaction, move: _Move) -> bool:
+    """Return whether a key on the way may be somebody else's, such as that of a twin who has her own records."""
+    for index, version in enumerate(move.via):
+        if not await _have_one_successor(tx, move.before.key, [_Move(move.before, version)]):
+            return True
+        patient_ids = await patients.find_patient_ids(tx, {version.key, move.after.key})
+        is_merged = len(set(patient_ids.values())) == 1
+        rest = _Move(version, move.after, move.via[index + 1 :])
+        if not is_merged and not await _find_followed_until(tx, version.key, [rest], version.row["superseded_at"]):
+            return True
+    return False
 
 
 async def _decide(tx: Transaction, key: str, moves: Sequence[_Move], left_at: str) -> FormerKey:
     """Decide whether what is stored under a former key follows its prescriptions. Its last record left at ``left_at``."""
     stored = await corrections.load_by_former_keys(tx, [key])
     followed_before = {correction.patient_key for correction in stored if correction.followed_until}
+    followed_until = await _find_followed_until(tx, key, moves, left_at)
+    followed = {move.after.key for move in moves} if followed_until else set()
+    is_vacant = bool(followed) and not await _load_records(tx, key)
+    known_alerts = await _find_known_alerts(tx, key, moves) if is_vacant else []
+    return FormerKey(key, _build_corrections(moves, followed_until), followed_before | followed, known_alerts)
+
+
+async def _find_followed_until(tx: Transaction, key: str, moves: Sequence[_Move], left_at: str) -> str:
+    """Return the time up to which whatever was stored under a key follows these moves, or "" if nothing does."""
+    if not await _have_one_successor(tx, key, moves):
+        return ""
+    stored = await corrections.load_by_former_keys(tx, [key])
     followed_until = max((correction.followed_until for correction in stored), default="")
     current_records = await _load_records(tx, key)
-    if not await _have_one_successor(tx, key, moves):
-        followed_until = ""
-    elif not current_records:
-        followed_until = max(followed_until, left_at)
-    elif followed_until and not await _fit_successor(tx, current_records, moves):
-        followed_until = ""  # The same typo in a later fill changes nothing, but somebody else's record does.
-
-    followed = {move.after.key for move in moves} if followed_until else set()
-    known_alerts = await _find_known_alerts(tx, key, moves) if followed and not current_records else []
-    return FormerKey(key, _build_corrections(moves, followed_until), followed_before | followed, known_alerts)
+    if not current_records:
+        return max(followed_until, left_at)
+    # The same typo in a later fill changes nothing, but somebody else's record does.
+    return followed_until if followed_until and await _fit_successor(tx, current_records, moves) else ""
 
 
 async def _load_records(tx: Transaction, key: str) -> list[ParsedRecord]:
@@ -160,15 +247,11 @@ async def _have_one_successor(tx: Transaction, key: str, moves: Sequence[_Move])
     return not any([await proposals.was_declined(tx, match) for match in matches])
 
 
-async def _fit_successor(tx: Transaction, records: Collection[ParsedRecord], moves: Iterable[_Move]) -> bool:
+async def _fit_successor(tx: Transaction, records: Collection[ParsedRecord], moves: Sequence[_Move]) -> bool:
     """Return whether each of these records describes the person to whom the prescriptions went."""
-    corrected = [move.after for move in moves]
-    counts = await _load_counts(tx, [*records, *corrected])
-    corrected_variants = collect_name_variants(corrected)
-    return all(
-        any(_is_one_person(compare(variant, other, counts)) for other in corrected_variants)
-        for variant in collect_name_variants(records)
-    )
+    counts = await _load_counts(tx, [*records, *(move.after for move in moves)])
+    variants = collect_name_variants(records)
+    return all(any(_fits_result(variant, move, counts) for move in moves) for variant in variants)
 
 
 def _build_corrections(moves: Iterable[_Move], followed_until: str) -> list[Correction]:

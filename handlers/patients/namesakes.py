@@ -310,7 +310,7 @@ def group_by_person(entries: Sequence[ParsedRecord], counts: ValueFrequencies, *
     variant_by_original = {entry.original: entry.form for entry in select_distinct_records(entries)}
     people, unclear = _cluster_variants(set(variant_by_original.values()), are_different_people)
     if by_home:
-        people = [component for person in people for component in _find_connected_components(person, are_linked)]
+        people = [component for person in people for component in find_connected_components(person, are_linked)]
     variants = [variant_by_original[entry.original] for entry in entries]
     return _group_entries(entries, variants, people, unclear)
 
@@ -383,7 +383,7 @@ def _shares_identity_number(variant: NameVariant, others: Iterable[NameVariant])
     return any(number in variant.numbers for other in others for number in other.numbers)
 
 
-def _find_connected_components(variants: Iterable[NameVariant], are_linked: _PairTest) -> list[list[NameVariant]]:
+def find_connected_components(variants: Iterable[NameVariant], are_linked: _PairTest) -> list[list[NameVariant]]:
     """Split the variants into groups, so that no variant is linked to a variant in another group."""
     components: list[list[NameVariant]] = []
     for variant in variants:

@@ -71,10 +71,16 @@ async def replace(tx: Transaction, former_key: str, corrections: Iterable[Correc
 
 
 async def drop_between(tx: Transaction, keys: Collection[str]) -> None:
-    """Forget the corrections from one of these keys to another, because they belong to different people."""
-    for correction in await load_by_former_keys(tx, keys):
-        if correction.patient_key in keys:
-            await tx.run("corrections.drop", former_key=correction.former_key)
+    """Forget the corrections from one of these keys to another, because they belong to different people.
+
+    The other former keys of such a prescription are forgotten too, since it may have passed through the other person.
+    """
+    wrong = [one for one in await load_by_former_keys(tx, keys) if one.patient_key in keys]
+    prescriptions = {one.prescription for one in wrong}
+    followed = await load_followed(tx, {one.patient_key for one in wrong})
+    chained = [one for one in followed if one.prescription in prescriptions]
+    for former_key in sorted({one.former_key for one in (*wrong, *chained)}):
+        await tx.run("corrections.drop", former_key=former_key)
 
 
 async def load_review_rows(tx: Transaction, days: Mapping[str, str]) -> Sequence[Row]:

@@ -1,6 +1,7 @@
 """Reviews, accesses and viewed alerts follow a corrected patient, but no twin (rules 29, 104, 105). All people are made up."""
 
 from datetime import date, timedelta
+from itertools import pairwise
 
 import pytest
 
@@ -154,6 +155,124 @@ async def test_two_corrections_in_a_row_are_followed_also_after_a_rebuild(office
     await office.store.write(projection_progress.start_rebuild)
     await settle(office, alert_daily_mme=90)
     assert await describe_nora(office) == FOLLOWED
+
+
+MAN, BIRTHDAY, SURNAME = {"gender": "M"}, {"date_of_birth": "1961-09-04"}, {"last_name": "FENELLY"}
+STRANGER = {"first_name": "IDA", "last_name": "QUILL", "date_of_birth": "1975-01-30"} | ELSEWHERE
+CORA = {"first_name": "CORA"}
+
+
+async def correct_in_steps(office, spellings, remedy="revise"):
+    """Treat the patient under the first spelling, and correct all of her records to each of the others in turn."""
+    await treat(office, spellings[0])
+    for step, (wrong, right) in enumerate(pairwise(spellings)):
+        if remedy == "revise":
+            await revise_all(office, right)
+            continue
+        changes = [(wrong, "void", 240 - step), (right, "new", 239 - step)]
+        for patient, status, quantity in changes if remedy == "void first" else reversed(changes):
+            for day in DAYS:
+                await report(office, day, patient, status, quantity=str(quantity))
+
+
+@pytest.mark.parametrize(
+    "spellings",
+    [
+        [MAN | BIRTHDAY, BIRTHDAY, {}],
+        [MAN | SURNAME, SURNAME, {}],
+        [MAN | BIRTHDAY | SURNAME, BIRTHDAY | SURNAME, SURNAME, {}],
+        [{}, MAN, {}],
+        [MAN, {}, BIRTHDAY, {}],
+    ],
+    ids=["sex, birth date", "sex, last name", "three steps", "taken back", "second taken back"],
+)
+@pytest.mark.parametrize("remedy", ["revise", "void first", "resend first"])
+async def test_everything_follows_a_chain_of_corrections(office, spellings, remedy):
+    await correct_in_steps(office, spellings, remedy)
+    assert await describe_nora(office) == FOLLOWED
+
+
+@pytest.mark.parametrize(
+    "spellings",
+    [
+        [MAN, STRANGER, {}],
+        [MAN, {"first_name": "LUCIA"}, {}],
+        [MAN, {"first_name": "NORM"} | MAN, {}],
+        [STRANGER | MAN, STRANGER, {}],
+        [{"first_name": "CORY"}, CORA, {}],
+        [{"first_name": "NORM"} | MAN, MAN, {}],
+        [MAN | BIRTHDAY | {"middle_name": "LUISA"}, BIRTHDAY, {"middle_name": "JOSE"}],
+        [{"last_name": "QUILL", "date_of_birth": "1961-01-30"}, {"last_name": "QUILL"}, {}],
+        [{"date_of_birth": "1931-09-04"}, BIRTHDAY, {}],
+    ],
+    ids=[
+        "via stranger",
+        "via twin",
+        "via brother",
+        "from stranger",
+        "twin",
+        "twin brother",
+        "middle name",
+        "stranger",
+        "mother",
+    ],
+)
+@pytest.mark.parametrize("remedy", ["revise", "void first"])
+async def test_a_chain_carries_nothing_from_or_through_somebody_else(office, spellings, remedy):
+    await correct_in_steps(office, spellings, remedy)
+    assert (await count_accesses(office), await is_reviewed(office)) == (0, False)
+    assert await audit_reports(office) == []
+
+
+@pytest.mark.parametrize("spellings", [[MAN | BIRTHDAY, BIRTHDAY, {}], [{}, MAN, {}]], ids=["onward", "taken back"])
+async def test_a_report_that_was_read_between_two_corrections_follows_too(office, spellings):
+    await correct_in_steps(office, spellings[:2])
+    assert (await search(office, spellings[1])).report
+    await revise_all(office, spellings[2])
+    await office.store.write(projection_progress.start_rebuild)
+    await settle(office, alert_daily_mme=90)
+    assert await describe_nora(office) == (2, True, True)
+
+
+async def test_a_correction_is_followed_again_when_a_move_to_a_stranger_is_taken_back(office):
+    await correct_in_steps(office, [MAN, {}, STRANGER])
+    assert not (await request_copy(office, "Quill", first_name="Ida", date_of_birth="1975-01-30")).report.access
+    await revise_all(office, {})
+    assert (await count_accesses(office), await is_reviewed(office)) == (1, True)
+
+
+async def test_a_chain_waits_while_a_spelling_on_the_way_has_a_record(office):
+    await report(office, -200, CORA)
+    await correct_in_steps(office, [CORA | SURNAME, CORA, {}])
+    assert await count_accesses(office) == 0
+    await report(office, -200, {}, "revise")
+    assert await count_accesses(office) == 1
+
+
+async def test_a_first_correction_stays_followed_while_only_some_records_have_a_second(office):
+    await correct_in_steps(office, [MAN, {}])
+    await report(office, DAYS[0], BIRTHDAY, "revise")
+    assert await count_accesses(office) == 1
+
+
+@pytest.mark.parametrize("spelling", [CORA | SURNAME, CORA], ids=["first", "second"])
+@pytest.mark.parametrize(("middle_name", "accesses"), [("JOSE", 1), ("LUISA", 0)])
+async def test_a_later_record_ends_a_chain_only_if_it_shows_a_twin(office, spelling, middle_name, accesses):
+    await correct_in_steps(office, [step | {"middle_name": "JOSE"} for step in (CORA | SURNAME, CORA, {})])
+    await report(office, 0, spelling | {"middle_name": middle_name})
+    assert await count_accesses(office) == accesses
+
+
+async def test_a_chain_ends_when_an_administrator_declines_to_merge_a_spelling_on_the_way(office):
+    await correct_in_steps(office, [CORA | SURNAME, CORA, {}])
+    await report(office, 0, CORA)
+    assert await count_accesses(office) == 1
+    ((number,),) = await rows(office.store, "SELECT no FROM patient_proposals WHERE state = 'open'")
+    await office.send(PatientMergeDeclined(proposal=number, **DECISION))
+    assert await count_accesses(office) == 0
+    await report(office, 0, CORA, "void")
+    await revise_all(office, {})
+    assert await count_accesses(office) == 0
 
 
 async def test_a_reversed_correction_leaves_no_trace(office):
