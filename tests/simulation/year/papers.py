@@ -37,8 +37,10 @@ def facts_of(patient: str) -> dict[str, str]:
     """Return what a review says of a patient. P1, P11, P21 … differ from the patient before them by the ZIP code only."""
     number, is_namesake = int(patient[1:]), patient.endswith("1")
     letters = "".join(chr(ord("A") + int(digit)) for digit in f"{number - is_namesake}")
+    # The last names are only a typo apart, so with one birth date, a search for one patient could excuse another's (rule 107).
+    born_on = date(1980, 1, 1) - timedelta(days=number - is_namesake)
     return {
-        "last_name": f"EXAM-PLE{letters}", "first_name": "ROBIN", "date_of_birth": "1980-01-01", "gender": "F",
+        "last_name": f"EXAM-PLE{letters}", "first_name": "ROBIN", "date_of_birth": born_on.isoformat(), "gender": "F",
         "zip": "06105" if is_namesake else "06103",
     }  # fmt: skip
 
@@ -60,7 +62,8 @@ def _written(record: Record, status: Any = "new") -> tuple[Line, Patient, list[s
         PHARMACY["PHA03"], f"{record.number}", record.patient, number_of(record.prescriber)[0], on(record.written),
         on(record.filled), record.days, COMPOUND if ingredients else DRUGS[record.schedule], status=status,
     )  # fmt: skip
-    return line, Patient(facts_of(record.patient)["last_name"], "ROBIN", date(1980, 1, 1), "F"), ingredients
+    facts = facts_of(record.patient)
+    return line, Patient(facts["last_name"], "ROBIN", date.fromisoformat(facts["date_of_birth"]), "F"), ingredients
 
 
 def record_of(sent: SentMessage) -> dict[str, Any]:
