@@ -150,8 +150,10 @@ class Alert:
     also: frozenset[str] = frozenset()
 
     async def check(self, stage, repair):
-        alerts = await stage.within_two_minutes(lambda alerts: self.name in alerts)
-        assert re.search(self.says, alerts[self.name]), alerts
+        # An alert may first give a less exact cause, if another check has not run yet.
+        alerts = await stage.within_two_minutes(
+            lambda alerts: self.name in alerts and re.search(self.says, alerts[self.name])
+        )
         assert alerts.keys() <= {self.name, *self.also}, alerts
         await repair(stage)
         await stage.within_two_minutes(lambda alerts: not alerts)
