@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from base64 import b32encode
+from datetime import timedelta
 from typing import Any
 
 from handlers.secrets.one_time_codes import generate_code
@@ -104,7 +105,8 @@ async def request_address(story: Story, account: Account) -> None:
 def _has_address_link(story: Story, account: Account) -> bool:
     if not (account.is_open and account.requested_address.value):
         return False
-    return not exceptions.has_link_expired(account.address_link.sent_at, story.site.clock.now)
+    received_at = story.site.clock.now + timedelta(seconds=1)  # Each message takes a second to arrive.
+    return not exceptions.has_link_expired(account.address_link.sent_at, received_at)
 
 
 @step(AccountEmailChangeConfirmed, when=_has_address_link, weight=8)
