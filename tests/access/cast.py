@@ -9,7 +9,7 @@ from typing import Any, Literal, NamedTuple
 
 from tests.access import exceptions
 from tests.access.credentials import Credential, Validity
-from tests.access.values import ACTIVE, AccountStanding, Decided, Imported, LatestRoster, Newest
+from tests.access.values import ACTIVE, AccountStanding, Decided, Doubt, Imported, LatestRoster, Newest
 from tests.correction.site import GATEWAY, VENDOR
 from tests.simulation.story.cast import (
     DENTIST,
@@ -131,7 +131,7 @@ class Account:
         self.standing = AccountStanding(ACTIVE)
         self.invalid_credentials: set[str] = set()
         self.change = Decided[ChangeRequest | None](None)
-        self.has_reported_leaving = Decided(False)
+        self.has_reported_leaving = Doubt(False)
 
         self.password = Decided[Password | None](None)
         self.authenticator = Decided[str | None](None)

@@ -49,6 +49,14 @@ class Newest(Decided[T]):
         return False
 
 
+class Doubt(Decided[bool]):
+    """A user's report of leaving. An administrator cannot answer one that the site has not processed yet (rule 22)."""
+
+    def decide(self, value: bool, receipt: Receipt) -> None:
+        super().decide(value, receipt)
+        self.value |= value
+
+
 @dataclass(eq=False)
 class Imported(Decided[T]):
     """A value that extracts keep up to date until somebody changes it here (rule 130)."""

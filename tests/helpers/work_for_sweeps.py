@@ -141,6 +141,9 @@ async def _applicants(filler: _Filler, number: int) -> None:
     )
 
 
+_EMPTY_REPORT = """'{"faults": [], "pharmacies": []}'"""
+
+
 async def _reports(filler: _Filler, pharmacies: int) -> None:
     address = "'pharmacy' || i || '@example.org'"
     await filler.add(
@@ -149,7 +152,7 @@ async def _reports(filler: _Filler, pharmacies: int) -> None:
     )  # fmt: skip
     await filler.add("dispenser_numbers", pharmacies, number="'P' || i", dispenser="'P' || i")
     await filler.add(
-        "submissions", pharmacies, sender="'gateway'", transaction_control="'T' || i", report="'{\"faults\":[]}'",
+        "submissions", pharmacies, sender="'gateway'", transaction_control="'T' || i", report=_EMPTY_REPORT,
         received_at=_at(-2), seq="i", contact=address,
     )  # fmt: skip
     await filler.add(
