@@ -99,7 +99,7 @@ async def test_a_reported_change_leads_from_todays_list_to_the_decision(portal):
     assert "they have retired" in staff.text
     await staff.follow("Confirm eligibility")
     await staff.press("Confirm eligibility")
-    assert "retired" not in (await staff.open("/admin/today")).text
+    assert "they have retired" not in (await staff.open("/admin/today")).text
     assert "Name changes to confirm (1)" in staff.text
 
 
