@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from importlib import resources
 
 from messages.envelope import JSON
@@ -29,5 +30,6 @@ def replace_placeholders(model: type[Message], body: bytes) -> bytes:
     for name in sealed_fields(model):
         if placeholder := json.loads(load_sample(model)).get(name):
             secret = _SAMPLE_PASSWORD if "password" in name else f"YOUR-{name.upper()}"
-            body = body.replace(f'"{name}": "{placeholder}"'.encode(), f'"{name}": "{secret}"'.encode())
+            pattern = rf'"{name}"\s*:\s*"{re.escape(placeholder)}"'
+            body = re.sub(pattern.encode(), f'"{name}": "{secret}"'.encode(), body)
     return body

@@ -70,9 +70,7 @@ def _run_command(argv: Sequence[str]) -> int:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return EXIT_BROKEN_PIPE
     except UnusedCliTokensError as error:
-        command = " ".join(("pmp", *(error.command_chain or ())))
-        surplus = " ".join(error.unused_tokens or ())
-        print_notice(f'pmp: `{command}` does not take "{surplus}". Leave that out, or see `{command} --help`.')
+        print_notice(f"pmp: {_describe_surplus(error)}")
         return EXIT_USAGE
     except CycloptsError as error:
         print_notice(f"pmp: {error}")
@@ -81,6 +79,15 @@ def _run_command(argv: Sequence[str]) -> int:
         print_notice(f"pmp: {error}")
         return exit_code(error)
     return result if isinstance(result, int) else EXIT_OK
+
+
+def _describe_surplus(error: UnusedCliTokensError) -> str:
+    """Say that a command got too many arguments. Their text is left out, because it may be a password or a patient's name."""
+    command = " ".join(("pmp", *(error.command_chain or ())))
+    surplus = error.unused_tokens or []
+    if surplus in (["list"], ["show"]):
+        return f'`{command}` does not take "{surplus[0]}". Leave that out, or see `{command} --help`.'
+    return f"`{command}` got too many arguments. Put quotes around a value with spaces, or see `{command} --help`."
 
 
 def _refuse_unknown_command(argv: Sequence[str]) -> None:

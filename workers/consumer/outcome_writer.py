@@ -104,7 +104,7 @@ class OutcomeWriter:
         await self._flush_inbox()  # The original may be in this same transaction.
         original = await inbox.find_message(self.tx, *envelope.key)
         assert original is not None
-        if original.digest not in _list_equivalent_digests(item):
+        if not _has_digest(item, original.digest):
             await self._refuse_reused_id(item._replace(envelope=envelope.with_reused_id()))
             return
         was_accepted = original.state == "done"
@@ -381,10 +381,12 @@ class OutcomeWriter:
         self._outcomes = []
 
 
-def _list_equivalent_digests(item: PreparedMessage) -> list[str]:
-    """Return the digest of a message, and those that it has if another release of the client encodes it."""
+def _has_digest(item: PreparedMessage, digest: str) -> bool:
+    """Return whether a message has this digest, as it was sent or as another release of the client encodes it."""
+    if item.envelope.digest() == digest:
+        return True
     other_bodies = list_client_bodies(item.message) if item.message is not None else []
-    return [item.envelope.digest(), *(compute_digest(body, item.envelope.kind) for body in other_bodies)]
+    return any(compute_digest(body, item.envelope.kind) == digest for body in other_bodies)
 
 
 def _get_group_key(claimed_message: ClaimedMessage) -> tuple[str, bool]:

@@ -10,7 +10,7 @@ from typing import Annotated, Literal
 
 from cyclopts import App, Parameter
 
-from messages.answer import Answer, AnsweredField
+from messages.answer import Answer
 from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import BrokerAway, Invalid, Permanent
 from messages.files.archives import ArchiveLimits, unpack_single_file
@@ -35,6 +35,8 @@ from workers.cli.senders.plain_secrets import seal_secrets
 from workers.client import Publisher, new_message_id
 from workers.command_support.files import APP_ID, prefix_errors_with_path, read_file_bytes, warn_if_no_reply
 from workers.command_support.terminal import print_notice
+from workers.consumer import answers
+from workers.consumer.attempt import build_dead_letter_reason
 from workers.web import specifications
 
 app = App(name="kinds", help="List the message types, and show the format of each message and its reply.")
@@ -218,10 +220,12 @@ async def publish(
             body = unpack_single_file(body, ArchiveLimits(bytes_max=settings.file_bytes_max))
     answer = None
     async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
+        envelope = Envelope(message_id, kind, publisher.user, body)
         try:
-            body = await seal_secrets(Envelope(message_id, kind, publisher.user, body), settings)
+            body = await seal_secrets(envelope, settings)
         except Permanent as error:
-            _print_outcome(kind, message_id, _build_rejection(kind, message_id, error), json=json)
+            reply = answers.rejected(envelope, "refused", build_dead_letter_reason(error))
+            _print_outcome(kind, message_id, Answer.model_validate_json(reply), json=json)
             return EXIT_FAILURE
         try:
             if wait:
@@ -248,20 +252,6 @@ async def publish(
             raise
     _print_outcome(kind, message_id, answer, json=json)
     return EXIT_OK if answer is None or answer.status == "accepted" else EXIT_FAILURE
-
-
-def _build_rejection(kind: str, message_id: str, error: Permanent) -> Answer:
-    """Return the reply that the workers would give to an invalid message."""
-    faults = tuple(AnsweredField(field=fault.field, code=fault.code, text=fault.text) for fault in error.faults)
-    return Answer(
-        status="refused",
-        message_id=message_id,
-        kind=kind,
-        code=error.code,
-        field=error.field,
-        text=error.text,
-        faults=faults,
-    )
 
 
 def _print_outcome(kind: str, message_id: str, answer: Answer | None, *, json: bool) -> None:

@@ -29,7 +29,7 @@ async def seal_secrets(envelope: Envelope, settings: Settings) -> bytes:
     if body != envelope.body:
         print_notice(f"The sample's placeholders are sent as the secrets that `pmp kinds show {model.kind}` prints.")
     request = RequestSecrets(replace(envelope, body=body), build_programme(settings).vault, now())
-    decode(request.seal_for_validation(), Limits())
+    decode(request.seal_for_validation(), Limits(json_bytes_max=settings.json_bytes_max))
     if not request.has_plaintext_secrets:
         return body
     async with open_existing_store(settings) as store:

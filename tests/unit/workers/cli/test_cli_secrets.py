@@ -75,16 +75,24 @@ def test_a_body_whose_secret_may_not_be_found_is_not_published(pmp, published, t
     assert json.loads(out)["answer"]["status"] == "refused"
 
 
-@pytest.mark.parametrize("source", ["shown", "shipped"])
+@pytest.mark.parametrize("source", ["shown", "shipped", "compact"])
 def test_each_sample_with_a_secret_is_published_so_that_the_workers_can_read_it(pmp, published, source):
     for kind, model in kinds().items():
         if not sealed_fields(model):
             continue
-        text = load_sample(model) if source == "shipped" else pmp("kinds", "show", kind)[1].partition("\n\n")[0]
+        text = pmp("kinds", "show", kind)[1].partition("\n\n")[0] if source == "shown" else load_sample(model)
+        if source == "compact":
+            text = json.dumps(json.loads(text), separators=(",", ":"))
         assert publish(pmp, kind, text)[0] == 0, kind
         assert (published[-1].content_type, type(decode(published[-1], Limits()))) == (JSON, model)
         assert all(open_secret(published[-1], field) for field in sealed_fields(model) & json.loads(text).keys())
     assert len(published) > 5
+
+
+def test_json_that_the_shell_has_split_is_not_repeated(pmp, published):
+    code, out, err = pmp("publish", SIGN_IN, "address:robin@example.org", f"password:{PASSWORD}")
+    assert (code, published, PASSWORD in out + err) == (2, [], False)
+    assert "too many arguments" in err
 
 
 def test_json_in_place_of_a_file_name_is_not_repeated(pmp, published):
