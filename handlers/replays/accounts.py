@@ -6,11 +6,12 @@ from collections.abc import AsyncIterator
 from datetime import date
 from typing import Final
 
-from handlers.context import HandlerContext
+from handlers.context import Context, HandlerContext
 from handlers.registration.amending import IDENTITY_FIELD_LABELS, NUMBER_FIELDS
 from handlers.registration.newer_data import is_same_number
 from handlers.replays.declarations import ADDITION, WITHDRAWAL, Decision, decides, replacing, without
 from messages.account import (
+    AccountChangeDecided,
     AccountChangeWithdrawn,
     AccountCorrected,
     AccountDeactivated,
@@ -31,8 +32,9 @@ from messages.account import (
 )
 from messages.credential import CredentialChanged
 from store.accounts import accounts, change_requests, credentials, reset_links
+from store.accounts.change_requests import ChangeRequest
 from store.messaging.decisions import Subject
-from store.registration import agencies
+from store.registration import agencies, registrations
 from store.reviews import additional_dea_numbers
 
 _DEACTIVATION: Final = date.max.toordinal() + 1
@@ -161,6 +163,35 @@ async def _change_request(
         yield Decision(Subject("new address", message.account_id))
     elif isinstance(message, AccountRoleRequested):
         yield Decision(Subject("new role", message.account_id))
+
+
+@decides(AccountChangeDecided)
+async def _change_approved(context: HandlerContext[AccountChangeDecided]) -> AsyncIterator[Decision]:
+    # An approval is never superseded, because its handler checks the request against the account as it is now.
+    request = await change_requests.get(context.tx, context.message.change_id)
+    if request is None or context.message.decision != "approve":
+        return
+    if request.what == "address":
+        yield Decision(Subject("new address", request.account_id), can_be_superseded=False)
+    for name in await _list_new_number_fields(context, request):
+        yield Decision(Subject("profile", request.account_id, name), can_be_superseded=False)
+
+
+async def _list_new_number_fields(context: Context, request: ChangeRequest) -> list[str]:
+    """Return the fields of the credentials whose numbers a correction or a new role replaces."""
+    if request.form is None:
+        return []
+    if request.what == "numbers":  # A correction's form has only the new values.
+        return [name for name in NUMBER_FIELDS.values() if getattr(request.form, name)]
+    registration = await registrations.get(context.tx, request.account_id)
+    assert registration is not None, "every account has a registration"
+    names = []
+    for kind, name in NUMBER_FIELDS.items():
+        number = getattr(request.form, name)
+        is_new = number and not is_same_number(kind, number, getattr(registration.applicant, name))
+        if is_new and kind != "dea":  # A new role only adds its DEA number.
+            names.append(name)
+    return names
 
 
 @decides(AccountChangeWithdrawn)

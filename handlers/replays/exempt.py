@@ -25,8 +25,8 @@ EXEMPT_KINDS: Final[Mapping[str, tuple[str, ...]]] = {
         "ticket.reply_received",
     ),
     "It closes something that nobody can reopen.": (
-        "account.change_decided", "conduct.outcome_recorded", "dispenser.error_dismissed", "dispenser.errors_closed",
-        "patient.alert_withdrawn", "registration.withdrawn",
+        "conduct.outcome_recorded", "dispenser.error_dismissed", "dispenser.errors_closed", "patient.alert_withdrawn",
+        "registration.withdrawn",
     ),
     "Its handler has a precedence of its own (rules 21, 49, 101 and 130).": (
         "card.list_loaded", "card.roster_received", "card.unlisted_ended",

@@ -25,6 +25,7 @@ class Statement:
     names_account: bool = False
     is_ambiguous: bool = False
     """Whether it names only a number that two people have."""
+    has_inherited_date: bool = False
 
     @property
     def day(self) -> date:
@@ -61,13 +62,19 @@ class Credential:
         return any((other.as_of, no) > (as_of, receipt.no) for no, other in self._statements.items())
 
     def decide(self, statement: Statement, receipt: Receipt) -> None:
-        self._statements[receipt.no] = replace(statement, as_of=statement.as_of or receipt.at)
+        statement = replace(statement, as_of=statement.as_of or receipt.at)
+        if self._statements and exceptions.is_date_too_late(statement, self._combine()):
+            statement = replace(statement, last_valid_on=None)
+        self._statements[receipt.no] = statement
+
+    def _combine(self) -> Statement:
+        in_order = sorted(self._statements, key=lambda no: (self._statements[no].as_of, no))
+        return reduce(_choose, (self._statements[no] for no in in_order))
 
     def assess(self, today: date) -> Validity:
         if not self._statements:
             return self.unreported
-        in_order = sorted(self._statements, key=lambda no: (self._statements[no].as_of, no))
-        last = reduce(_choose, (self._statements[no] for no in in_order))
+        last = self._combine()
         if last.is_sanction:
             return "sanctioned"
         if last.is_lapse:
@@ -104,5 +111,5 @@ def _choose(earlier: Statement, later: Statement) -> Statement:
         later = replace(later, status=earlier.status)
     if later.last_valid_on or not earlier.last_valid_on or (later.source == "message" and later.is_active):
         return later
-    later = replace(later, last_valid_on=earlier.last_valid_on)
+    later = replace(later, last_valid_on=earlier.last_valid_on, has_inherited_date=True)
     return earlier if later.is_active and (earlier.is_active or later.is_lapse) else later

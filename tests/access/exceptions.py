@@ -29,6 +29,11 @@ def is_too_weak(later: Statement, earlier: Statement) -> bool:
     return later.source == "administrator" or (later.is_active and later.is_ambiguous and earlier.names_account)
 
 
+def is_date_too_late(statement: Statement, on_file: Statement) -> bool:
+    """Rule 21: A list that is older than the status on file does not replace the expiration date which that status has kept."""
+    return statement.source == "list" and statement.as_of < on_file.as_of and on_file.has_inherited_date
+
+
 def does_expiration_await_a_list(statement: Statement) -> bool:
     """Rule 21: An expiration date from a list neither suspends nor reinstates until a later list confirms it."""
     return statement.source != "message"

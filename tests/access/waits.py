@@ -29,6 +29,8 @@ class _Wait:
     """The user who has the next step, if there is one."""
     reminders: Sequence[str] = ()
     """The templates that would remind that user."""
+    asked_at: datetime | None = None
+    """When that user was first asked, if the wait can pause. The email with which it resumes is a reminder."""
 
 
 async def check_waits(story: Story, _: Subjects) -> list[str]:
@@ -48,7 +50,8 @@ async def check_waits(story: Story, _: Subjects) -> list[str]:
 
 async def _is_attended(story: Story, wait: _Wait, since: datetime) -> bool:
     addresses = wait.user.addresses if wait.user else ()
-    emails = (email for email in story.site.mail_server.emails if email.queued_at > since + _FIRST_EMAILS)
+    earliest = max((wait.asked_at or since) + _FIRST_EMAILS, since - _FIRST_EMAILS)
+    emails = (email for email in story.site.mail_server.emails if email.queued_at > earliest)
     if any(email.template in wait.reminders and email.recipient in addresses for email in emails):
         return True
     for administrator in ADMINISTRATORS:
@@ -98,4 +101,5 @@ def _list_link_requests(delegate: Account) -> Iterator[_Wait]:
         if supervisor.can_supervise:
             what = f"{delegate}'s request to work for {supervisor}"
             reminders = ("delegate.link_asked", "registration.supervisor_asked")
-            yield _Wait(what, delegate.account_id, None, delegate.links[supervisor].no, supervisor, reminders)
+            link = delegate.links[supervisor]
+            yield _Wait(what, delegate.account_id, None, link.no, supervisor, reminders, link.received_at)

@@ -1,0 +1,113 @@
+"""A replayed message does not undo an account change that an administrator has approved since (rules 20, 125)."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+from datetime import date
+
+import pytest
+
+from handlers.secrets.links import decrypt_links
+from messages import account
+from messages.credential import CredentialChanged
+from messages.registration import Applicant
+from store.accounts import credentials
+from tests.helpers import people
+from tests.helpers.databases import rows
+from tests.helpers.late_messages import ADMINISTRATOR, Office
+
+BY_ADMINISTRATOR = {"account_id": "doctor", "administrator": ADMINISTRATOR, "reason": "We called."}
+OLD = {"license": "111111", "csp": "CSP1", "dea": people.own_numbers("old")["dea_number"]}
+NEW = {"license": "222222", "csp": "CSP2", "dea": people.own_numbers("new")["dea_number"]}
+FORM = {
+    "first_name": "Sam",
+    "last_name": "Sample doctor",
+    "date_of_birth": date(1980, 1, 31),
+    "phone": "860-555-0100",
+    "employer_name": "Clinic",
+    "employer_address": "1 Main St",
+    "license_number": OLD["license"],
+    "csp_number": OLD["csp"],
+    **people.own_numbers("old"),
+}
+
+
+@pytest.fixture
+async def office(store):
+    await people.open_account(store, "doctor")
+    with ThreadPoolExecutor(1) as threads:
+        office = Office(store, threads)
+        await office.accept(request_role("Dentist", change_id="first"))
+        await decide(office)
+        yield office
+
+
+def request_role(role=people.PRESCRIBER, change_id="C-1", **numbers):
+    form = Applicant(**FORM | numbers)
+    return account.AccountRoleRequested(account_id="doctor", change_id=change_id, role=role, applicant=form)
+
+
+def correct(**numbers):
+    return account.AccountCorrected(**BY_ADMINISTRATOR, **numbers)
+
+
+def report(kind, number, status="active"):
+    return CredentialChanged(credential=kind, status=status, account_id="doctor", number=number)
+
+
+async def decide(office, decision="approve"):
+    ((change_id,),) = await rows(office.store, "SELECT change_id FROM change_requests WHERE state = 'open'")
+    fields = BY_ADMINISTRATOR | {"administrator": "b@example.org"}
+    await office.accept(account.AccountChangeDecided(**fields, change_id=change_id, decision=decision))
+
+
+async def replay_after_decision(office, message, decision="approve"):
+    message_id = await office.fail(message)
+    await decide(office, decision)
+    return await office.run_again(message_id)
+
+
+async def get_number(office, kind):
+    return await office.store.read(lambda tx: credentials.get_number(tx, "doctor", kind))
+
+
+@pytest.mark.parametrize(
+    ("change", "kind"),
+    [(correct, "license"), (correct, "csp"), (correct, "dea"), (request_role, "license"), (request_role, "csp")],
+)
+async def test_an_approved_number_stays(office, change, kind):
+    await office.accept(change(**{f"{kind}_number": NEW[kind]}))
+    reply = await replay_after_decision(office, report(kind, OLD[kind]))
+    assert (reply.code, await get_number(office, kind)) == ("superseded", NEW[kind])
+
+
+@pytest.mark.parametrize(
+    ("change", "decision"),
+    [
+        pytest.param(correct(license_number="333333"), "reject", id="rejected"),
+        pytest.param(correct(csp_number=NEW["csp"]), "approve", id="another credential"),
+        pytest.param(request_role(), "approve", id="a form that repeats the number"),
+    ],
+)
+async def test_a_reported_number_takes_effect_if_no_other_was_approved(office, change, decision):
+    await office.accept(change)
+    reply = await replay_after_decision(office, report("license", NEW["license"]), decision)
+    assert (reply.status, await get_number(office, "license")) == ("accepted", NEW["license"])
+
+
+async def test_a_sanction_of_the_approved_number_takes_effect(office):
+    await office.accept(correct(license_number=NEW["license"]))
+    reply = await replay_after_decision(office, report("license", NEW["license"], "revoked"))
+    ((state,),) = await rows(office.store, "SELECT state FROM accounts")
+    assert (reply.status, state) == ("accepted", "suspended")
+
+
+@pytest.mark.parametrize(("decision", "code"), [("approve", "superseded"), ("reject", None)])
+async def test_an_approved_address_ends_an_earlier_request_for_another(office, decision, code):
+    await office.accept(
+        account.AccountEmailChangeStarted(**BY_ADMINISTRATOR, change_id="C-1", new_email="new@example.org")
+    )
+    ((facts,),) = await rows(office.store, "SELECT facts FROM outbox WHERE destination = 'new@example.org'")
+    token = decrypt_links(json.loads(facts), office.processor.programme.vault)["link"].partition("#")[2]
+    await office.accept(account.AccountEmailChangeConfirmed.model_construct(change_id="C-1", token=token))
+    request = account.AccountEmailChangeRequested(account_id="doctor", new_email="other@example.org")
+    assert (await replay_after_decision(office, request, decision)).code == code
