@@ -72,10 +72,17 @@ async def store_reports(context: AnyContext, statuses: Sequence[CredentialStatus
             statuses_with_new_details.append(winner)
     await credentials.store_all(context.tx, newer_statuses, context.seq)
     await credentials.store_details(context.tx, statuses_with_new_details, context.seq)
-    await credentials.note_listed(
-        context.tx, [one.status for one in reports.values() if one.verdict == "no_expiration"]
-    )
+    await credentials.note_listed(context.tx, [report.status for report in reports.values() if _only_confirms(report)])
     return [reports[position] for position in range(len(statuses))]
+
+
+def _only_confirms(report: Report) -> bool:
+    """Return whether an active row leaves the stored status in place, but must still count against an older sanction."""
+    row = report.status
+    stored = report.previous
+    if report.verdict == "older" and stored and stored.source == "administrator" and row.source == "list":
+        return row.as_of > stored.as_of and row.status in ACTIVE_STATUSES and not _is_lapse(row)
+    return report.verdict == "no_expiration"
 
 
 async def _lock_stored(context: AnyContext, first: CredentialStatus, keys: Sequence[str]) -> dict[str, StoredStatus]:

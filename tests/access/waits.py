@@ -76,7 +76,8 @@ def _list_waits(cast: Cast) -> Iterator[_Wait]:
 
 
 def _describe_registration(cast: Cast, applicant: Account) -> _Wait:
-    step = (tuple(cast.list_obstacles(applicant)), applicant.photo_id.no, applicant.has_question.no)
+    verdict_no = applicant.photo_id.value and applicant.photo_id.value.is_accepted.no
+    step = (tuple(cast.list_obstacles(applicant)), applicant.photo_id.no, verdict_no, applicant.has_question.no)
     what = f"{applicant}'s registration"
     return _Wait(what, applicant.account_id, "admin_registration", step, applicant, ("registration.reminder",))
 

@@ -93,6 +93,24 @@ async def test_other_delayed_reports_are_judged_as_of_their_receipt(bench, delay
 
 
 @pytest.mark.parametrize(
+    ("sanction", "listed_status", "is_suspended"),
+    [
+        (license_list(1, "revoked"), "active", False),
+        (license_list(1, "revoked"), "lapsed", True),
+        (license_list(3, "revoked"), "active", True),
+        (csp("revoked", as_of=evening(1)), "active", True),
+    ],
+)
+async def test_a_list_that_gave_way_to_a_renewal_still_counts_against_an_older_list(
+    bench, sanction, listed_status, is_suspended
+):
+    bench.now = evening(4)
+    for message in (RENEWAL, license_list(2, listed_status), sanction):
+        assert isinstance(await bench.send(message), Done)
+    assert bool(await suspended(bench)) == is_suspended
+
+
+@pytest.mark.parametrize(
     ("kind", "number"), [("csp", "12345"), ("csp", None), ("dea", "AB1234563"), ("license", "PCT.0012345")]
 )
 async def test_an_applicants_sanction_counts_however_long_approval_takes(bench, kind, number):
