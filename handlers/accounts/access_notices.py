@@ -75,7 +75,9 @@ async def _list_obstacles(context: Context, account: Account, end_dates: dict[Ca
     Several credentials can lapse or be renewed at once. Their suspensions are stored one by one, so a known status counts
     for more than a stored suspension.
     """
-    held = {one.kind: one for one in await credentials.list_for_account(context.tx, account.account_id)}
+    held = {
+        credential.kind: credential for credential in await credentials.list_for_account(context.tx, account.account_id)
+    }
     obstacles = []
     for kind in sorted(context.programme.roles.named(account.role).credentials):
         cause = cast("Cause", f"credential:{kind}")

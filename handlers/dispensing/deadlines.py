@@ -121,9 +121,9 @@ async def iter_overdue_dispensers(
         postponed = await load_postponed_periods(tx, page, held, today, policy) if held else {}
         results = (
             check_overdue(
-                one, today, policy, processed_before=processed_before, excused=postponed.get(one.dispenser, ())
+                history, today, policy, processed_before=processed_before, excused=postponed.get(history.dispenser, ())
             )
-            for one in page
+            for history in page
         )
         yield await _estimate_unknown_volumes(tx, [result for result in results if result is not None], page)
 
@@ -132,15 +132,17 @@ async def _estimate_unknown_volumes(
     tx: Transaction, overdue: Sequence[Overdue], histories: Sequence[OverdueDispenser]
 ) -> Sequence[Overdue]:
     """Give a volume to the dispensers that last sent only zero reports, and to those that have only imported fills."""
-    unknown = {one.dispenser for one in overdue if one.daily_fills is None}
+    unknown = {late.dispenser for late in overdue if late.daily_fills is None}
     if not unknown:
         return overdue
     compared = timedelta(weeks=reported_days.WEEKS_COMPARED)
-    first_days = {one.dispenser: one.covered_to - compared for one in histories if one.dispenser in unknown}
+    first_days = {
+        history.dispenser: history.covered_to - compared for history in histories if history.dispenser in unknown
+    }
     zero_reporters = await reported_days.select_with_zero_report(tx, first_days)
-    silent_since = {one.dispenser: one.missing_from - compared for one in overdue if one.dispenser in unknown}
+    silent_since = {late.dispenser: late.missing_from - compared for late in overdue if late.dispenser in unknown}
     volumes = await reported_days.average_stored_fills(tx, silent_since) | dict.fromkeys(zero_reporters, 0)
-    return [replace(one, daily_fills=volumes.get(one.dispenser, one.daily_fills)) for one in overdue]
+    return [replace(late, daily_fills=volumes.get(late.dispenser, late.daily_fills)) for late in overdue]
 
 
 async def find_unprocessed_day(tx: Transaction, today: date, policy: Policy) -> date:

@@ -363,7 +363,7 @@ async def load_register_checks(
     policy = programme.policy
     register = await dispensers.load_by_number(tx, numbers)
     table = await drugs.load_by_ndc(tx, {product for product in products if _is_ndc(product, policy)})
-    statuses = await treatment_statuses.load_statuses(tx, {one.dispenser for one in (register or {}).values()})
+    statuses = await treatment_statuses.load_statuses(tx, {entry.dispenser for entry in (register or {}).values()})
     return RegisterChecks(register, table, today, policy, programme.contact, statuses)
 
 

@@ -101,7 +101,9 @@ async def recheck_credentials(context: Context, account_id: str, changed: Collec
     await inherit_license_status(context, account_id)
     required_kinds = context.programme.roles.named(account.role).credentials
     reported_credentials = await credentials.list_for_account(context.tx, account_id)
-    await update_credential_suspensions(context, [one for one in reported_credentials if one.kind in required_kinds])
+    await update_credential_suspensions(
+        context, [credential for credential in reported_credentials if credential.kind in required_kinds]
+    )
     reported_kinds = {
         credential.kind for credential in reported_credentials if assess_validity(context, credential) != "unconfirmed"
     }

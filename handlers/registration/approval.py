@@ -135,7 +135,8 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
     held_credentials = await credentials.list_for_account(context.tx, account_id)
     required_kinds = get_requested_role(context, registration).credentials
     is_suspended = any(
-        one.kind in required_kinds and assess_validity(context, one) == "lapsed" for one in held_credentials
+        credential.kind in required_kinds and assess_validity(context, credential) == "lapsed"
+        for credential in held_credentials
     )
     notices.send_approval(context, registration, supervisor_names, is_limited=is_limited, is_suspended=is_suspended)
     access = "limited" if is_limited else "full"

@@ -51,11 +51,11 @@ def build_rows(report: HistoryReport) -> list[ActivityRow]:
 
 def _label_registrants(registrants: Sequence[Prescriber | Pharmacy]) -> dict[int, str]:
     """Return the names by list number. Namesakes, such as the branches of a chain, also get their DEA number or NPI."""
-    names = {one.no: wording.readable(one.name) for one in registrants}
+    names = {registrant.no: wording.readable(registrant.name) for registrant in registrants}
     counts = Counter(names.values())
-    for one in registrants:
-        if counts[names[one.no]] > 1 and (number := one.dea or one.npi):
-            names[one.no] += f" ({number})"
+    for registrant in registrants:
+        if counts[names[registrant.no]] > 1 and (number := registrant.dea or registrant.npi):
+            names[registrant.no] += f" ({number})"
     return names
 
 
@@ -71,7 +71,10 @@ def describe_reported_prescribers(rows: list[ActivityRow]) -> str:
 def describe_totals(report: HistoryReport) -> str:
     """Return the totals of this page. One patient may have several name variants, so the patients are counted by name."""
     summary = report.summary
-    names = {(one.last_name, one.first_name, one.date_of_birth, one.animal_name) for one in report.patients or ()}
+    names = {
+        (patient.last_name, patient.first_name, patient.date_of_birth, patient.animal_name)
+        for patient in report.patients or ()
+    }
     is_pharmacy = (report.subject or "").startswith("pharmacy ")
     totals = (
         wording.count(summary.fills, "fill"),
