@@ -18,7 +18,7 @@ from handlers.reviews.reminders import (
 from handlers.rights.review_duty import is_exempt_role
 from handlers.sweeps import change, daily
 from messages.message import normalize_address
-from store.messaging import address_pauses
+from store.messaging import address_pauses, mail_failures
 from store.operations import sweep_runs
 from store.patients import alerts, unread_alerts
 from store.patients.alert_notices import EMAIL_PERIOD
@@ -26,6 +26,9 @@ from store.patients.alerts import CrossingCount
 from store.reviews import reviews, treatments
 from store.reviews.reviews import Prescriber
 from store.reviews.treatments import ReviewCounts
+
+_WAIT_AFTER_FAILURE = timedelta(days=6)
+"""The next attempt is on the same weekday. By default, the fifth failure in 30 days then suppresses a mailbox that stays full."""
 
 
 @daily(DAILY_TIMES["clinical_alerts"], catches_up=True)
@@ -47,7 +50,7 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
     ):
         for count in page:
             counts_by_number[count.prescriber].append(count)
-    resumed_addresses = await address_pauses.list_resumed(tx, context.policy.day_begins(last_run_on), context.now)
+    resumed_addresses = await _list_resumed_addresses(context, last_run_on)
     if not counts_by_number and not resumed_addresses:
         return
     async for prescribers in _page_prescribers(context):
@@ -68,6 +71,15 @@ async def clinical_alerts(context: Context) -> AsyncIterator[None]:
         yield
 
 
+async def _list_resumed_addresses(context: Context, last_run_on: date) -> frozenset[str]:
+    """Return the addresses that have missed emails, and are worth another attempt since the last run."""
+    since = context.policy.day_begins(last_run_on)
+    failed = await mail_failures.list_without_pause(
+        context.tx, since - _WAIT_AFTER_FAILURE, context.now - _WAIT_AFTER_FAILURE
+    )
+    return failed | await address_pauses.list_resumed(context.tx, since, context.now)
+
+
 async def _page_prescribers(context: Context) -> AsyncIterator[list[Prescriber]]:
     """Yield the active accounts that can open the pages to which these emails link."""
     roles = context.programme.roles
@@ -80,7 +92,7 @@ async def _mark_alerts_sent(context: Context, *, counts: Sequence[CrossingCount]
 
 
 async def _send_unread_alerts(context: Context, prescriber: Prescriber, raised_from: date) -> None:
-    """Make up for the emails that were withheld while an address was suppressed.
+    """Make up for the emails that failed, or were withheld while an address was suppressed.
 
     The deduplication key is that of yesterday's alerts, so this email takes the place of today's regular one.
     """

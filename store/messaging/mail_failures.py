@@ -95,6 +95,12 @@ async def list_unexcused(tx: Transaction, since: datetime) -> list[Failure]:
     return [build_from_row(Failure, row) for row in await _query(tx, "mail_failures.unexcused", since=since)]
 
 
+async def list_without_pause(tx: Transaction, since: datetime, until: datetime) -> frozenset[str]:
+    """Return the normalized addresses that last failed in a period, and were not suppressed for it."""
+    rows = await _query(tx, "mail_failures.last_without_pause", since=since, until=until)
+    return frozenset(row["address_key"] for row in rows)
+
+
 async def excuse(tx: Transaction, failure: Failure, cause: Cause, now: datetime) -> None:
     """Stop counting a failure against its address. End the suppression that followed, and send the emails that it stopped."""
     await run_with_attribute_parameters(tx, "mail_failures.excuse", failure, cause=cause, now=now)

@@ -14,6 +14,14 @@ ORDER BY failed_at DESC, no DESC LIMIT :limit
 SELECT address_key, status, is_rejection, is_amid_deliveries, failed_at, attempted_at, failing_since, onset, cause
 FROM mail_failures WHERE cause IS NULL AND failed_at > :since
 
+-- name: last_without_pause
+-- The addresses whose newest failure is in a period, was their own fault, and has begun no pause.
+SELECT DISTINCT address_key FROM mail_failures f
+WHERE cause IS NULL AND failed_at >= :since AND failed_at < :until
+    AND (SELECT max(n.failed_at) FROM mail_failures n WHERE n.address_key = f.address_key) = f.failed_at
+    AND coalesce((SELECT coalesce(b.failed_at, b.bounced_at) FROM bounced_addresses b WHERE b.address_key = f.address_key), '')
+        < f.failed_at
+
 -- name: excuse
 UPDATE mail_failures SET cause = :cause, excused_at = :now
 WHERE address_key = :address_key AND failed_at = :failed_at AND status = :status AND cause IS NULL

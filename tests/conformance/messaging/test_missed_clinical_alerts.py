@@ -1,11 +1,11 @@
-"""When emails to a suppressed prescriber flow again, one email announces the clinical alerts that are still unread."""
+"""After a prescriber has missed emails, one email announces the clinical alerts that are still unread."""
 
 from datetime import date, timedelta
 
 import pytest
 
 from messages.mail import MailAddressRestored, MailBounced
-from tests.helpers.databases import change
+from tests.helpers.databases import change, rows
 from tests.helpers.people import open_account
 from tests.helpers.records import BENZODIAZEPINE, bring, know_drugs, record
 from tests.helpers.reminders import Practice
@@ -17,11 +17,16 @@ ADDRESS = "dr-1@example.org"
 
 
 @pytest.fixture
-async def practice(store):
-    """Return a practice whose pause lasts from day 10 to day 20, and whose alert of day 11 was withheld."""
+async def new_practice(store):
     await know_drugs(store)
     await open_account(store, "DR-1", dea="AS1234563")
-    practice = Practice(Bench(store, example_programme(alert_opioid_with_benzodiazepine=True)))
+    return Practice(Bench(store, example_programme(alert_opioid_with_benzodiazepine=True)))
+
+
+@pytest.fixture
+async def practice(new_practice):
+    """Return a practice whose pause lasts from day 10 to day 20, and whose alert of day 11 was withheld."""
+    practice = new_practice
     for day in (FIRST, FIRST + 10 * DAY):
         practice.set_clock(day, 12)
         await practice.bench.send(MailBounced(address=ADDRESS, permanence="permanent"))
@@ -56,3 +61,26 @@ async def test_the_email_follows_a_restoration_and_includes_the_newest_alerts(pr
 async def test_alerts_that_were_read_in_the_portal_cause_no_email(practice):
     await change(practice.store, "UPDATE clinical_alerts SET viewed_on = noticed_on")
     assert await run_days(practice, 15, 22) == {}
+
+
+async def fill_mailbox(practice, *, until):
+    """Raise an alert, bounce each email before a day, and return the days of the first month that have an email."""
+    await raise_alert(practice, "ROBIN", FIRST)
+    days = []
+    for day in range(1, 31):
+        if await run_days(practice, day, day):
+            days.append(day)
+            if day < until:
+                await practice.bench.send(MailBounced(address=ADDRESS, permanence="transient", status="5.2.2"))
+    return days
+
+
+@pytest.mark.parametrize(
+    ("full_until", "days", "is_suppressed"),
+    [(0, [1], False), (5, [1, 8], False), (10, [1, 8, 15], False), (99, [1, 8, 15, 22, 29], True)],
+)
+async def test_a_full_mailbox_is_tried_weekly_until_it_works_or_is_suppressed(
+    new_practice, full_until, days, is_suppressed
+):
+    assert await fill_mailbox(new_practice, until=full_until) == days
+    assert len(await rows(new_practice.store, "SELECT 1 FROM bounced_addresses")) == is_suppressed
