@@ -97,4 +97,6 @@ async def _describe_holder(context: Context, address: str, known: KnownAccount) 
         return _Holder(known.account_id, contact_access.MOVED_AWAY, "former_holder_barred" if has_ban else None)
     lost_at = await contact_access.find_last_loss(context.tx, known.account_id)
     situation = f"{known.state}, {'barred' if has_ban else 'not barred'}, since {lost_at}"
+    if known.state == "deactivated" and has_ban:
+        return _Holder(known.account_id, situation, "deactivated_and_barred", lost_at)
     return _Holder(known.account_id, situation, None if known.state == "active" else known.state, lost_at)

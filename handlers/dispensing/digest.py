@@ -43,6 +43,7 @@ _CONTACT_PROBLEMS = {
     "suspended": "a contact’s account is suspended",
     "revoked": "a contact’s account is revoked",
     "deactivated": "a contact’s account is deactivated",
+    "deactivated_and_barred": "a contact’s account is deactivated, and a suspension or license sanction still applies",
     "moved": "a contact’s account has moved to another email address",
     "former_holder_barred": "a contact’s email address once belonged to an account that has lost access",
 }

@@ -9,15 +9,15 @@ from typing import Literal
 from handlers.context import AnyContext
 from handlers.lists import owners
 from handlers.lists.reading import newest_first
-from handlers.registration.amending import load_approved_registration
+from handlers.registration.amending import NUMBER_FIELDS, load_approved_registration
 from handlers.registration.change_requests import as_registration, list_request_requirements, may_approve
 from handlers.registration.form import find_form_warnings
-from handlers.registration.newer_data import find_newer_data
+from handlers.registration.newer_data import find_newer_data, list_replaced_credentials
 from handlers.rights.administrators import classify_address, list_administrator_addresses
 from messages.lists.accounts import ListedChange
-from messages.lists.registrations import Need
+from messages.lists.registrations import FormWarning, Need
 from messages.values.role_titles import role_title
-from store.accounts import accounts, change_requests
+from store.accounts import accounts, change_requests, credentials
 from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
 from store.contract import Row
@@ -55,6 +55,7 @@ async def describe_change_request(context: AnyContext, request: ChangeRequest, *
         return build(warnings=(), started_by=None, approver=None, reason=None, newer_data=None)
     # The warnings are about impossible values, and about numbers that other people have or had.
     warnings = [warning async for warning in find_form_warnings(context, registration)]
+    warnings += await _warn_of_sanctions(context, request)
     return build(
         warnings=tuple(warnings),
         started_by=request.started_by,
@@ -62,6 +63,19 @@ async def describe_change_request(context: AnyContext, request: ChangeRequest, *
         reason=request.reason,
         newer_data=await _describe_newer_data(context, account, request),
     )
+
+
+async def _warn_of_sanctions(context: AnyContext, request: ChangeRequest) -> list[FormWarning]:
+    """Warn of each sanction that the approval would leave behind, because a status belongs to its number (rule 21)."""
+    kinds = set(await list_replaced_credentials(context, request))
+    if request.what == "dea_number" or (request.form and request.form.dea_number):
+        kinds.add("dea")  # An added DEA number replaces a main number that is not valid.
+    text = (
+        "The number on file is suspended, surrendered or revoked. Approving a different number can restore this user’s "
+        "access, so please check with the licensing office first."
+    )
+    sanctioned = kinds & await credentials.list_sanctioned_kinds(context.tx, request.account_id)
+    return [FormWarning(field=NUMBER_FIELDS[kind], code="not_valid", text=text) for kind in sorted(sanctioned)]
 
 
 async def _describe_newer_data(context: AnyContext, account: Account, request: ChangeRequest) -> tuple[str, ...] | None:

@@ -16,6 +16,7 @@ from messages.message import normalize_address
 from messages.registration import Applicant
 from messages.values.sentences import format_full_name
 from messages.values.typed import normalize_identifier
+from store.accounts import credentials
 from store.registration import earlier_applications
 from store.registration.agencies import normalise_agency
 from store.registration.earlier_applications import EarlierApplication
@@ -42,11 +43,14 @@ async def find_earlier_warnings(
             continue
         if earlier.registration_id in already_linked and earlier.state != "deactivated":
             continue
-        if description := await _describe_outcome(context, earlier):
+        is_sanctioned = bool(await credentials.list_sanctioned_kinds(context.tx, earlier.registration_id))
+        if description := await _describe_outcome(context, earlier, is_sanctioned=is_sanctioned):
             # Released clients would reject a new code. These two tell them which page ``other_id`` belongs to.
             code: WarningCode = "open_registration" if earlier.state == "rejected" else "own_closed_account"
             name = format_full_name(earlier.first_name, earlier.last_name)
             text = f"The {description} of {name} ({earlier.email}) appears to belong to the same person."
+            if is_sanctioned:
+                text += " That account has a suspended, surrendered or revoked license or registration."
             yield FormWarning(field="last_name", code=code, text=text, other_id=earlier.registration_id)
 
 
@@ -90,14 +94,12 @@ def _is_same_number(number: str | None, other: str | None) -> bool:
     return number is not None and other is not None and normalize_identifier(number) == normalize_identifier(other)
 
 
-async def _describe_outcome(context: Context, earlier: EarlierApplication) -> str | None:
+async def _describe_outcome(context: Context, earlier: EarlierApplication, *, is_sanctioned: bool) -> str | None:
     """Return what became of an earlier application, or None if that is no reason for a warning."""
     if earlier.state == "rejected":
         return "rejected registration"
     if earlier.state in ("suspended", "revoked"):
         return f"{earlier.state} account"
-    if earlier.state == "deactivated" and await earlier_applications.has_unlifted_sanction(
-        context.tx, earlier.registration_id
-    ):
+    if await earlier_applications.has_unlifted_sanction(context.tx, earlier.registration_id):
         return "suspended and then deactivated account"
-    return None
+    return "deactivated account" if is_sanctioned else None

@@ -20,6 +20,7 @@ from store.accounts import change_requests, credentials
 from store.accounts.change_requests import ChangeRequest
 from store.accounts.credentials import Kind, match_key
 from store.accounts.suspensions import AccountChange
+from store.registration import registrations
 
 _PROFILE_LABELS: Final = {"phone": "phone number", "facility": "workplace", "specialty": "specialty"}
 """The profile fields that the approval of a new role sets."""
@@ -73,6 +74,23 @@ async def find_reassigned_credentials(context: Context, request: ChangeRequest) 
     # An entry of the type "number" has a ground that identifies the credential, as in ``CREDENTIAL_CAUSES``.
     grounds = {change.ground for change in changes if change.what == "number"}
     return {kind for kind, cause in CREDENTIAL_CAUSES.items() if cause in grounds}
+
+
+async def list_replaced_credentials(context: Context, request: ChangeRequest) -> list[Kind]:
+    """Return the credentials to which a correction or a request for a new role gives another number."""
+    if request.form is None:
+        return []
+    numbers = {kind: number for kind, field in NUMBER_FIELDS.items() if (number := getattr(request.form, field))}
+    if request.what == "numbers":  # A correction's form has only the new values.
+        return list(numbers)
+    numbers.pop("dea", None)  # A new role only adds its DEA number.
+    approved = await registrations.get(context.tx, request.account_id)
+    assert approved is not None, "every account has a registration"
+    return [
+        kind
+        for kind, number in numbers.items()
+        if not is_same_number(kind, number, getattr(approved.applicant, NUMBER_FIELDS[kind]))
+    ]
 
 
 def is_same_number(kind: Kind, number: str, other_number: str | None) -> bool:

@@ -34,7 +34,9 @@ class ListedContactChange(Shown):
     changed_at: Moment
 
 
-ContactProblem = Literal["suspended", "revoked", "deactivated", "moved", "former_holder_barred"]
+ContactProblem = Literal[
+    "suspended", "revoked", "deactivated", "deactivated_and_barred", "moved", "former_holder_barred"
+]
 """The state of the account with a contact's address, or that the account has moved away, or has done so and is barred."""
 
 

@@ -21,9 +21,9 @@ class FormWarning(Shown):
     """A warning for the administrator about a value on the form (rule 3).
 
     ``other_id`` is the account or registration that has or had the same identifier. ``open_account`` blocks the approval,
-    and ``closed_account`` requires ``numbers_confirmed``. ``not_valid`` is an impossible value, or one that differs from the
-    state's license list (rule 6). The applicant's own revoked or suspended account has ``own_closed_account``, and a rejected
-    registration has ``open_registration``, even without a common number.
+    and ``closed_account`` requires ``numbers_confirmed``. ``not_valid`` is a value that is impossible, differs from the
+    state's license list (rule 6), or would replace a number under a sanction. The applicant's own revoked or suspended account
+    has ``own_closed_account``, and a rejected registration has ``open_registration``, even without a common number.
     """
 
     field: str

@@ -7,6 +7,7 @@ from datetime import date, timedelta
 import pytest
 
 from messages.account import AccountDeactivated
+from messages.credential import CredentialChanged
 from messages.dispensation import DispensationFileSubmitted
 from messages.dispenser import DispenserExemptionDeclared
 from store.dispensing import publishers, treatment_statuses
@@ -51,6 +52,16 @@ async def test_a_contact_who_has_left_is_a_task_until_an_administrator_confirms_
     await browser.press("Save changes", {"Email address": person.email})
     assert (browser.path, "Check the contact" in browser.text) == (pharmacy_path, False)
     assert "contact’s account" not in await today(browser)
+
+
+@pytest.mark.parametrize(("status", "is_barred"), [("revoked", True), ("lapsed", False)])
+async def test_the_page_says_if_a_deactivated_contact_cannot_submit(portal, admin, status, is_barred):
+    person, browser = await portal.person("Pharmacist"), await portal.browser(admin)
+    entry = VET | {"DEA number": made_up().form["dea_number"], "Email address": person.email}
+    await (await browser.open("/admin/pharmacies/new")).press("Add pharmacy", entry)
+    await portal.site.publisher.ask(AccountDeactivated(account_id=person.id, administrator=admin.email, ground="other"))
+    await portal.site.publisher.ask(CredentialChanged(account_id=person.id, credential="license", status=status))
+    assert ("this contact cannot submit" in (await browser.open(browser.path)).text) == is_barred
 
 
 async def test_a_veterinarian_is_added_reports_and_loses_access_when_removed(portal, admin):

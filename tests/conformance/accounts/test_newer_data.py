@@ -4,6 +4,7 @@ from datetime import date, timedelta
 
 import pytest
 
+from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done
 from messages.account import (
     AccountChangeDecided,
@@ -13,6 +14,7 @@ from messages.account import (
     AccountRoleRequested,
 )
 from messages.credential import CredentialChanged
+from messages.list import ListPage, ListRequested
 from messages.registration import Applicant
 from store.accounts import accounts, credentials
 from tests.conformance.rights.people import PROGRAMME, address, bring_everybody
@@ -86,6 +88,19 @@ async def test_a_number_set_after_the_request_stays_and_its_revocation_suspends(
     if not is_revoked_first:
         await revoke(office, kind, NEWER[kind])
     assert await load_standing(office, kind) == ("suspended", NEWER[kind])
+
+
+@pytest.mark.parametrize("kind", NEWER)
+@pytest.mark.parametrize("revoked_kind", NEWER)
+async def test_the_approver_is_warned_if_the_replaced_number_is_under_a_sanction(office, kind, revoked_kind):
+    by = {"administrator": address("named")}
+    await office.send(AccountCorrected(account_id=ACCOUNT, reason="A typo.", **by, **{f"{kind}_number": NEWER[kind]}))
+    await revoke(office, revoked_kind, FORM[f"{revoked_kind}_number"])
+    key = make_key()
+    reply = await office.send(ListRequested(list="changes", answer_key=public_part(key), **by))
+    (request,) = ListPage.model_validate_json(open_sealed(reply.result["sealed"], key)).items
+    fields = [warning.field for warning in request.warnings if "number on file" in warning.text]
+    assert fields == [f"{kind}_number"] * (kind == revoked_kind)
 
 
 async def test_the_licensing_system_also_wins_over_a_number_that_the_user_typed_earlier(office):

@@ -11,6 +11,7 @@ from handlers.outcomes import Done
 from handlers.registration.form import find_form_warnings
 from messages.account import AccountDeactivated, AccountProfileChanged, AccountReinstated, AccountRevoked
 from messages.approval import ApprovalAdministratorDecided
+from messages.credential import CredentialChanged
 from store.registration import registrations
 from tests.helpers.account_life import suspension
 from tests.unit.handlers.bench import FORM, Bench, decision, example_programme
@@ -60,6 +61,26 @@ async def test_a_sanctioned_account_is_shown_despite_a_new_address(bench, role, 
     warnings = await apply_again(bench, email=NEW_ADDRESS, role=role)
     assert [(warning.other_id, warning.code) for warning in warnings] == [("REG-1", "own_closed_account")] * bool(word)
     assert all(f"The {word} account" in warning.text for warning in warnings)
+
+
+def license_is(status):
+    return CredentialChanged(credential="license", status=status, account_id="REG-1")
+
+
+@pytest.mark.parametrize(
+    ("history", "is_shown"),
+    [
+        ([license_is("revoked"), DEACTIVATED], True),
+        ([DEACTIVATED, license_is("surrendered")], True),
+        ([license_is("lapsed"), DEACTIVATED], False),
+        ([license_is("suspended"), DEACTIVATED, license_is("active")], False),
+    ],
+)
+async def test_deactivating_an_account_hides_no_sanction_of_its_license(bench, history, is_shown):
+    await bench.open_account()
+    await accept(bench, *history)
+    warnings = await apply_again(bench, role="Local")
+    assert [(warning.other_id, "license" in warning.text) for warning in warnings] == [("REG-1", True)] * is_shown
 
 
 @pytest.mark.parametrize(

@@ -55,6 +55,8 @@ _CONTACT_PROBLEMS: Final = {
     "suspended": "The account with this address is suspended, so this contact cannot submit data.",
     "revoked": "The account with this address is revoked, so this contact cannot submit data.",
     "deactivated": "The account with this address is deactivated, so this contact may have left.",
+    "deactivated_and_barred": "The account with this address is deactivated, and a suspension or license sanction still "
+    "applies, so this contact cannot submit data.",
     "moved": "The account that had this address has moved to another one.",
     "former_holder_barred": "An account that once had this address has lost access, so this contact cannot submit data.",
 }
@@ -369,7 +371,8 @@ def _list_detail_fields(pharmacy: ListedDispenser) -> Sequence[Field | Group]:
         "confirmed_contacts",
         "Confirm contacts",
         hint="Replace each of these addresses above, or check it if the pharmacy confirms that it is still right. Anyone who "
-        "reads a confirmed mailbox can submit data with a one-time link, unless its own account is suspended or revoked.",
+        "reads a confirmed mailbox can submit data with a one-time link, for every pharmacy that lists it. Confirming does not "
+        "restore access if the mailbox’s own account is suspended, revoked or under a license sanction.",
         options={contact.address: contact.address for contact in pharmacy.contacts_in_question},
         hints={contact.address: _CONTACT_PROBLEMS[contact.problem] for contact in pharmacy.contacts_in_question},
         is_multiple=True,
