@@ -6,10 +6,11 @@ from collections.abc import AsyncIterator
 from datetime import date
 from typing import Final
 
-from handlers.context import Context, HandlerContext
+from handlers.context import HandlerContext
 from handlers.registration.amending import IDENTITY_FIELD_LABELS, NUMBER_FIELDS
-from handlers.registration.newer_data import is_same_number
+from handlers.registration.newer_data import is_same_number, list_replaced_credentials
 from handlers.replays.declarations import ADDITION, WITHDRAWAL, Decision, decides, replacing, without
+from handlers.replays.former_addresses import declare_move
 from messages.account import (
     AccountChangeDecided,
     AccountChangeWithdrawn,
@@ -17,6 +18,7 @@ from messages.account import (
     AccountDeactivated,
     AccountDeaNumberRequested,
     AccountEligibilityKept,
+    AccountEmailChangeConfirmed,
     AccountEmailChangeRequested,
     AccountEmailChangeStarted,
     AccountFactorAdded,
@@ -30,11 +32,10 @@ from messages.account import (
     AccountRoleRequested,
     AccountSuspended,
 )
-from messages.credential import CredentialChanged
+from messages.credential import SANCTIONS, CredentialChanged
 from store.accounts import accounts, change_requests, credentials, reset_links
-from store.accounts.change_requests import ChangeRequest
 from store.messaging.decisions import Subject
-from store.registration import agencies, registrations
+from store.registration import agencies
 from store.reviews import additional_dea_numbers
 
 _DEACTIVATION: Final = date.max.toordinal() + 1
@@ -128,6 +129,9 @@ async def _credential_number(context: HandlerContext[CredentialChanged]) -> Asyn
     if message.number is None:
         # An earlier message must not end a suspension by giving the account another number.
         yield Decision(subject, can_supersede=message.status != "active", can_be_superseded=False)
+        # The status was meant for the number of that time. Only a sanction concerns the person under any number.
+        if message.status not in SANCTIONS:
+            yield Decision(Subject("approved number", account_id, kind), can_supersede=False)
         return
     main_number = await credentials.get_number(context.tx, account_id, kind)
     would_replace = main_number is not None and not is_same_number(kind, message.number, main_number)
@@ -144,6 +148,7 @@ async def _credential_number(context: HandlerContext[CredentialChanged]) -> Asyn
 @decides(AccountRenewalRecorded)
 async def _renewal(context: HandlerContext[AccountRenewalRecorded]) -> AsyncIterator[Decision]:
     yield Decision(Subject("renewal", context.message.account_id))
+    yield Decision(Subject("approved number", context.message.account_id, "csp"), can_supersede=False)
 
 
 @decides(AccountEmailChangeRequested)
@@ -151,6 +156,12 @@ async def _address_requested(context: HandlerContext[AccountEmailChangeRequested
     yield Decision(Subject("new address", context.message.account_id))
     # A new password ends whatever was requested with the old one.
     yield Decision(Subject("password", context.message.account_id), can_supersede=False)
+
+
+@decides(AccountEmailChangeConfirmed)
+async def _address_confirmed(context: HandlerContext[AccountEmailChangeConfirmed]) -> AsyncIterator[Decision]:
+    if link := await reset_links.get_address_change(context.tx, context.message.change_id):
+        yield await declare_move(context.tx, link.account_id)
 
 
 @decides(AccountEmailChangeStarted, AccountRoleRequested, AccountDeaNumberRequested)
@@ -173,25 +184,10 @@ async def _change_approved(context: HandlerContext[AccountChangeDecided]) -> Asy
         return
     if request.what == "address":
         yield Decision(Subject("new address", request.account_id), can_be_superseded=False)
-    for name in await _list_new_number_fields(context, request):
-        yield Decision(Subject("profile", request.account_id, name), can_be_superseded=False)
-
-
-async def _list_new_number_fields(context: Context, request: ChangeRequest) -> list[str]:
-    """Return the fields of the credentials whose numbers a correction or a new role replaces."""
-    if request.form is None:
-        return []
-    if request.what == "numbers":  # A correction's form has only the new values.
-        return [name for name in NUMBER_FIELDS.values() if getattr(request.form, name)]
-    registration = await registrations.get(context.tx, request.account_id)
-    assert registration is not None, "every account has a registration"
-    names = []
-    for kind, name in NUMBER_FIELDS.items():
-        number = getattr(request.form, name)
-        is_new = number and not is_same_number(kind, number, getattr(registration.applicant, name))
-        if is_new and kind != "dea":  # A new role only adds its DEA number.
-            names.append(name)
-    return names
+        yield await declare_move(context.tx, request.account_id)
+    for kind in await list_replaced_credentials(context, request):
+        yield Decision(Subject("profile", request.account_id, NUMBER_FIELDS[kind]), can_be_superseded=False)
+        yield Decision(Subject("approved number", request.account_id, kind), can_be_superseded=False)
 
 
 @decides(AccountChangeWithdrawn)

@@ -13,7 +13,7 @@ EXEMPT_KINDS: Final[Mapping[str, tuple[str, ...]]] = {
         "patient.proposals_listed", "registration.form_checked", "review.requested", "session.checked",
     ),
     "It belongs to one sign-in or one emailed link, and is checked against the account as it is now.": (
-        "account.email_change_confirmed", "account.login_attempted", "account.login_failed", "account.login_succeeded",
+        "account.login_attempted", "account.login_failed", "account.login_succeeded",
         "account.password_reset_requested", "registration.email_verified", "registration.verification_requested",
         "session.code_entered", "session.ended", "session.launched", "session.link_opened", "session.link_requested",
     ),
@@ -21,8 +21,7 @@ EXEMPT_KINDS: Final[Mapping[str, tuple[str, ...]]] = {
         "account.terms_accepted", "account.terms_published", "approval.admin_authorised", "approval.training_completed",
         "conduct.noted", "conduct.referred", "conduct.reported", "delegate.confirmed", "dispensation.uploads_delayed",
         "import.accounts", "import.reviews", "import.started", "patient.alert_posted", "patient.mix_reported",
-        "registration.document_received", "registration.submitted", "review.recorded", "ticket.answered", "ticket.opened",
-        "ticket.reply_received",
+        "registration.document_received", "registration.submitted", "review.recorded", "ticket.answered",
     ),
     "It closes something that nobody can reopen.": (
         "conduct.outcome_recorded", "dispenser.error_dismissed", "dispenser.errors_closed", "patient.alert_withdrawn",

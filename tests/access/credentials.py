@@ -93,7 +93,8 @@ class AccountsCredential:
     counts_while_waiting: bool
 
     def is_superseded(self, statement: Statement, receipt: Receipt) -> bool:
-        is_replaced = self.named not in (None, self.current.value) and self.current.is_superseded(self.named, receipt)
+        is_for_former_number = self.named is not self.current.value if self.named else not statement.is_sanction
+        is_replaced = is_for_former_number and self.current.is_superseded(self.named, receipt)
         return is_replaced or (self.named or self.current.value).is_superseded(statement, receipt)
 
     def decide(self, statement: Statement, receipt: Receipt) -> None:

@@ -82,6 +82,7 @@ async def _withdraw_expiring_requests(story: Story, account: Account, day: date)
 
     site, change = story.site, account.change.value
     if account.is_applicant and exceptions.may_have_expired(account.applied_on, day):
+        story.subjects.add(account)
         message = site.write(RegistrationWithdrawn, registration_id=account.account_id)
         await story.send("", message, {account.stage: "ended"}, is_prompt=True)
     if (

@@ -13,9 +13,11 @@ from messages.registration import Applicant
 from store.accounts import credentials
 from tests.helpers import people
 from tests.helpers.databases import rows
+from tests.helpers.help_desk import opened
 from tests.helpers.late_messages import ADMINISTRATOR, Office
 
 BY_ADMINISTRATOR = {"account_id": "doctor", "administrator": ADMINISTRATOR, "reason": "We called."}
+RENEWAL = account.AccountRenewalRecorded(**BY_ADMINISTRATOR, expires_on=date(2028, 2, 28))
 OLD = {"license": "111111", "csp": "CSP1", "dea": people.own_numbers("old")["dea_number"]}
 NEW = {"license": "222222", "csp": "CSP2", "dea": people.own_numbers("new")["dea_number"]}
 FORM = {
@@ -94,20 +96,40 @@ async def test_a_reported_number_takes_effect_if_no_other_was_approved(office, c
     assert (reply.status, await get_number(office, "license")) == ("accepted", NEW["license"])
 
 
-async def test_a_sanction_of_the_approved_number_takes_effect(office):
+@pytest.mark.parametrize(("corrected", "code"), [("csp", "superseded"), ("license", None)])
+@pytest.mark.parametrize("message", [report("csp", None), report("csp", None, "lapsed"), RENEWAL])
+async def test_a_status_without_a_number_is_not_applied_to_a_later_number(office, message, corrected, code):
+    await office.accept(correct(**{f"{corrected}_number": NEW[corrected]}))
+    assert (await replay_after_decision(office, message)).code == code
+
+
+@pytest.mark.parametrize("number", [NEW["license"], None])
+async def test_a_sanction_of_the_approved_number_takes_effect(office, number):
     await office.accept(correct(license_number=NEW["license"]))
-    reply = await replay_after_decision(office, report("license", NEW["license"], "revoked"))
+    reply = await replay_after_decision(office, report("license", number, "revoked"))
     ((state,),) = await rows(office.store, "SELECT state FROM accounts")
     assert (reply.status, state) == ("accepted", "suspended")
 
 
-@pytest.mark.parametrize(("decision", "code"), [("approve", "superseded"), ("reject", None)])
-async def test_an_approved_address_ends_an_earlier_request_for_another(office, decision, code):
+async def start_address_change(office):
     await office.accept(
         account.AccountEmailChangeStarted(**BY_ADMINISTRATOR, change_id="C-1", new_email="new@example.org")
     )
     ((facts,),) = await rows(office.store, "SELECT facts FROM outbox WHERE destination = 'new@example.org'")
     token = decrypt_links(json.loads(facts), office.processor.programme.vault)["link"].partition("#")[2]
     await office.accept(account.AccountEmailChangeConfirmed.model_construct(change_id="C-1", token=token))
+
+
+@pytest.mark.parametrize(("decision", "address"), [("approve", "new@example.org"), ("reject", "doctor@example.org")])
+async def test_a_replayed_ticket_follows_an_approved_address(office, decision, address):
+    await start_address_change(office)
+    await replay_after_decision(office, opened().model_copy(update={"requester_email": "doctor@example.org"}), decision)
+    ((requester,),) = await rows(office.store, "SELECT requester_email FROM tickets")
+    assert requester == address
+
+
+@pytest.mark.parametrize(("decision", "code"), [("approve", "superseded"), ("reject", None)])
+async def test_an_approved_address_ends_an_earlier_request_for_another(office, decision, code):
+    await start_address_change(office)
     request = account.AccountEmailChangeRequested(account_id="doctor", new_email="other@example.org")
     assert (await replay_after_decision(office, request, decision)).code == code

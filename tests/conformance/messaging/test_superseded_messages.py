@@ -542,6 +542,29 @@ async def move(office, name, address):
     )
 
 
+def from_doctor(message):
+    return message.model_copy(update={"requester_email": "Doctor@example.org"})
+
+
+@pytest.mark.parametrize("message", [opened("T-2"), TICKET["reply_received"]])
+async def test_a_replayed_ticket_message_follows_its_requester(office, message):
+    await office.accept(from_doctor(opened()))
+    message_id = await office.fail(from_doctor(message))
+    await move(office, "doctor", "moved@example.org")
+    await move(office, "doctor", "again@example.org")
+    assert (await office.run_again(message_id)).status == "accepted"
+    assert await read(office, "SELECT DISTINCT requester_email FROM tickets") == ["again@example.org"]
+
+
+async def test_a_ticket_from_a_mailboxs_next_owner_does_not_go_to_the_former_one(office):
+    await office.fail(REVOKE)  # Decisions are stored only while a message is unfinished.
+    await move(office, "doctor", "moved@example.org")
+    message_id = await office.fail(from_doctor(opened()))
+    await move(office, "doctor", "again@example.org")
+    await office.run_again(message_id)
+    assert await read(office, "SELECT requester_email FROM tickets") == ["Doctor@example.org"]
+
+
 @pytest.mark.parametrize("by", ["supervisor", "delegate"])
 @pytest.mark.parametrize("mover", ["doctor", "nurse"])
 async def test_a_link_ends_although_an_address_has_changed_since(office, mover, by):
