@@ -27,6 +27,7 @@ from messages.files.archives import is_archive
 from messages.files.documents import build_json_error, convert_json_to_utf8
 from messages.files.gunzip import gunzip
 from messages.message import Message, field_names, kinds
+from messages.values.field_hints import list_field_hints
 
 __all__ = ["Limits", "decode", "encode", "fault_of", "safe_field_name", "unpacked_size"]
 
@@ -235,7 +236,7 @@ def _from_json(model: type[Message], body: bytes) -> Message:
     try:
         message = model.model_validate_json(body)
     except ValidationError as error:
-        raise _translate_validation_error(error, model.kind, body) from None
+        raise _translate_validation_error(error, model, body) from None
     # Every key has a colon. If the message has as many keys as the body has colons, no key is repeated.
     if not is_large and body.count(b":") != _count_keys(message):
         _check_keys(body, model.kind)
@@ -285,7 +286,7 @@ def _count_keys(value: object) -> int:
     return key_count
 
 
-def _translate_validation_error(error: ValidationError, kind: str, body: bytes) -> Malformed | Invalid:
+def _translate_validation_error(error: ValidationError, model: type[Message], body: bytes) -> Malformed | Invalid:
     details = error.errors(include_input=False, include_url=False)
     if details[0]["type"] == "json_invalid":
         return build_json_error(body)
@@ -293,8 +294,12 @@ def _translate_validation_error(error: ValidationError, kind: str, body: bytes) 
     document = from_json(body) if any(detail["type"] == "extra_forbidden" for detail in details) else None
     faults = tuple(fault_of(detail, document) for detail in details)
     error_count = error.error_count()
-    text = f"{faults[0].field}: {faults[0].text}." if error_count == 1 else f"{kind} has {error_count} invalid fields."
-    return Invalid(text, faults=faults)
+    text = (
+        f"{faults[0].field}: {faults[0].text}."
+        if error_count == 1
+        else f"{model.kind} has {error_count} invalid fields."
+    )
+    return Invalid(" ".join([text, *list_field_hints(model, details)]), faults=faults)
 
 
 def fault_of(detail: ErrorDetails, document: object) -> FieldFault:

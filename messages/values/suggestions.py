@@ -9,6 +9,8 @@ from difflib import SequenceMatcher, get_close_matches
 _SUGGESTIONS_MAX = 12
 """A longer list helps no more than the list of all names."""
 _GUESS_CHARS_MAX = 100
+_GUESS_WORDS_MAX = 5
+"""Each word is compared with those of all names, and anyone can send a guess to the HTTP API."""
 _TYPO_SIMILARITY = 0.9
 _WORD_SIMILARITY = 0.85
 _STEM_CHARS = 5
@@ -24,6 +26,8 @@ def suggest_names(guess: str, names: Collection[str]) -> list[str]:
     if not highest_count:
         return get_close_matches(guess, names, cutoff=0.7)
     best = [name for name, count in shared_counts.items() if count == highest_count]
+    if len(best) > _SUGGESTIONS_MAX:
+        best = [name for name in best if name.partition(".")[0] == guess.partition(".")[0]] or best
     return best if len(best) <= _SUGGESTIONS_MAX else get_close_matches(guess, best, cutoff=0)
 
 
@@ -42,7 +46,8 @@ def ask_if_meant(names: Collection[str]) -> str:
 
 def _count_shared_words(guess: str, name: str) -> int:
     words = _split_words(name)
-    return sum(any(_is_same_word(guessed, word) for word in words) for guessed in _split_words(guess))
+    guessed_words = _split_words(guess)[:_GUESS_WORDS_MAX]
+    return sum(any(_is_same_word(guessed, word) for word in words) for guessed in guessed_words)
 
 
 def _split_words(name: str) -> list[str]:

@@ -13,7 +13,8 @@ from importlib import metadata
 from pathlib import Path
 from typing import Annotated
 
-from cyclopts import App, CycloptsError, Parameter, Token, UnusedCliTokensError, validators
+from cyclopts import App, CycloptsError, Parameter, Token, validators
+from pydantic import ValidationError
 
 from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import AuditKeyMissing, Misconfigured, PmpError, Transient
@@ -23,6 +24,7 @@ from store.contract import Conflict, Store, is_postgres
 from store.engines import age
 from workers.cli.commands import COMMANDS, GUESSES
 from workers.cli.journaling import journal_changes
+from workers.cli.usage_errors import describe_invalid_request, describe_usage_error
 from workers.command_support.errors import WrongUse as WrongUse  # noqa: PLC0414 - the commands import it from here
 from workers.command_support.terminal import print_notice
 from workers.factory import open_store, use_patient_secret
@@ -69,25 +71,19 @@ def _run_command(argv: Sequence[str]) -> int:
             raise
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return EXIT_BROKEN_PIPE
-    except UnusedCliTokensError as error:
-        print_notice(f"pmp: {_describe_surplus(error)}")
-        return EXIT_USAGE
     except CycloptsError as error:
-        print_notice(f"pmp: {error}")
+        print_notice(f"pmp: {describe_usage_error(error)}")
+        return EXIT_USAGE
+    except ValidationError as error:
+        reason = describe_invalid_request(error)
+        if reason is None:
+            raise
+        print_notice(f"pmp: {reason}")
         return EXIT_USAGE
     except PmpError as error:
         print_notice(f"pmp: {error}")
         return exit_code(error)
     return result if isinstance(result, int) else EXIT_OK
-
-
-def _describe_surplus(error: UnusedCliTokensError) -> str:
-    """Say that a command got too many arguments. Their text is left out, because it may be a password or a patient's name."""
-    command = " ".join(("pmp", *(error.command_chain or ())))
-    surplus = error.unused_tokens or []
-    if surplus in (["list"], ["show"]):
-        return f'`{command}` does not take "{surplus[0]}". Leave that out, or see `{command} --help`.'
-    return f"`{command}` got too many arguments. Put quotes around a value with spaces, or see `{command} --help`."
 
 
 def _refuse_unknown_command(argv: Sequence[str]) -> None:

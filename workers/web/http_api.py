@@ -35,6 +35,7 @@ from messages.dispensation import DispensationFileSubmitted
 from messages.envelope import BYTES, MESSAGE_ID_BYTES_MAX, Envelope
 from messages.errors import Invalid, Malformed, Misconfigured, Permanent, PmpError, Transient, Unanswered, UnknownKind
 from messages.message import Message, kinds
+from messages.values.suggestions import advise_on_name
 from store.contract import Store, Transaction
 from store.messaging import inbox
 from store.operations import unprocessed
@@ -105,7 +106,8 @@ class HttpApi:
         """Publish a message and wait for its reply. With ``?check``, only validate it."""
         model = kinds().get(request.path_params["kind"])
         if model is None:
-            raise UnknownKind("There is no message type with this name.", field="kind")
+            advice = advise_on_name(request.path_params["kind"], kinds(), listed_by="pmp kinds list")
+            raise UnknownKind(f"There is no message type with this name. {advice}", field="kind")
         # ``posted`` holds the request with any plaintext passwords. Its methods return an envelope with them sealed
         # (encrypted).
         if "check" in request.query_params:

@@ -40,6 +40,7 @@ from workers.cli.program_staff.history_output import (
     print_patient_report,
 )
 from workers.cli.program_staff.submissions import print_reply
+from workers.cli.usage_errors import check_account_id
 from workers.client import Publisher
 from workers.command_support.files import APP_ID, check_writable, open_for_writing, read_file_bytes
 from workers.command_support.terminal import print_notice
@@ -63,7 +64,12 @@ Choose = Annotated[str, Parameter(help="If several patients match, the numbers o
 Born = Annotated[date, DATE_PARAMETER, Parameter(help="The patient's date of birth, such as 1980-01-31 or 1/31/1980.")]
 Zip = Annotated[str, Parameter(name="--zip", help="The patient's ZIP code, if known.")]
 Account = Annotated[
-    str, Parameter(name="--as", help="The requesting account. The request is recorded under this account.")
+    str,
+    Parameter(
+        name="--as",
+        validator=check_account_id,
+        help="The ID of the requesting account, under which the request is recorded.",
+    ),
 ]
 Html = Annotated[Path | None, Parameter(help="Save the result to this file as a printable HTML page.")]
 FromOn = Annotated[date | None, DATE_PARAMETER, Parameter(help="The start date. Default: the last 90 days are shown.")]

@@ -22,6 +22,7 @@ from messages.lists.today import TodayRow
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, require_broker_url
 from workers.cli.output import format_table_time, print_json, print_list, print_table
 from workers.cli.program_staff.submissions import print_reply
+from workers.cli.usage_errors import check_account_id
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
 from workers.command_support.terminal import print_notice
@@ -38,7 +39,9 @@ async def lists(
     ] = None,
     /,
     *,
-    account: Annotated[str, Parameter(name="--as", help="View the list as this account.")] = "",
+    account: Annotated[
+        str, Parameter(name="--as", validator=check_account_id, help="View the list as the account with this ID.")
+    ] = "",
     applicant: Annotated[str, Parameter(help="View the list as the applicant with this registration ID.")] = "",
     administrator: Annotated[str, Parameter(help="View the list as the administrator with this email address.")] = "",
     staff: Annotated[str, Parameter(help="View the list as the help desk staff member with this email address.")] = "",

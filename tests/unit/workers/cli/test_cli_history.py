@@ -29,3 +29,10 @@ def test_a_period_without_an_end_ends_on_the_programs_day(site, pmp, monkeypatch
     with time_machine.travel(datetime.fromisoformat(now).timestamp()):
         pmp("history", *command.split(), "--as", "doctor", "--from-on", "2026-06-01")
     assert asked == [date(2026, 6, 15)]
+
+
+def test_an_option_that_makes_the_request_invalid_is_no_bug(site, pmp, monkeypatch):
+    monkeypatch.setenv("PMP_AMQP_URL", "amqps://unused.invalid/")
+    monkeypatch.setattr(history, "Publisher", lambda *_, **__: nullcontext())
+    code, _, err = pmp("history", "--last", "Juniper", "--first", "Casey", "--born", "1975-04-28", "--as", "Dr. Kim")
+    assert (code, "requester: must" in err, "Juniper" in err) == (2, True, False)
