@@ -141,7 +141,9 @@ class Operator:
         self.server.edit(_SETTINGS, {"[publishers]\n": '[publishers]\nlicensing = ["import.*"]\n'})
         self._import_permissions()
         self.server.run("systemctl restart pmp@run")
-        self.server.write(f"{_DESK}/licenses.csv", "csp_number,status,expires_on\nCSP.0012345,active,2039-02-28\n")
+        self.server.write(
+            f"{_DESK}/licenses.csv", "csp_number,name,status,expires_on\nCSP.0012345,Kim Park,active,2039-02-28\n"
+        )
         self.server.run(f"chown pmp {_DESK}")
         self._has_license_importer = True
 
