@@ -13,7 +13,11 @@ from messages.values.formats import Format
 
 Code = Annotated[
     str,
-    Format(r"^[0-9]{2}$", "must be a two-digit code, like 01", tolerated=r"^[ \xa0]{0,20}[0-9]{0,2}[ \xa0]{0,20}$"),
+    Format(
+        r"^[0-9]{2}$",
+        "must be a two-digit code, like 01 (`pmp kinds show` lists the codes)",
+        tolerated=r"^[ \xa0]{0,20}[0-9]{0,2}[ \xa0]{0,20}$",
+    ),
 ]
 """A two-digit code from one of ASAP's code lists."""
 Text = Annotated[

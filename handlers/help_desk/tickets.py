@@ -37,7 +37,10 @@ from messages.ticket import (
 from store.help_desk import ticket_targets, tickets
 from store.help_desk.tickets import Act, Ticket, TicketStep
 
-TICKET_UNKNOWN: Final = Defer("ticket_unknown", "No ticket with this ID has been opened.")
+TICKET_UNKNOWN: Final = Defer(
+    "ticket_unknown",
+    "No ticket with this ID has been opened. Use the ticket_id from ticket.opened, not the ticket's number.",
+)
 _TARGET_NAMES: Final = {"vendor": "the software vendor", "state_bureau": "the state IT department"}
 _EMAIL_BATCH_INTERVAL: Final = timedelta(minutes=10)
 """Emails about steps are sent on ten-minute boundaries of the clock, so that several steps are combined into one email."""

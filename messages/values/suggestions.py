@@ -14,6 +14,8 @@ _GUESS_WORDS_MAX = 5
 _TYPO_SIMILARITY = 0.9
 _WORD_SIMILARITY = 0.85
 _STEM_CHARS = 5
+_OUR_WORDS = {"search": "history requested", "prescription": "dispensation record", "pharmacy": "dispenser"}
+"""The words that our names have for common ones."""
 
 
 def suggest_names(guess: str, names: Collection[str]) -> list[str]:
@@ -21,7 +23,8 @@ def suggest_names(guess: str, names: Collection[str]) -> list[str]:
     guess = guess[:_GUESS_CHARS_MAX].lower()
     if misspelled := get_close_matches(guess, names, n=1, cutoff=_TYPO_SIMILARITY):
         return misspelled
-    shared_counts = {name: _count_shared_words(guess, name) for name in names}
+    translated = " ".join(_OUR_WORDS.get(word, word) for word in _split_words(guess))
+    shared_counts = {name: _count_shared_words(translated, name) for name in names}
     highest_count = max(shared_counts.values(), default=0)
     if not highest_count:
         return get_close_matches(guess, names, cutoff=0.7)

@@ -266,5 +266,6 @@ async def test_bad_requests_get_their_documented_status(client: Client, site: Si
         reply = await client.send(path, body, **{"key": "bad", **headers})
         assert (reply.status, reply.body["code"], reply.body["type"]) == (status, code, f"/problems/{code}")
         assert reply.headers["content-type"] == "application/problem+json"
-    assert "ticket.opened" in (await client.send("/messages/ticket.created", b"{}", key="bad")).body["detail"]
+    assert "ticket.opened" in (await client.send("/messages/ticket.created", b"{}", key="bad")).body["title"]
+    assert "POST /messages/" in (await client.send("/tickets/1", None)).body["title"]
     assert site.counted.states() == {}

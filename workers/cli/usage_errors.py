@@ -12,12 +12,14 @@ from messages.message import kinds
 def describe_usage_error(error: CycloptsError) -> str:
     """Return what is wrong with the arguments, and what the command takes instead."""
     command = " ".join(("pmp", *(error.command_chain or ())))
+    summary = (error.target.__doc__ or "").partition("\n")[0] if error.target else ""
+    purpose = f"\nWhat it does: {summary}" if summary else ""
     if isinstance(error, UnusedCliTokensError):
-        return _describe_surplus(command, error.unused_tokens or [])
+        return _describe_surplus(command, error.unused_tokens or []) + purpose
     if isinstance(error, UnknownOptionError):
         option = (error.token.keyword or error.token.value).partition("=")[0]
         names = [argument.name for argument in error.argument_collection if argument.name.startswith("--")]
-        return f"`{command}` has no option {option}. Its options are: {', '.join([*names, '--help'])}."
+        return f"`{command}` has no option {option}. Its options are: {', '.join([*names, '--help'])}.{purpose}"
     if isinstance(error, MissingArgumentError) and error.argument is not None:
         advice = error.argument.parameter.help or f"See `{command} --help`."
         return f"`{command}` needs a value for {error.argument.name}. {advice}"
@@ -28,7 +30,7 @@ def _describe_surplus(command: str, surplus: list[str]) -> str:
     """Say that there are too many arguments. Their text is left out, because it may be a password or a patient's name."""
     if surplus in (["list"], ["show"]):
         return f'`{command}` does not take "{surplus[0]}". Leave that out, or see `{command} --help`.'
-    return f"`{command}` got too many arguments. Put quotes around a value with spaces, or see `{command} --help`."
+    return f"`{command}` got too many arguments. See `{command} --help`."
 
 
 def describe_invalid_request(error: ValidationError) -> str | None:

@@ -95,7 +95,7 @@ class HttpApi:
                 *(guide_routes(office.programme_name) if office else guide_routes()),
                 *more,
             ],
-            exception_handlers={PmpError: on_error, HTTPException: on_http_error},
+            exception_handlers={PmpError: on_error, HTTPException: on_http_error, 404: _on_unknown_path},
         )
 
     async def close(self) -> None:
@@ -310,6 +310,11 @@ async def on_http_error(_: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
     code = {404: "unknown_address", 405: "wrong_method"}.get(error.status_code, "bad_request")
     return _problem_response(Permanent(error.detail, code=code), error.status_code, {}, dict(error.headers or {}))
+
+
+async def _on_unknown_path(_: Request, _error: Exception) -> Response:
+    text = "There is nothing at this URL. Send messages and queries with POST /messages/KIND. The API guide at / lists them."
+    return _problem_response(Permanent(text, code="unknown_address"), 404, {})
 
 
 def _problem_response(

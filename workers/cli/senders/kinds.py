@@ -265,4 +265,6 @@ def _print_outcome(kind: str, message_id: str, answer: Answer | None, *, json: b
         if answer.code == Invalid.code:
             print_line(f"Run `pmp kinds show {kind}` to see a sample and all fields.")
     else:
-        print_line(f"Sent as {message_id}. Run `pmp trace {message_id}` to track the message.")
+        print_line(
+            f"Sent as {message_id}. Run `pmp trace {message_id}` to track the message. With --wait, you would see its reply."
+        )

@@ -84,6 +84,8 @@ async def lists(
                 page = await ask_privately(publisher, ListRequested, ListPage, list=name, **request_fields)
         except NotAnswered as refusal:
             print_reply("List", refusal.answer)
+            if refusal.answer.code == "field_missing":
+                _print_readers(name)
             return EXIT_FAILURE
     if json:
         print_json(page.model_dump(mode="json", exclude_none=True))
@@ -95,6 +97,7 @@ async def lists(
 async def _request_own_page(publisher: Publisher, name: ListName, *, only: str, after: str) -> ListPage:
     pharmacy_lists = get_args(DispensationListRequested.model_fields["list"].annotation)
     if name not in pharmacy_lists:
+        _print_readers(name)
         raise WrongUse("Specify the user who is viewing this list. Run `pmp lists` to see which option is required.")
     question = {"list": name, "only": only or None, "after": after or None}
     answer = await publisher.ask(DispensationListRequested.model_validate(question), timeout_seconds=_TIMEOUT_SECONDS)
@@ -103,10 +106,21 @@ async def _request_own_page(publisher: Publisher, name: ListName, *, only: str, 
     return ListPage.model_validate(answer.result, strict=False)
 
 
+def _print_readers(name: str) -> None:
+    """Say which option a list needs. Similar lists are included, because staff have their own, such as ``open_tickets``."""
+    for row in _describe_lists():
+        if name in row["list"]:
+            print_notice(f"The list {row['list']} is for {row['reader']}.")
+
+
 def _print_available_lists(*, json: bool) -> None:
+    print_list("Lists", _describe_lists(), {name: name for name in ("list", "content", "reader")}, json=json)
+
+
+def _describe_lists() -> list[dict[str, str]]:
     handlers()  # Importing the handlers registers their lists.
     # ``build`` is the function that produces a list. ``owners`` decides who may read it, which ``READERS`` puts into words.
-    rows = [
+    return [
         {
             "list": name,
             "content": (definition.build.__doc__ or "").rstrip("."),
@@ -114,7 +128,6 @@ def _print_available_lists(*, json: bool) -> None:
         }
         for name, definition in sorted(REGISTERED_LISTS.items())
     ]
-    print_list("Lists", rows, {name: name for name in ("list", "content", "reader")}, json=json)
 
 
 def _replace_fields_with_options(readers: str) -> str:

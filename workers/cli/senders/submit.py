@@ -53,7 +53,9 @@ def check(
     *,
     json: AsJson = False,
 ) -> int:
-    """Validate an ASAP file without submitting it. RabbitMQ and the database are not required.
+    """Validate an ASAP file without submitting it. To validate JSON, use `POST /messages/KIND?check` in the HTTP API.
+
+    RabbitMQ and the database are not required.
 
     Exit code 1: some or all of the file would be rejected.
     """

@@ -73,6 +73,8 @@ def test_a_kind_that_is_none_is_2(pmp: Pmp) -> None:
         ("xyzzy", 2, '"xyzzy". Run `pmp --help`'),
         ("kinds show ticket.created", 2, "ticket.opened"),
         ("kinds show dispensation.created", 2, "dispensation.record_submitted"),
+        ("kinds show patient.search", 2, "history.requested"),
+        ("check ticket.json --type ticket.opened", 2, "?check"),
         ("kinds show xyzzy", 2, '"xyzzy". Run `pmp kinds list`'),
         ("mail preview password_expiry", 1, "account.password_expiring? Run `pmp mail templates`"),
         ("sweep password-expiry", 2, "Did you mean password_expiry?"),
