@@ -18,8 +18,8 @@ def describe_usage_error(error: CycloptsError) -> str:
         return _describe_surplus(command, error.unused_tokens or []) + purpose
     if isinstance(error, UnknownOptionError):
         option = (error.token.keyword or error.token.value).partition("=")[0]
-        names = [argument.name for argument in error.argument_collection if argument.name.startswith("--")]
-        return f"`{command}` has no option {option}. Its options are: {', '.join([*names, '--help'])}.{purpose}"
+        names = [argument.name for argument in error.argument_collection]
+        return f"`{command}` has no option {option}. It takes: {', '.join([*names, '--help'])}.{purpose}"
     if isinstance(error, MissingArgumentError) and error.argument is not None:
         advice = error.argument.parameter.help or f"See `{command} --help`."
         return f"`{command}` needs a value for {error.argument.name}. {advice}"

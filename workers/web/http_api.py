@@ -95,7 +95,12 @@ class HttpApi:
                 *(guide_routes(office.programme_name) if office else guide_routes()),
                 *more,
             ],
-            exception_handlers={PmpError: on_error, HTTPException: on_http_error, 404: _on_unknown_path},
+            exception_handlers={
+                PmpError: on_error,
+                HTTPException: on_http_error,
+                404: _on_wrong_route,
+                405: _on_wrong_route,
+            },
         )
 
     async def close(self) -> None:
@@ -241,7 +246,7 @@ def _parse_key(text: str) -> str:
     key = text[1:-1] if is_quoted else text
     if not key or not key.isprintable() or len(key.encode()) > MESSAGE_ID_BYTES_MAX:
         raise Malformed(
-            f"The Idempotency-Key header must be 1 to {MESSAGE_ID_BYTES_MAX} bytes long. "
+            f"The Idempotency-Key header is required, and must be 1 to {MESSAGE_ID_BYTES_MAX} bytes long. "
             "Use a new ID for each message, and reuse the ID when you resend a message.",
             field="Idempotency-Key",
             code="message_id_missing",
@@ -293,7 +298,8 @@ async def on_error(_: Request, error: Exception) -> Response:
             field_errors: list[JsonValue] = [
                 {"field": invalid.field, "code": invalid.code, "text": invalid.text} for invalid in error.faults
             ]
-            return _problem_response(error, 422, {"faults": field_errors})
+            advice = "The API guide at /, and `pmp kinds show KIND`, have a sample and explain each field."
+            return _problem_response(error, 422, {"faults": field_errors, "detail": advice})
         case Permanent():
             status = _STATUS_BY_CODE.get(error.code, 400)
             return _problem_response(
@@ -312,9 +318,13 @@ async def on_http_error(_: Request, error: Exception) -> Response:
     return _problem_response(Permanent(error.detail, code=code), error.status_code, {}, dict(error.headers or {}))
 
 
-async def _on_unknown_path(_: Request, _error: Exception) -> Response:
-    text = "There is nothing at this URL. Send messages and queries with POST /messages/KIND. The API guide at / lists them."
-    return _problem_response(Permanent(text, code="unknown_address"), 404, {})
+async def _on_wrong_route(request: Request, error: Exception) -> Response:
+    assert isinstance(error, HTTPException)
+    text = (
+        f"{error.detail}. Send messages and queries with POST /messages/KIND, and get an earlier message's reply with "
+        "GET /answers/KEY. The API guide at / lists all message types."
+    )
+    return await on_http_error(request, HTTPException(error.status_code, text, error.headers))
 
 
 def _problem_response(

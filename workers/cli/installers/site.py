@@ -42,7 +42,9 @@ from workers.settings.descriptions import describe_settings
 
 
 def settings(*, json: AsJson = False) -> None:
-    """List every setting with its value, source and description. Secrets are hidden.
+    """List every setting with its value, source and description. To change one, set its variable and restart the site.
+
+    Secrets are hidden.
 
     Exit code 78: a setting is invalid.
     """
