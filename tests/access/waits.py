@@ -77,7 +77,8 @@ def _list_waits(cast: Cast) -> Iterator[_Wait]:
 
 def _describe_registration(cast: Cast, applicant: Account) -> _Wait:
     verdict_no = applicant.photo_id.value and applicant.photo_id.value.is_accepted.no
-    step = (tuple(cast.list_obstacles(applicant)), applicant.photo_id.no, verdict_no, applicant.has_question.no)
+    requests = (applicant.photo_id.no, verdict_no, applicant.has_question.no, *applicant.list_supervisors("asked"))
+    step = (*cast.list_obstacles(applicant), *requests)
     what = f"{applicant}'s registration"
     return _Wait(what, applicant.account_id, "admin_registration", step, applicant, ("registration.reminder",))
 
