@@ -36,6 +36,7 @@ _PROBLEM: Document = {
     "properties": {
         "type": {"type": "string", "description": "The page that explains the code."},
         "title": {"type": "string", "description": "A human-readable explanation."},
+        "detail": {"type": "string", "description": "Where to find more help."},
         "status": {"type": "integer"},
         "code": {"type": "string", "description": "A machine-readable error code. It never changes."},
         "field": {"type": "string", "description": "The field that caused the error."},
