@@ -18,8 +18,9 @@ SELECT born_on, is_animal, last_name, first_name, gender, zip, patient_key FROM 
 WHERE last_sound = '' AND is_animal = 0 LIMIT :most
 
 -- name: same_home
+-- Without the cast, SQLite compiles this again for every value, to see whether the index of uncompared names applies.
 SELECT born_on, is_animal, last_name, first_name, gender, zip, patient_key FROM patient_identities
-WHERE last_sound = :last_sound AND last_sound <> '' AND is_animal = 0 AND zip = :zip
+WHERE last_sound = CAST(:last_sound AS TEXT) AND last_sound <> '' AND is_animal = 0 AND zip = :zip
 
 -- name: note_compared
 UPDATE patient_identities SET last_sound = :last_sound
