@@ -16,12 +16,19 @@ from datetime import date, datetime
 from functools import partial
 from typing import Final
 
-from handlers.patients import model
 from handlers.patients.blocking_keys import BlockingKeyScan, KeyAndZip, scan_for_blocking_keys
 from handlers.patients.corrections import FormerKey, find_former_keys, store_former_keys
 from handlers.patients.keys import Person, patient_key, short_zip
 from handlers.patients.match_evidence import find_changed_matches, find_outdated_matches, update_outdated_matches
-from handlers.patients.model import ComparisonResult, ValueFrequencies, compare, compare_patients, may_reach
+from handlers.patients.model import (
+    ComparisonResult,
+    NameVariant,
+    ValueFrequencies,
+    compare,
+    compare_patients,
+    drop_clear_strangers,
+    may_reach,
+)
 from handlers.patients.name_variants import build_index_variant
 from handlers.patients.names import encode_name_sounds, encode_sound
 from handlers.patients.namesakes import parse_distinct_records
@@ -123,13 +130,17 @@ async def _pair_new_identities(
     """Return the index entries that were compared, with the phonetic codes of their last names, and the similar pairs."""
     sounds = {identity: encode_sound(identity.last_name) or _UNKNOWN_SOUND for identity in new_identities}
     await load_value_frequencies(tx, map(build_index_variant, new_identities), counts)
+    # After a large file, most entries of a batch have the same birth date.
+    birth_dates = {identity.born_on for identity in new_identities}
+    by_birth_date = {born_on: await identities.load_by_birth_date(tx, born_on) for born_on in birth_dates}
     compared = {}
     pairs: set[Pair] = set()
     for identity in new_identities:
         if len(pairs) >= _PAIRS_MAX:
             break
-        for other in await _find_similar_identities(tx, identity, sounds, counts):
-            pairs.add(((identity.patient_key, identity.zip), (other.patient_key, other.zip)))
+        candidates = {*by_birth_date[identity.born_on], *await _find_by_sound(tx, identity, sounds)}
+        for other in _select_similar(identity, candidates, counts):
+            pairs.add(((identity.patient_key, identity.zip), (other.key, other.zip)))
         compared[identity] = sounds[identity]
     return compared, pairs
 
@@ -203,26 +214,26 @@ async def _store_progress(tx: Transaction, result: Comparison) -> None:
     await spans.save_position(tx, "proposals", result.end or Position(result.upto + 1))
 
 
-async def _find_similar_identities(
-    tx: Transaction, identity: Identity, batch_sounds: Mapping[Identity, str], counts: ValueFrequencies
-) -> list[Identity]:
-    """Return the index entries whose records may show that they are the same person as ``identity``.
+async def _find_by_sound(tx: Transaction, identity: Identity, batch_sounds: Mapping[Identity, str]) -> set[Identity]:
+    """Return the candidates whose names sound like those of ``identity``. In its ZIP code, the last name is enough.
 
     ``batch_sounds`` has the entries of the current batch, which the phonetic index of last names does not have yet.
     """
     name_sounds = encode_name_sounds(identity.last_name, identity.first_name)
     last_sound = batch_sounds[identity]
-    by_date_or_sound = await identities.load_candidates(
-        tx, born_on=identity.born_on, sounds=name_sounds, zip_code=identity.zip, is_animal=False
-    )
+    by_names = await identities.load_by_sounds(tx, born_on=identity.born_on, sounds=name_sounds, zip_code=identity.zip)
     by_zip = await identities.load_by_zip_and_sound(tx, last_sound=last_sound, zip_code=identity.zip)
     in_batch = [other for other, sound in batch_sounds.items() if sound == last_sound and other.zip == identity.zip]
+    return {*by_names, *by_zip, *in_batch}
+
+
+def _select_similar(identity: Identity, candidates: Iterable[Identity], counts: ValueFrequencies) -> list[NameVariant]:
+    """Return the name variants of the candidates whose records may show that they are the same person as ``identity``."""
     variant = build_index_variant(identity)
+    others = (build_index_variant(other) for other in candidates if other.patient_key != identity.patient_key)
     similar = []
-    for other in {*by_date_or_sound, *by_zip, *in_batch}:
-        if other.patient_key == identity.patient_key:
-            continue
-        verdict = compare(variant, build_index_variant(other), counts)
+    for other in drop_clear_strangers(variant, others):
+        verdict = compare(variant, other, counts)
         # Index entries lack the street and middle name, so this asks whether the full records could still be a probable match.
         if may_reach(verdict, "probable"):
             similar.append(other)
@@ -233,7 +244,7 @@ async def _select_probable_pairs(
     tx: Transaction, pairs: Collection[Pair], counts: ValueFrequencies
 ) -> Mapping[Pair, ComparisonResult]:
     """Return the pairs that are probably one person, judged by their full records."""
-    variants_by_person: dict[KeyAndZip, set[model.NameVariant]] = defaultdict(set)
+    variants_by_person: dict[KeyAndZip, set[NameVariant]] = defaultdict(set)
     for key in sorted({key for pair in pairs for key, _zip in pair}):
         rows = await fills.load_by_patient_keys(tx, [key], from_on=date.min, to_on=date.max, limit=_FILLS_MAX)
         for entry in parse_distinct_records(rows):

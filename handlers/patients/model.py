@@ -31,7 +31,7 @@ report, and lets clinical alerts add up the two patients' fills (``alert_groups.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from itertools import starmap
@@ -367,6 +367,22 @@ def may_reach(verdict: ComparisonResult, likeness: Literal["weak", "probable"]) 
     if likeness == "weak":
         return best_stranger >= 0 and (birth == "equal" or best_relative >= _WEAK_RELATIVE_BITS)
     return best_stranger >= PROBABLE_BITS and best_relative >= PROBABLE_BITS
+
+
+def drop_clear_strangers(form: NameVariant, others: Iterable[NameVariant]) -> Iterator[NameVariant]:
+    """Leave out the search index entries that have another ZIP code, a different last name, and no name close to ``form``'s.
+
+    Such an entry cannot reach "probable" (see ``may_reach``). Most people who merely share a birth date are like that, and
+    this check is much faster than comparing them.
+    """
+    last = prepare_name(form.last)
+    features = last.features | prepare_name(form.first).features
+    for other in others:
+        other_last = prepare_name(other.last)
+        other_first = prepare_name(other.first)
+        may_be_close = not (features.isdisjoint(other_last.features) and features.isdisjoint(other_first.features))
+        if may_be_close or other.zip == form.zip or compare_name(last, other_last) != "other":
+            yield other
 
 
 def _compare_names(form: NameVariant, other: NameVariant, counts: ValueFrequencies) -> tuple[str, str, float]:

@@ -46,6 +46,17 @@ async def load_candidates(
     return [Identity._make(row) for row in rows]
 
 
+async def load_by_birth_date(tx: Transaction, born_on: str) -> Sequence[Identity]:
+    """Return the people whom ``load_candidates`` finds by their birth date."""
+    return [Identity._make(row) for row in await tx.rows("identities.same_birth_date", born_on=born_on)]
+
+
+async def load_by_sounds(tx: Transaction, *, born_on: str, sounds: str, zip_code: str) -> Sequence[Identity]:
+    """Return the people whom ``load_candidates`` finds by the sound of their names."""
+    rows = await tx.rows("identities.same_sounds", born_on=born_on, sounds=sounds, zip=zip_code)
+    return [Identity._make(row) for row in rows]
+
+
 def has_similar_birth_or_zip(identity: Identity, *, born_on: str, zip_code: str) -> bool:
     """Return whether a variant has the same birth year, the same birthday or the same ZIP code.
 

@@ -1,10 +1,11 @@
 """The bits of each level, worked out from the weights (rules 29, 82, 85, 117). All people are made up."""
 
+from itertools import product
 from math import log2
 
 import pytest
 
-from handlers.patients.model import ValueFrequencies, compare, compare_patients
+from handlers.patients.model import ValueFrequencies, compare, compare_patients, drop_clear_strangers, may_reach
 from handlers.patients.name_variants import build_name_variant, normalize_street
 
 L, F = log2(20_000 / 4), log2(20_000 / 40)
@@ -160,3 +161,11 @@ def test_a_verdict_names_what_agrees_and_what_differs():
 )  # fmt: skip
 def test_a_street_is_the_number_and_one_word(address, street):
     assert normalize_street(address) == street
+
+
+def test_no_clear_stranger_could_reach_a_probable_match() -> None:
+    names = ("Robert", "Bob", "Orbert", "Hoberd", "R", "FNU", "Beth", "Liz", "Moore", "Diaz Moore Kim")
+    people = [form(first, last, zip=zip_code) for first, last, zip_code in product(names, names, ("06103", ""))]
+    dropped = [(person, other) for person in people for other in {*people} - {*drop_clear_strangers(person, people)}]
+    assert dropped
+    assert [pair for pair in dropped if may_reach(compare(*pair, ValueFrequencies()), "probable")] == []
