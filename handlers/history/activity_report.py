@@ -16,7 +16,10 @@ def describe_subject(report: HistoryReport, subject: Subject, fills: Sequence[Di
     ``fills`` are the report's fills, in the same order.
     """
     own_names = subject.full_names
-    expected_names = {one.no: own_names or ((one.last_name, one.first_name),) for one in report.prescribers}
+    expected_names = {
+        prescriber.no: own_names or ((prescriber.last_name, prescriber.first_name),)
+        for prescriber in report.prescribers
+    }
     lines = list(report.fills)
     for position, (line, fill) in enumerate(zip(report.fills, fills, strict=True)):
         name = read_prescriber_name(fill.original)

@@ -42,7 +42,11 @@ async def add_open_findings(context: DigestContext, new_findings: Sequence[Findi
     """Return the earlier and the new findings that are not done, added up for each user and pattern."""
     findings = [*await _load_earlier(context), *new_findings]
     done_through = await follow_ups.list_done(context.tx, _FOLLOW_UP, since=context.now - timedelta(days=TASK_DAYS))
-    open_findings = [one for one in findings if one.task not in done_through or done_through[one.task] < one.newest]
+    open_findings = [
+        finding
+        for finding in findings
+        if finding.task not in done_through or done_through[finding.task] < finding.newest
+    ]
     context.writes.append(partial(_store, findings=open_findings))
     totals: dict[str, Finding] = {}
     for finding in open_findings:
@@ -56,7 +60,9 @@ async def _load_earlier(context: DigestContext) -> list[Finding]:
     """Return the findings of earlier days, oldest first. The period since the last digest includes those of today's email."""
     stored = await digest_sections.load(context.tx, _PLACE)
     findings = [Finding(*fields) for fields in json.loads(stored[1])] if stored else []
-    return [one for one in findings if 0 < (context.today - date.fromisoformat(one.found_on)).days < TASK_DAYS]
+    return [
+        finding for finding in findings if 0 < (context.today - date.fromisoformat(finding.found_on)).days < TASK_DAYS
+    ]
 
 
 async def _store(context: Context, findings: Sequence[Finding]) -> None:

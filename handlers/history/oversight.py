@@ -235,7 +235,7 @@ async def _find_equivalent_ids(tx: Transaction, patient_ids: Collection[str]) ->
 async def _load_corrections(tx: Transaction, all_ids: Collection[str]) -> list[Correction]:
     """Return the corrections that bring something along to these patients, and not to a namesake."""
     followed = await corrections.load_followed(tx, _extract_patient_keys(all_ids))
-    return [one for one in followed if _matches_any_id(one.patient_key + one.part, all_ids)]
+    return [correction for correction in followed if _matches_any_id(correction.patient_key + correction.part, all_ids)]
 
 
 def _list_stored_keys(all_ids: Iterable[str], followed: Iterable[Correction]) -> set[str]:
@@ -245,7 +245,9 @@ def _list_stored_keys(all_ids: Iterable[str], followed: Iterable[Correction]) ->
 
 def _is_about_patient(patient_id: str, stored_at: str, all_ids: Iterable[str], followed: Iterable[Correction]) -> bool:
     """Return whether something that was stored under an ID at a time is about the patients, or follows a correction to them."""
-    return _matches_any_id(patient_id, all_ids) or any(one.covers(patient_id, stored_at) for one in followed)
+    if _matches_any_id(patient_id, all_ids):
+        return True
+    return any(correction.covers(patient_id, stored_at) for correction in followed)
 
 
 def _extract_patient_keys(patient_ids: Iterable[str]) -> set[str]:

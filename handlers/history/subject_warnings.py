@@ -56,7 +56,9 @@ async def _describe_shared_number(tx: Transaction, request: Request, subject: Su
     newest = await read_prescriber_fills(tx, subject, period, FILLS_MAX)
     reported = Counter(map(_read_reported, newest.rows[:FILLS_MAX]))
     # Under a registered prescriber's own number, another name without another NPI is usually a pharmacy's mistake.
-    people = _tell_apart(one for one, _ in reported.most_common() if one.has_both_numbers or not subject.names)
+    people = _tell_apart(
+        description for description, _ in reported.most_common() if description.has_both_numbers or not subject.names
+    )
     _, number = request.subject.split()
     if len(people) > 1:
         names = [f"{first_name} {last_name}".title() for last_name, first_name in (person.name for person in people)]
@@ -80,9 +82,9 @@ def _read_reported(row: Row) -> _Reported:
 def _tell_apart(reported: Iterable[_Reported]) -> list[_Reported]:
     """Return the first description of each person."""
     people: list[_Reported] = []
-    for one in reported:
-        if not any(one.is_same_person(person) for person in people):
-            people.append(one)
+    for description in reported:
+        if not any(description.is_same_person(person) for person in people):
+            people.append(description)
         if len(people) == _NAMED_MAX:
             break
     return people

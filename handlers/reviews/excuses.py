@@ -42,8 +42,10 @@ async def load_excusing_days(tx: Transaction, patient_ids: Collection[str]) -> d
     candidates = await _drop_confusable(tx, _build_candidates(links, people))
     if not candidates:
         return {}
-    offers = await similar_names.load_offers(tx, {id_ for one in candidates for id_ in _list_ids(one.patient)})
-    reviews = await similar_names.load_reviews(tx, {key for one in candidates for key in one.searched_keys})
+    listed_ids = {patient_id for candidate in candidates for patient_id in _list_ids(candidate.patient)}
+    searched_keys = {key for candidate in candidates for key in candidate.searched_keys}
+    offers = await similar_names.load_offers(tx, listed_ids)
+    reviews = await similar_names.load_reviews(tx, searched_keys)
     days = defaultdict(set)
     for candidate, search in product(candidates, _drop_emptied_reports(reviews, people)):
         if _excuses(search, candidate, offers):
@@ -54,8 +56,8 @@ async def load_excusing_days(tx: Transaction, patient_ids: Collection[str]) -> d
 
 async def _drop_confusable(tx: Transaction, candidates: Sequence[_Candidate]) -> list[_Candidate]:
     """Leave out every candidate of a patient who may be confused with another person under any searched name."""
-    doubted_ids = {one.patient.decided_id for one in candidates if await _may_be_confused(tx, one)}
-    return [one for one in candidates if one.patient.decided_id not in doubted_ids]
+    doubted_ids = {candidate.patient.decided_id for candidate in candidates if await _may_be_confused(tx, candidate)}
+    return [candidate for candidate in candidates if candidate.patient.decided_id not in doubted_ids]
 
 
 def _drop_emptied_reports(searches: Iterable[SearchReview], people: Iterable[LoadedPatient]) -> list[SearchReview]:
@@ -106,9 +108,8 @@ async def _may_be_confused(tx: Transaction, candidate: _Candidate) -> bool:
         if any(map(_shows_two_people, verdicts)) or not any(map(_shows_one_person, verdicts)):
             return True
     declined = await proposals.load_matches(tx, [candidate.patient.decided_id], "declined")
-    parted_ids = await patients.find_patient_ids(
-        tx, (id_ for one in declined for id_ in (one.patient_id, one.other_id))
-    )
+    declined_ids = {patient_id for match in declined for patient_id in (match.patient_id, match.other_id)}
+    parted_ids = await patients.find_patient_ids(tx, declined_ids)
     return any(other.decided_id in parted_ids.values() for other in candidate.others)
 
 

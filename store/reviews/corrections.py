@@ -75,11 +75,11 @@ async def drop_between(tx: Transaction, keys: Collection[str]) -> None:
 
     The other former keys of such a prescription are forgotten too, since it may have passed through the other person.
     """
-    wrong = [one for one in await load_by_former_keys(tx, keys) if one.patient_key in keys]
-    prescriptions = {one.prescription for one in wrong}
-    followed = await load_followed(tx, {one.patient_key for one in wrong})
-    chained = [one for one in followed if one.prescription in prescriptions]
-    for former_key in sorted({one.former_key for one in (*wrong, *chained)}):
+    wrong = [correction for correction in await load_by_former_keys(tx, keys) if correction.patient_key in keys]
+    prescriptions = {correction.prescription for correction in wrong}
+    followed = await load_followed(tx, {correction.patient_key for correction in wrong})
+    chained = [correction for correction in followed if correction.prescription in prescriptions]
+    for former_key in sorted({correction.former_key for correction in (*wrong, *chained)}):
         await tx.run("corrections.drop", former_key=former_key)
 
 

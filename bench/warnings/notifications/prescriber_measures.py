@@ -71,7 +71,7 @@ def measure_misspellings(practices: Sequence[Practice], transcript: Transcript) 
 
 def compare_with_baseline(practices: Sequence[Practice], transcript: Transcript, baseline: Transcript) -> list[Measure]:
     misspelled = Measure("false missed reviews from a pharmacy's typo or nickname, of the baseline's", "at most 25%")
-    misspelled.add("", *(measure_misspellings(practices, one).counts.total() for one in (transcript, baseline)))
+    misspelled.add("", *(measure_misspellings(practices, run).counts.total() for run in (transcript, baseline)))
     cpu_time = Measure("milliseconds of CPU time in the projection, of the baseline's", "at most 110%")
     cpu_time.add("", _find_projection_ms(transcript), _find_projection_ms(baseline))
     return [misspelled, cpu_time]
