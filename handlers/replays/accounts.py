@@ -178,13 +178,13 @@ async def _change_request(
 
 @decides(AccountChangeDecided)
 async def _change_approved(context: HandlerContext[AccountChangeDecided]) -> AsyncIterator[Decision]:
-    # An approval is never superseded, because its handler checks the request against the account as it is now.
     request = await change_requests.get(context.tx, context.message.change_id)
     if request is None or context.message.decision != "approve":
         return
     if request.what == "address":
-        yield Decision(Subject("new address", request.account_id), can_be_superseded=False)
+        yield Decision(Subject("new address", request.account_id))
         yield await declare_move(context.tx, request.account_id)
+    # The handler itself keeps a number that is newer than the request.
     for kind in await list_replaced_credentials(context, request):
         yield Decision(Subject("profile", request.account_id, NUMBER_FIELDS[kind]), can_be_superseded=False)
         yield Decision(Subject("approved number", request.account_id, kind), can_be_superseded=False)

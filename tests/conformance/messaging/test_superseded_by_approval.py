@@ -133,3 +133,13 @@ async def test_an_approved_address_ends_an_earlier_request_for_another(office, d
     await start_address_change(office)
     request = account.AccountEmailChangeRequested(account_id="doctor", new_email="other@example.org")
     assert (await replay_after_decision(office, request, decision)).code == code
+
+
+@pytest.mark.parametrize(("has_later_request", "code"), [(True, "superseded"), (False, None)])
+async def test_a_replayed_approval_ends_no_later_request_for_an_address(office, has_later_request, code):
+    await start_address_change(office)
+    fields = BY_ADMINISTRATOR | {"administrator": "b@example.org"}
+    message_id = await office.fail(account.AccountChangeDecided(**fields, change_id="C-1", decision="approve"))
+    if has_later_request:
+        await office.accept(account.AccountEmailChangeRequested(account_id="doctor", new_email="other@example.org"))
+    assert (await office.run_again(message_id)).code == code
