@@ -177,6 +177,15 @@ def test_steps_of_a_ticket_become_one_mail_about_the_last(renderer: Renderer) ->
     assert renderer.render_all(steps[:1]) == renderer.render(steps[0])
 
 
+@pytest.mark.parametrize(("other", "has_button"), [("credential.expiring", False), ("review.due_digest", True)])
+def test_renewals_alone_ask_nobody_to_sign_in(renderer: Renderer, other: str, has_button: bool) -> None:
+    """A suspended user gets these reminders too."""
+    names = ("credential.expiring", other)
+    parts = [Notice(name, "bo@example.org", name, renderer.template(name).sample, PLANNED_AT) for name in names]
+    mail = parsed(renderer.render_all(parts))
+    assert ["/to-do" in part(mail, subtype) for subtype in ("plain", "html")] == [has_button] * 2
+
+
 def test_missing_reports_of_several_pharmacies_are_one_table(renderer: Renderer) -> None:
     """The notice that lists them can use all their facts."""
     sample = renderer.template("submission.overdue").sample
