@@ -66,6 +66,11 @@ class Credential:
         if self._statements and exceptions.is_date_too_late(statement, self._combine()):
             statement = replace(statement, last_valid_on=None)
         self._statements[receipt.no] = statement
+        newer = {no: other for no, other in self._statements.items() if other.as_of > statement.as_of}
+        on_file = self._combine()
+        if newer and exceptions.is_end_of_sanction_forgotten(statement, newer.values(), on_file):
+            lapse_nos = [no for no, other in newer.items() if other.as_of == on_file.as_of]
+            self._statements |= dict.fromkeys(lapse_nos, replace(on_file, status=statement.status))
 
     def _combine(self) -> Statement:
         in_order = sorted(self._statements, key=lambda no: (self._statements[no].as_of, no))

@@ -6,7 +6,7 @@ example because its sender's account is closed by now. Only ``superseded`` needs
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import date, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
@@ -32,6 +32,12 @@ def is_too_weak(later: Statement, earlier: Statement) -> bool:
 def is_date_too_late(statement: Statement, on_file: Statement) -> bool:
     """Rule 21: A list that is older than the status on file does not replace the expiration date which that status has kept."""
     return statement.source == "list" and statement.as_of < on_file.as_of and on_file.has_inherited_date
+
+
+def is_end_of_sanction_forgotten(late: Statement, newer: Iterable[Statement], on_file: Statement) -> bool:
+    """Rule 21: A late sanction counts if the credential has lapsed since, although a list in between showed it as valid."""
+    is_ended_by_message = on_file.source != "message" and any(other.source == "message" for other in newer)
+    return late.is_sanction and late.source != "undated list" and on_file.is_lapse and not is_ended_by_message
 
 
 def does_expiration_await_a_list(statement: Statement) -> bool:
