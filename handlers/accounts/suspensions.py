@@ -83,7 +83,7 @@ async def _notify_delegates(context: Context, supervisor: Account, *, has_access
 
 
 async def _notify_of_missed_changes(context: Context, delegate: Account) -> None:
-    """Tell a reinstated delegate of the supervisors who lost or regained access while the delegate had none."""
+    """Tell a reinstated delegate the present access of each supervisor whose restrictions changed in the meantime."""
     for link in await delegates.list_supervisors(context.tx, delegate.account_id):
         if link.state != "approved":
             continue

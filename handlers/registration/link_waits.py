@@ -13,7 +13,7 @@ from typing import Final
 from handlers.accounts.delegates import can_respond
 from handlers.context import Context
 from handlers.registration.change_requests import load_role_change_expiry
-from handlers.registration.transitions import load_registration_expiry
+from handlers.registration.transitions import load_registration_expiry, load_with_new_state
 from handlers.registration.waits import Reminder, Wait, list_reminder_days
 from store.accounts import accounts, delegates
 from store.accounts.accounts import Account
@@ -82,7 +82,9 @@ async def _load_application_expiry(
         return await load_role_change_expiry(context, account.account_id)
     if registration.verified_at is None:  # An unverified applicant causes no email to anyone else (rule 13).
         return None
-    return await load_registration_expiry(context, registration)
+    # The stored state is outdated on the morning after the supervisor who had approved has left.
+    refreshed = await load_with_new_state(context, registration.registration_id)
+    return await load_registration_expiry(context, refreshed or registration)
 
 
 def _name_link(request: LinkRequest) -> str:

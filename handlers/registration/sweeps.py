@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from datetime import datetime, time, timedelta
 from functools import partial
 
@@ -12,15 +11,13 @@ from handlers.program.schedule import DAILY_TIMES
 from handlers.registration.link_waits import end_if_delegate_left, has_delegate_left, load_link_wait
 from handlers.registration.registration_waits import load_registration_wait
 from handlers.registration.role_waits import load_role_wait, restart_role_wait
-from handlers.registration.states import PENDING_STATES, compute_pending_state
-from handlers.registration.transitions import load_progress
+from handlers.registration.transitions import load_with_new_state
 from handlers.registration.waits import DailyReview, follow_up
 from handlers.secrets.held_messages import load_held_registrations
 from handlers.sweeps import change, daily, skipping_failure
 from store.accounts import change_requests, credentials, delegates
 from store.accounts.credentials import UnregisteredHolder
 from store.registration import registrations
-from store.registration.registrations import Registration
 
 _INVITATIONS_MAX = 3
 """After these, a prescriber without an account is only on the administrators' list."""
@@ -55,25 +52,15 @@ async def _review_registrations(context: Context, review: DailyReview) -> AsyncI
 
 async def _review_registration(context: Context, review: DailyReview, registration_id: str) -> None:
     load = partial(load_registration_wait, registration_id=registration_id)
-    if await _load_with_new_state(context, registration_id) is None:
+    if await load_with_new_state(context, registration_id) is None:
         await review.review(load)
     else:
         await change(context, partial(_refresh_state, registration_id=registration_id))
         await change(context, partial(follow_up, load=load, held=review.held))
 
 
-async def _load_with_new_state(context: Context, registration_id: str) -> Registration | None:
-    """Return an open registration with the state that its facts give, or None if the stored state is still right."""
-    registration = await registrations.get(context.tx, registration_id)
-    if registration is None or registration.state not in PENDING_STATES:
-        return None
-    role = context.programme.roles.named(registration.role)
-    state = compute_pending_state(await load_progress(context.tx, registration), role)
-    return None if state == registration.state else replace(registration, state=state, state_since=context.now)
-
-
 async def _refresh_state(context: Context, registration_id: str) -> None:
-    if refreshed := await _load_with_new_state(context, registration_id):
+    if refreshed := await load_with_new_state(context, registration_id):
         await registrations.save(context.tx, refreshed)
 
 

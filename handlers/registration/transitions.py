@@ -17,6 +17,7 @@ from handlers.outcomes import Defer, Refuse
 from handlers.program.roles import Role
 from handlers.registration import notices
 from handlers.registration.states import (
+    PENDING_STATES,
     STEP_VERDICTS,
     WAITS_ON_PROGRAMME,
     RegistrationProgress,
@@ -138,6 +139,16 @@ async def record_announced_expiry(context: Context, registration: Registration, 
     if registration.state not in WAITS_ON_PROGRAMME:
         key = name_registration_wait(registration.registration_id)
         await record_announcement(context, key, registration.state_since, is_stranded=is_stranded)
+
+
+async def load_with_new_state(context: Context, registration_id: str) -> Registration | None:
+    """Return an open registration with the state that its facts give, or None if the stored state is still right."""
+    registration = await registrations.get(context.tx, registration_id)
+    if registration is None or registration.state not in PENDING_STATES:
+        return None
+    role = context.programme.roles.named(registration.role)
+    state = compute_pending_state(await load_progress(context.tx, registration), role)
+    return None if state == registration.state else replace(registration, state=state, state_since=context.now)
 
 
 async def load_registration_expiry(context: Context, registration: Registration) -> date | None:

@@ -93,7 +93,7 @@ async def list_withdrawals_after(tx: Transaction, account_id: str, moment: datet
 
 
 async def has_changed_during_absence(tx: Transaction, account_id: str, *, absent_id: str) -> bool:
-    """Return whether an account has lost or regained access since another one last lost its own."""
+    """Return whether a restriction of an account has begun or ended since another account last lost its access."""
     return await tx.row("standing.change_during_absence", account_id=account_id, absent_id=absent_id) is not None
 
 

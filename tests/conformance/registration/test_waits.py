@@ -199,6 +199,14 @@ async def test_an_applicant_with_another_supervisor_is_not_told_to_add_one(days)
     assert "Sam Example" not in days.emails[0].text
 
 
+async def test_another_supervisor_is_reminded_on_the_morning_after_the_approving_one_leaves(days):
+    await apply_as_delegate(days, SAM, ALEX)
+    await days.accept(supervisor_decides())
+    assert await days.until(20) == []
+    await days.accept(leaves("SAM"))
+    assert await days.until(23) == [(21, ASKED, ALEX)]
+
+
 async def test_a_reinstated_supervisor_is_asked_again_and_gets_a_week(days):
     await apply_as_delegate(days)
     await days.accept(suspension("SAM"))

@@ -104,20 +104,23 @@ class Suspensions:
             self.book.expect(at, "credential.lapsed", account.email)
 
     def _move(self, at: datetime, account: Account, state: str) -> None:
-        """Tell delegates that a link is suspended or active again (rule 23)."""
+        """Tell delegates that a link is suspended or active again (rule 23). Those without access are told on their return."""
         before, account.state = account.state, state
         if state == "active":
             self._tell_of_missed_changes(at, account)
-        if before == state or "active" not in (before, state) or account.role not in PRESCRIBERS:
+        if account.role not in PRESCRIBERS:
             return
+        has_access_changed = before != state and "active" in (before, state)
         for (delegate, supervisor), link in self.book.links.items():
             other = self.book.accounts.get(delegate)
             is_linked = supervisor == account.account_id and link == "approved"
-            if is_linked and other is not None and other.state == "active":
+            if not is_linked or other is None:
+                continue
+            if other.state != "active":
+                other.missed_supervisors.add(supervisor)
+            elif has_access_changed:
                 notice = "delegate.access_resumed" if state == "active" else "delegate.access_rests"
                 self.book.expect(at, notice, other.email)
-            elif is_linked and other is not None:
-                other.missed_supervisors.add(supervisor)
 
     def _tell_of_missed_changes(self, at: datetime, delegate: Account) -> None:
         for supervisor in delegate.missed_supervisors:
