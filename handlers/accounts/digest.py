@@ -62,14 +62,19 @@ async def eligibility_reports(context: DigestContext) -> SectionRows:
 async def expired_credentials(context: DigestContext) -> SectionRows:
     """Return accounts that were suspended since the last digest because of a credential, and still are (rule 21)."""
     since, _until = context.since_last
-    pages = credentials.iter_recent_suspensions(context.tx, since)
-    return await collect_rows(
-        pages,
-        lambda suspension: _make_entry(
-            f"{CREDENTIAL_NAMES[suspension.cause.removeprefix('credential:')]} is no longer active",
-            reference=suspension.account_id,
-        ),
-    )
+
+    async def load_entries(offset: int, limit: int) -> list[DigestEntry]:
+        first_page = await anext(credentials.iter_recent_suspensions(context.tx, since, page=offset + limit), ())
+        return [
+            _make_entry(
+                f"{CREDENTIAL_NAMES[suspension.cause.removeprefix('credential:')]} is no longer active",
+                reference=suspension.account_id,
+            )
+            for suspension in first_page[offset:]
+        ]
+
+    # When all registrations expire on one day, the next license list suspends hundreds of accounts.
+    return await query_rows(await credentials.count_recent_suspensions(context.tx, since), load_entries)
 
 
 @follow_up_section(

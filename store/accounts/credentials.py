@@ -373,5 +373,11 @@ async def iter_recent_suspensions(
         yield [build_from_row(Suspension, row) for row in rows]
 
 
+async def count_recent_suspensions(tx: Transaction, since: datetime) -> int:
+    """Return how many suspensions ``iter_recent_suspensions`` yields."""
+    (row,) = await tx.rows("credentials.count_suspended_since", moment=format_db_timestamp(since))
+    return int(row["number"])
+
+
 def _read_held_credential(account_id: str, row: Row) -> HeldCredential:
     return build_from_row(HeldCredential, row, account_id=account_id, kind=row["credential"])

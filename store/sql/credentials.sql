@@ -173,6 +173,12 @@ SELECT CAST(applicant AS jsonb) ->> 'csp_number' AS number FROM registrations WH
 UPDATE credentials SET invited_on = :invited_on, invitation_count = invitation_count + 1
 WHERE credential = 'csp' AND number_key = :number_key AND invited_on <> :invited_on
 
+-- name: count_suspended_since
+-- The number of rows of "suspended_since".
+SELECT count(*) AS number FROM suspensions
+WHERE ended_at IS NULL AND cause LIKE 'credential:%' AND since_at >= :moment
+    AND (SELECT state FROM accounts WHERE accounts.account_id = suspensions.account_id) = 'suspended'
+
 -- name: suspended_since
 -- Open accounts that were suspended since a moment because of a credential, and still are, page by page.
 SELECT no, account_id, cause FROM suspensions

@@ -146,7 +146,7 @@ BOUNDED = {
     "registrations.waiting_on_applicants:registrations standing.over:suspensions "
     "standing.eligibility_to_look_at:eligibility_reports",
     "a job's page of the state's accounts, licenses or pharmacies, of which there are tens of thousands": ""
-    "credentials.suspended_since:suspensions "
+    "credentials.count_suspended_since:suspensions credentials.suspended_since:suspensions "
     "credentials.unregistered:credentials delegates.rosters_unconfirmed:delegate_links "
     "dispensers.behind:dispensers exports.accounts:accounts factors.with_key:second_factors figures.recipients:accounts "
     "measures.accounts:accounts reviews.prescribers:accounts reviews.prescribers:held_credentials "
