@@ -21,7 +21,8 @@ EXEMPT_KINDS: Final[Mapping[str, tuple[str, ...]]] = {
         "account.terms_accepted", "account.terms_published", "approval.admin_authorised", "approval.training_completed",
         "conduct.noted", "conduct.referred", "conduct.reported", "delegate.confirmed", "dispensation.uploads_delayed",
         "import.accounts", "import.reviews", "import.started", "patient.alert_posted", "patient.mix_reported",
-        "registration.document_received", "registration.submitted", "review.recorded", "ticket.answered",
+        "registration.document_received", "registration.submitted", "review.recorded", "ticket.answered", "ticket.opened",
+        "ticket.reply_received",
     ),
     "It closes something that nobody can reopen.": (
         "conduct.outcome_recorded", "dispenser.error_dismissed", "dispenser.errors_closed", "patient.alert_withdrawn",

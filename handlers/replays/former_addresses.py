@@ -21,11 +21,8 @@ async def declare_move(tx: Transaction, account_id: str) -> Decision:
 
 
 async def follow_address_changes(context: AnyContext) -> AnyContext:
-    """Return the context, with the present addresses of a ticket's requester, or of the people whose link ends."""
+    """Return the context, with the present addresses of the people whose link its message ends."""
     message = context.message
-    if isinstance(message, TicketOpened | TicketReplyReceived) and message.requester_email:
-        address = await _follow_later_move(context, message.requester_email)
-        return replace(context, message=message.model_copy(update={"requester_email": address}))
     if not isinstance(message, DelegateUnlinked):
         return context
     present_addresses = {}
@@ -33,6 +30,15 @@ async def follow_address_changes(context: AnyContext) -> AnyContext:
         account_id = None if field == message.by else message.linked_id
         present_addresses[field] = await _find_present_address(context.tx, getattr(message, field), account_id)
     return replace(context, message=message.model_copy(update=present_addresses))
+
+
+async def follow_requester(context: AnyContext) -> AnyContext:
+    """Return the context of a late message, with the present address of its ticket's requester."""
+    message = context.message
+    if not isinstance(message, TicketOpened | TicketReplyReceived) or message.requester_email is None:
+        return context
+    address = await _follow_later_move(context, message.requester_email)
+    return replace(context, message=message.model_copy(update={"requester_email": address}))
 
 
 async def _follow_later_move(context: AnyContext, address: str) -> str:

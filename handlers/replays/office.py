@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 
 from handlers.context import HandlerContext
-from handlers.replays.declarations import ADDITION, WITHDRAWAL, Decision, decides, without
+from handlers.replays.declarations import WITHDRAWAL, Decision, decides, without
 from messages.approval import ApprovalFollowedUp
 from messages.import_ import ImportInvitations
 from messages.mail import MailAddressRestored, MailBounced
@@ -14,18 +14,11 @@ from messages.ticket import (
     TicketAssigned,
     TicketClosed,
     TicketEscalated,
-    TicketOpened,
     TicketRecategorised,
     TicketReopened,
-    TicketReplyReceived,
     TicketResolved,
 )
 from store.messaging.decisions import Subject
-
-
-@decides(TicketOpened, TicketReplyReceived)
-async def _ticket_text(_context: HandlerContext[TicketOpened | TicketReplyReceived]) -> AsyncIterator[Decision]:
-    yield ADDITION  # These decide nothing, but must follow their requester's later change of address.
 
 
 @decides(TicketResolved, TicketClosed, TicketReopened)

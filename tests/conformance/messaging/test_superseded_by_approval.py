@@ -125,7 +125,10 @@ async def test_a_replayed_ticket_follows_an_approved_address(office, decision, a
     await start_address_change(office)
     await replay_after_decision(office, opened().model_copy(update={"requester_email": "doctor@example.org"}), decision)
     ((requester,),) = await rows(office.store, "SELECT requester_email FROM tickets")
-    assert requester == address
+    ((recipient,),) = await rows(
+        office.store, "SELECT destination FROM outbox WHERE channel = 'mail' AND name = 'ticket.opened'"
+    )
+    assert (requester, recipient) == (address, address)
 
 
 @pytest.mark.parametrize(("decision", "code"), [("approve", "superseded"), ("reject", None)])
