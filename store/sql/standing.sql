@@ -30,9 +30,18 @@ SELECT what FROM account_history
 WHERE account_id = :account_id AND what IN ('suspended', 'deactivated', 'revoked') AND changed_at > :moment
 
 -- name: change_during_absence
+-- If several restrictions began without one ending in between, the absence began with the first of them.
 SELECT 1 AS found FROM account_history
 WHERE account_id = :account_id AND what IN ('suspended', 'deactivated', 'revoked', 'reinstated', 'suspension_ended')
-    AND no > (SELECT max(no) FROM account_history WHERE account_id = :absent_id AND what IN ('suspended', 'deactivated', 'revoked'))
+    AND no > (
+        SELECT max(began.no) FROM account_history AS began
+        WHERE began.account_id = :absent_id AND began.what IN ('suspended', 'deactivated', 'revoked')
+            AND coalesce((
+                SELECT previous.what FROM account_history AS previous
+                WHERE previous.account_id = :absent_id AND previous.no < began.no
+                    AND previous.what IN ('suspended', 'deactivated', 'revoked', 'reinstated', 'suspension_ended')
+                ORDER BY previous.no DESC LIMIT 1
+            ), 'reinstated') IN ('reinstated', 'suspension_ended'))
 LIMIT 1
 
 -- name: linked_delegates

@@ -181,15 +181,19 @@ async def test_rule_2_an_account_whose_address_is_used_again_cannot_be_reinstate
         (["suspended"], [], []),
     ],
 )
-async def test_rule_23_a_reinstated_delegate_hears_what_she_missed(bench: Bench, before, meanwhile, expected) -> None:
+@pytest.mark.parametrize("further", [[], ["suspended"], ["deactivated", "revoked"]])
+async def test_rule_23_a_reinstated_delegate_hears_what_she_missed(bench, before, meanwhile, further, expected) -> None:
     await open_as(bench, "SUP", "Dentist", email="sam@example.org")
     await open_as(bench, "D1", "Prescriber Delegate – Licensed", email="d1@example.org")
     await bench.store.write(lambda tx: delegates.request_link(tx, "D1", "SUP", now=NOW))
     await bench.store.write(lambda tx: delegates.decide(tx, "D1", "SUP", "approved", now=NOW))
     for act, account_id in [
+        ("suspended", "D1"),
+        ("reinstated", "D1"),
         *((act, "SUP") for act in before),
         ("suspended", "D1"),
         *((act, "SUP") for act in meanwhile),
+        *((act, "D1") for act in further),
     ]:
         await bench.send(_act(act, account_id))
     await bench.send(_act("reinstated", "D1"))
