@@ -15,7 +15,7 @@ from typing import Any
 
 from handlers.accounts.change_requests import describe_request, end_request
 from handlers.accounts.delegates import notify_delegate
-from handlers.accounts.numbers import add_dea_number, flag_patients_for_recount, has_lapsed_dea
+from handlers.accounts.numbers import add_dea_number, flag_patients_for_recount
 from handlers.accounts.profile import (
     build_confirmation_link,
     change_account_address,
@@ -36,7 +36,7 @@ from handlers.registration.change_requests import as_registration, list_request_
 from handlers.registration.corrections import apply_correction, check_correction, would_undo_correction
 from handlers.registration.earlier_requests import end_earlier_requests
 from handlers.registration.form import check_numbers
-from handlers.registration.newer_data import NewerData, find_newer_data, find_reassigned_credentials, is_same_number
+from handlers.registration.newer_data import NewerData, can_replace_main_dea, find_newer_data, is_same_number
 from handlers.registration.supervisors import update_applicants
 from handlers.registry import handles
 from handlers.rights.administrators import is_administrator
@@ -164,8 +164,7 @@ async def _apply_change(context: _DecisionContext, account: Account, request: Ch
 async def _add_dea_number_from_request(context: _DecisionContext, request: ChangeRequest, number: str) -> None:
     """Add a DEA number. It replaces the main one only if that has lapsed and is older than the request (rule 21)."""
     await add_dea_number(context.tx, request.account_id, number, field="dea_number")
-    is_main_number_newer = "dea" in await find_reassigned_credentials(context, request)
-    if not is_main_number_newer and await has_lapsed_dea(context, request.account_id):
+    if await can_replace_main_dea(context, request):
         await credentials.set_number(context.tx, request.account_id, "dea", number)
         await flag_patients_for_recount(context.tx, request.account_id)
 

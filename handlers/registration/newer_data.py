@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from handlers.accounts.change_requests import describe_request
+from handlers.accounts.numbers import has_lapsed_dea
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES
 from handlers.context import Context
 from handlers.registration.amending import IDENTITY_FIELD_LABELS, NUMBER_FIELDS
@@ -76,14 +77,23 @@ async def find_reassigned_credentials(context: Context, request: ChangeRequest) 
     return {kind for kind, cause in CREDENTIAL_CAUSES.items() if cause in grounds}
 
 
+async def can_replace_main_dea(context: Context, request: ChangeRequest) -> bool:
+    """Return whether the account's main DEA number has lapsed and is older than the request (rule 21)."""
+    is_main_number_newer = "dea" in await find_reassigned_credentials(context, request)
+    return not is_main_number_newer and await has_lapsed_dea(context, request.account_id)
+
+
 async def list_replaced_credentials(context: Context, request: ChangeRequest) -> list[Kind]:
-    """Return the credentials to which a correction or a request for a new role gives another number."""
+    """Return the credentials to which the approval of a request gives another main number."""
+    if request.what == "dea_number":
+        return ["dea"] if await can_replace_main_dea(context, request) else []
     if request.form is None:
         return []
     numbers = {kind: number for kind, field in NUMBER_FIELDS.items() if (number := getattr(request.form, field))}
     if request.what == "numbers":  # A correction's form has only the new values.
         return list(numbers)
-    numbers.pop("dea", None)  # A new role only adds its DEA number.
+    if not await can_replace_main_dea(context, request):
+        numbers.pop("dea", None)
     approved = await registrations.get(context.tx, request.account_id)
     assert approved is not None, "every account has a registration"
     return [

@@ -48,6 +48,13 @@ WITH topics (act, topic, severity) AS (VALUES
     ('dispenser.sender_decided', 'submitter'),
     ('dispenser.exemption_declared', 'exemption start'),
     ('dispenser.exemption_ended', 'exemption end')
+), number_topics (field, topic, item) AS (VALUES
+    ('csp_number', 'profile', 'csp_number'),
+    ('csp_number', 'approved number', 'csp'),
+    ('dea_number', 'profile', 'dea_number'),
+    ('dea_number', 'approved number', 'dea'),
+    ('license_number', 'profile', 'license_number'),
+    ('license_number', 'approved number', 'license')
 ), later AS (
     SELECT a.act, a.record, a.acted_at, a.message_id, coalesce(i.seq, o.seq) AS seq
     FROM audit AS a
@@ -57,11 +64,15 @@ WITH topics (act, topic, severity) AS (VALUES
             SELECT min(received_at) FROM inbox
             WHERE seq IN (SELECT seq FROM deferred UNION ALL SELECT seq FROM dead_letters WHERE state = 'open'))
         AND (a.act IN (SELECT act FROM topics UNION ALL SELECT act FROM dispenser_topics) OR a.act IN (
-            'account.password_reset', 'approval.supervisor_decided', 'credential.changed', 'delegate.decided',
-            'delegate.linked', 'delegate.unlinked', 'patient.merge_declined', 'patient.merge_undone', 'patient.split',
-            'review.case_closed', 'review.case_opened'))
+            'account.change_decided', 'account.password_reset', 'approval.supervisor_decided', 'credential.changed',
+            'delegate.decided', 'delegate.linked', 'delegate.unlinked', 'patient.merge_declined', 'patient.merge_undone',
+            'patient.split', 'review.case_closed', 'review.case_opened'))
         AND (a.outcome = 'done' OR (a.outcome = 'refused not_possible'
             AND a.act IN ('account.deactivated', 'account.revoked', 'account.suspended')))
+), approved AS (
+    SELECT r.account_id, r.what, r.form, l.seq, l.act, l.message_id
+    FROM later AS l JOIN change_requests AS r ON r.account_id = l.record AND r.ended_at = l.acted_at
+    WHERE l.act = 'account.change_decided' AND r.state = 'approved'
 ), decided (topic, record, item, seq, severity, kind, message_id) AS (
     SELECT t.topic, l.record, '', l.seq, t.severity, l.act, l.message_id FROM later AS l JOIN topics AS t ON t.act = l.act
     UNION ALL
@@ -76,6 +87,12 @@ WITH topics (act, topic, severity) AS (VALUES
     SELECT 'profile', h.account_id, replace(h.ground, 'credential:', '') || '_number', l.seq, 0, l.act, l.message_id
     FROM later AS l JOIN account_history AS h ON h.account_id = l.record AND h.changed_at = l.acted_at
     WHERE l.act = 'credential.changed' AND h.what = 'number'
+    UNION ALL
+    SELECT 'new address', account_id, '', seq, 0, act, message_id FROM approved WHERE what = 'address'
+    UNION ALL
+    -- A correction's form has only the new values.
+    SELECT t.topic, a.account_id, t.item, a.seq, 0, a.act, a.message_id
+    FROM approved AS a JOIN number_topics AS t ON a.what = 'numbers' AND a.form LIKE '%"' || t.field || '":%'
     UNION ALL
     SELECT 'delegate', k.delegate_id, k.supervisor_id, l.seq, CASE WHEN k.state IN ('refused', 'ended') THEN 1 ELSE 0 END,
         l.act, l.message_id

@@ -20,8 +20,9 @@ from messages.envelope import Envelope
 from messages.message import GROUPS, Message, sealed_fields
 from store.messaging import dead_letters, inbox
 from store.operations.audit import Operator
+from store.statements import migrations, split_script
 from tests.helpers.contexts import QUICK_HASHER
-from tests.helpers.databases import rows
+from tests.helpers.databases import change, rows
 from tests.helpers.site import SEALING_KEY
 from workers.consumer.attempt import Attempt
 from workers.consumer.deferred import DeferredProcessor
@@ -84,6 +85,12 @@ class Office:
             patch.object(self.processor, "programme", replace(programme, policy=policy)),
         ):
             return await self.send(message, **delivery)
+
+    async def upgrade(self) -> None:
+        """Replace the stored decisions with those that the migration finds, as if an earlier release had run so far."""
+        await change(self.store, "DELETE FROM decisions")
+        _, backfill = split_script(dict(migrations("sqlite"))["0360_decisions"])
+        await change(self.store, backfill)
 
     async def run_again(self, message_id: str) -> Answer:
         """Replay the message if it is a dead letter, run all that are due ten minutes later, and return its reply."""

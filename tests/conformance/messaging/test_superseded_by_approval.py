@@ -62,9 +62,11 @@ async def decide(office, decision="approve"):
     await office.accept(account.AccountChangeDecided(**fields, change_id=change_id, decision=decision))
 
 
-async def replay_after_decision(office, message, decision="approve"):
+async def replay_after_decision(office, message, decision="approve", *, is_upgraded=False):
     message_id = await office.fail(message)
     await decide(office, decision)
+    if is_upgraded:
+        await office.upgrade()
     return await office.run_again(message_id)
 
 
@@ -103,6 +105,33 @@ async def test_a_status_without_a_number_is_not_applied_to_a_later_number(office
     assert (await replay_after_decision(office, message)).code == code
 
 
+@pytest.mark.parametrize(("main_status", "code"), [("lapsed", "superseded"), ("active", None)])
+@pytest.mark.parametrize(
+    "change",
+    [
+        account.AccountDeaNumberRequested(account_id="doctor", change_id="C-1", dea_number=NEW["dea"]),
+        request_role(dea_number=NEW["dea"]),
+    ],
+)
+async def test_a_lapse_is_not_applied_to_an_added_dea_number(office, change, main_status, code):
+    new_status = CredentialChanged(credential="dea", status="active", number=NEW["dea"])
+    await office.accept(change, new_status, report("dea", OLD["dea"], main_status))
+    reply = await replay_after_decision(office, report("dea", None, "lapsed"))
+    ((state,),) = await rows(office.store, "SELECT state FROM accounts")
+    assert (reply.code, state) == (code, "active" if code else "suspended")
+
+
+@pytest.mark.parametrize("number", [OLD["license"], None])
+@pytest.mark.parametrize(
+    ("corrected", "decision", "code"),
+    [("license", "approve", "superseded"), ("license", "reject", None), ("csp", "approve", None)],
+)
+async def test_a_correction_from_before_the_upgrade_stays(office, number, corrected, decision, code):
+    await office.accept(correct(**{f"{corrected}_number": NEW[corrected]}))
+    reply = await replay_after_decision(office, report("license", number), decision, is_upgraded=True)
+    assert reply.code == code
+
+
 @pytest.mark.parametrize("number", [NEW["license"], None])
 async def test_a_sanction_of_the_approved_number_takes_effect(office, number):
     await office.accept(correct(license_number=NEW["license"]))
@@ -132,10 +161,11 @@ async def test_a_replayed_ticket_follows_an_approved_address(office, decision, a
 
 
 @pytest.mark.parametrize(("decision", "code"), [("approve", "superseded"), ("reject", None)])
-async def test_an_approved_address_ends_an_earlier_request_for_another(office, decision, code):
+@pytest.mark.parametrize("is_upgraded", [False, True])
+async def test_an_approved_address_ends_an_earlier_request_for_another(office, decision, code, is_upgraded):
     await start_address_change(office)
     request = account.AccountEmailChangeRequested(account_id="doctor", new_email="other@example.org")
-    assert (await replay_after_decision(office, request, decision)).code == code
+    assert (await replay_after_decision(office, request, decision, is_upgraded=is_upgraded)).code == code
 
 
 @pytest.mark.parametrize(("has_later_request", "code"), [(True, "superseded"), (False, None)])

@@ -19,7 +19,6 @@ from messages.credential import CredentialChanged
 from messages.message import Message
 from store.contract import format_db_timestamp
 from store.dispensing import publishers
-from store.statements import migrations, split_script
 from tests.helpers import people
 from tests.helpers.databases import change, rows
 from tests.helpers.help_desk import opened, recategorised, ticket_acts
@@ -281,13 +280,6 @@ async def play(office, story, *, is_retried=False):
     return message_id
 
 
-async def upgrade(office):
-    """Replace the stored decisions with those that the migration finds, as if an earlier release had run so far."""
-    await change(office.store, "DELETE FROM decisions")
-    _, backfill = split_script(dict(migrations("sqlite"))["0360_decisions"])
-    await change(office.store, backfill)
-
-
 async def check(office, story, message_id, status, code):
     reply = await office.run_again(message_id)
     assert (reply.status, reply.code, await read(office, story.query)) == (status, code, story.expected)
@@ -311,21 +303,21 @@ async def test_only_the_superseded_part_is_left_out(office, story):
 @cases(SUPERSEDED)
 async def test_decisions_from_before_the_upgrade_count(office, story):
     message_id = await play(office, story)
-    await upgrade(office)
+    await office.upgrade()
     await check(office, story, message_id, "refused", "superseded")
 
 
 async def test_a_number_from_before_the_upgrade_stays(office):
     story = PARTLY_APPLIED["former number"]
     message_id = await play(office, story)
-    await upgrade(office)
+    await office.upgrade()
     await check(office, story, message_id, "partly_accepted", "superseded")
 
 
 @cases(APPLIED)
 async def test_the_upgrade_does_not_stop_an_unrelated_replay(office, story):
     message_id = await play(office, story)
-    await upgrade(office)
+    await office.upgrade()
     await check(office, story, message_id, "accepted", None)
 
 
@@ -335,7 +327,7 @@ async def test_a_retry_undoes_no_later_decision(office, is_upgraded):
     message_id = await play(office, story, is_retried=True)
     assert (await office.reply(message_id)).status == "waiting"
     if is_upgraded:
-        await upgrade(office)
+        await office.upgrade()
     await check(office, story, message_id, "refused", "superseded")
 
 
@@ -388,7 +380,7 @@ async def test_an_old_password_does_not_return(office, is_reset, is_upgraded):
     later = await build_reset(office, "Second-Horse-2") if is_reset else password("Second-Horse-2")
     await office.accept(later)
     if is_upgraded:
-        await upgrade(office)
+        await office.upgrade()
     hashes = await read(office, "SELECT password_hash FROM accounts ORDER BY no")
     assert (await office.run_again(message_id)).code == "superseded"
     assert await read(office, "SELECT password_hash FROM accounts ORDER BY no") == hashes
