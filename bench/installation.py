@@ -9,7 +9,7 @@ import shutil
 import tempfile
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 from uuid import uuid4
@@ -54,6 +54,8 @@ class Installation:
     where: str
     store: Store
     processes: Sequence[Process]
+    _seconds_by_session: dict[int, float] = field(default_factory=dict, init=False)
+    """A session that has ended keeps its last reading, or the total would fall."""
 
     async def until(self, condition: str, *, poll_seconds: float = 0.02) -> None:
         """Wait until a query returns true."""
@@ -87,7 +89,9 @@ class Installation:
     async def session_cpu_seconds(self) -> float:
         """Return the processor time of the processes' sessions in PostgreSQL, or 0 on SQLite."""
         sessions = await rows(self.store, SESSIONS) if isinstance(self.store, PostgresStore) else ()
-        return sum(usage.cpu_seconds(pid) for (pid,) in sessions)
+        for (pid,) in sessions:
+            self._seconds_by_session[pid] = max(usage.cpu_seconds(pid), self._seconds_by_session.get(pid, 0))
+        return sum(self._seconds_by_session.values())
 
     def resident_mb(self) -> float:
         """Return the memory of all processes."""
