@@ -1,18 +1,29 @@
-"""Let a message end a delegate's link, or add to a user's tickets, although an address in it has changed (rules 20, 75)."""
+"""Let a message about a delegate's link or a ticket reach the right people, although an address has changed (rules 20, 75)."""
 
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Final
 
 from handlers.context import AnyContext
 from handlers.replays.declarations import Decision
-from messages.delegate import DelegateUnlinked
+from messages.approval import ApprovalSupervisorDecided
+from messages.delegate import DelegateDecided, DelegateLinked, DelegateUnlinked
 from messages.message import normalize_address
 from messages.ticket import TicketOpened, TicketReplyReceived
 from store.accounts import accounts, addresses, applicants
 from store.contract import Transaction
 from store.messaging import decisions
 from store.messaging.decisions import Subject
+
+_ADDRESS_FIELDS: Final = {
+    ApprovalSupervisorDecided.kind: ("supervisor",),
+    DelegateDecided.kind: ("delegate", "supervisor"),
+    DelegateLinked.kind: ("delegate", "supervisor"),
+    DelegateUnlinked.kind: ("delegate", "supervisor"),
+    TicketOpened.kind: ("requester_email",),
+    TicketReplyReceived.kind: ("requester_email",),
+}
 
 
 async def declare_move(tx: Transaction, account_id: str) -> Decision:
@@ -21,7 +32,7 @@ async def declare_move(tx: Transaction, account_id: str) -> Decision:
 
 
 async def follow_address_changes(context: AnyContext) -> AnyContext:
-    """Return the context, with the present addresses of the people whose link its message ends."""
+    """Return the context, with the present addresses of the people whose link its message ends, whenever they moved."""
     message = context.message
     if not isinstance(message, DelegateUnlinked):
         return context
@@ -32,13 +43,15 @@ async def follow_address_changes(context: AnyContext) -> AnyContext:
     return replace(context, message=message.model_copy(update=present_addresses))
 
 
-async def follow_requester(context: AnyContext) -> AnyContext:
-    """Return the context of a late message, with the present address of its ticket's requester."""
+async def follow_later_moves(context: AnyContext) -> AnyContext:
+    """Return the context of a late message, with the present addresses of the people whom it meant when it was received."""
     message = context.message
-    if not isinstance(message, TicketOpened | TicketReplyReceived) or message.requester_email is None:
-        return context
-    address = await _follow_later_move(context, message.requester_email)
-    return replace(context, message=message.model_copy(update={"requester_email": address}))
+    present_addresses = {
+        field: await _follow_later_move(context, address)
+        for field in _ADDRESS_FIELDS.get(message.kind, ())
+        if (address := getattr(message, field)) is not None
+    }
+    return replace(context, message=message.model_copy(update=present_addresses)) if present_addresses else context
 
 
 async def _follow_later_move(context: AnyContext, address: str) -> str:

@@ -15,7 +15,7 @@ from typing import Any, Literal, assert_never
 from handlers.context import AnyContext, HandlerContext, Programme
 from handlers.outcomes import DONE, Defer, Done, Outcome, Refuse
 from handlers.registry import Handler, ReplyPolicy, handlers
-from handlers.replays.former_addresses import follow_requester
+from handlers.replays.former_addresses import follow_later_moves
 from handlers.replays.ordering import handle_in_order_of_receipt, needs_ordering
 from handlers.rights import repeats
 from handlers.secrets.stored_bodies import seal_body, shorten_body
@@ -206,7 +206,7 @@ class OutcomeWriter:
         """Return the outcome of each message. One that has waited, failed or was redelivered undoes no later decision."""
         is_late = self.attempt.source.is_late
         if is_late:
-            contexts = [await follow_requester(context) for context in contexts]
+            contexts = [await follow_later_moves(context) for context in contexts]
         if not await needs_ordering(self.tx, handler.kind, contexts, is_late=is_late):
             return await handler.handle_all(contexts)
         is_recovered = self.attempt.recovered_at is not None

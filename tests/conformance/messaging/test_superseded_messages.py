@@ -575,6 +575,26 @@ async def test_an_address_that_has_passed_to_someone_else_means_its_former_holde
     assert await read(office, LINKS) == links
 
 
+@pytest.mark.parametrize(
+    ("before", "message", "links"),
+    [
+        ([], link(), ["doctor"]),
+        ([link(), link("dentist")], unlink(), ["dentist"]),
+        (
+            [link().model_copy(update={"by": "delegate"})],
+            delegate.DelegateDecided(delegate="nurse@example.org", supervisor="doctor@example.org", decision="approve"),
+            ["doctor"],
+        ),
+    ],
+)
+async def test_a_replayed_link_does_not_concern_a_mailboxs_next_owner(office, before, message, links):
+    await office.accept(*before)
+    message_id = await office.fail(message)
+    await move(office, "doctor", "moved@example.org")
+    await move(office, "dentist", "doctor@example.org")
+    assert ((await office.run_again(message_id)).status, await read(office, LINKS)) == ("accepted", links)
+
+
 def card_list(valid_until, *numbers, as_of=START):
     cards = tuple(
         card.Card(number=number, date_of_birth=date(1980, 1, 31), valid_until=valid_until) for number in numbers
