@@ -104,8 +104,9 @@ async def _is_same_licensee(context: Context, registration_id: str, other_id: st
     if one is None or other is None:
         return False
     # The license type does not count, because an applicant could escape a sanction by typing another one.
-    return _describe_person(one).is_same(_describe_person(other))
+    return describe_person(one).is_same(describe_person(other))
 
 
-def _describe_person(registration: Registration) -> PersonDetails:
+def describe_person(registration: Registration) -> PersonDetails:
+    """Return the details by which the same person's registrations are recognized."""
     return PersonDetails(registration.name, registration.email, registration.applicant.date_of_birth)

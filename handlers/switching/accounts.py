@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
 from typing import Final
 
+from handlers.accounts.license_scopes import inherit_license_status
 from handlers.accounts.numbers import add_dea_number
 from handlers.accounts.suspensions import record_account_change, update_credential_suspensions
 from handlers.accounts.validity import assess_validity
@@ -19,6 +20,7 @@ from handlers.program.roles import Role, Roles
 from handlers.registration.form import find_impossible_values, validate_form
 from handlers.registry import handles
 from handlers.switching.account_differences import iter_differences
+from handlers.switching.barred_users import check_not_barred
 from handlers.switching.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from messages.errors import FieldFault
 from messages.import_ import ROWS_MAX, ImportAccounts, ImportDelegates, ImportedAccount, ImportedLink, ImportedRows
@@ -178,6 +180,7 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> AcceptedR
     additional_numbers = [number for number in row.further_dea_numbers if number != form.institution_dea_number]
     if is_open:
         await _check_numbers_unused(context, additional_numbers)
+        await check_not_barred(context, row)
 
     await imports.insert_account(tx, row, form, role=role.name, approved_at=approved_at, seq=context.seq)
     await prescriber_numbers.rematch_account(tx, account_id)  # Updates which stored fills count as this prescriber's.
@@ -187,6 +190,7 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> AcceptedR
         await agencies.record_training(tx, account_id, trained_on=row.trained_on, by=IMPORT, now=context.now)
     if row.state != "active":
         await _store_inactive_state(context, row, approved_at)
+    await inherit_license_status(context, account_id)
     await apply_silently(context, await credentials.list_for_account(tx, account_id))
     return AcceptedRow(is_changed=True, differences=await _list_differences(context, row))
 

@@ -4,8 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from messages.credential import CredentialChanged
 from messages.delegate import DelegateLinked, DelegateUnlinked
 from store.statements import migrations, split_script
+from store.switching.imports import IMPORT
 from tests.helpers.databases import change
 from tests.helpers.people import own_numbers
 from tests.helpers.vendor import DELEGATE, account, rows_in
@@ -78,6 +80,33 @@ async def test_right_list_wrong_list_right_list_ends_right(clinic):
             assert clinic.counts == {"stored": 1}
         assert await clinic.rows("SELECT holder_name, status, lapses_on FROM credentials") == before[0]
         assert await read_accounts(clinic) == before[1]
+
+
+@pytest.mark.parametrize(
+    ("state", "approver", "cells", "rejected"),
+    [
+        ("revoked", "a@example.org", {}, ["account_id"]),
+        ("revoked", "a@example.org", {"email": "new@example.org"}, ["account_id"]),
+        ("revoked", "a@example.org", {"license_number": "L.NEW"}, ["account_id"]),
+        ("revoked", "a@example.org", {"email": "new@example.org", "last_name": "Other"}, []),
+        ("revoked", "a@example.org", {"state": "deactivated"}, []),
+        ("deactivated", "a@example.org", {}, []),
+        ("revoked", IMPORT, {}, []),
+    ],
+)
+async def test_a_person_who_was_barred_here_gets_no_second_account(operator, store, state, approver, cells, rejected):
+    await operator.imports_table("licenses", holder("DOC"))
+    await operator.imports_table("accounts", account("DOC", state=state))
+    await change(store, f"UPDATE registrations SET decided_by = '{approver}'")
+    assert await operator.imports_table("accounts", account("DOC", account_id="AGAIN", **cells)) == ([], rejected)
+
+
+async def test_an_imported_account_has_the_license_status_of_the_persons_other_account(operator):
+    await operator.imports_table("licenses", holder("DOC"))
+    await operator.imports_table("accounts", account("DOC", state="deactivated"))
+    await operator.portal.does(CredentialChanged, credential="license", status="revoked", account_id="DOC")
+    assert await operator.imports_table("accounts", account("DOC", account_id="AGAIN")) == (["state"], [])
+    assert await operator.rows("SELECT state FROM accounts WHERE account_id = 'AGAIN'") == [("suspended",)]
 
 
 def list_missing(operator):
