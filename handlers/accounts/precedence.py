@@ -16,7 +16,7 @@ from handlers.accounts.validity import ACTIVE_STATUSES, add_expiration
 from handlers.context import AnyContext
 from messages.credential import IN_RENEWAL, SANCTIONS
 from store.accounts import credentials
-from store.accounts.credentials import UNDATED, CredentialStatus, StoredStatus
+from store.accounts.credentials import UNDATED, CredentialStatus, Source, StoredStatus
 
 _LIST_DELAY_MAX: Final = timedelta(days=7)
 """A state that makes its list every week can take this long to show a sanction."""
@@ -81,7 +81,7 @@ def _only_confirms(report: Report) -> bool:
     row = report.status
     stored = report.previous
     if report.verdict == "older" and stored and stored.source == "administrator" and row.source == "list":
-        return row.as_of > stored.as_of and row.status in ACTIVE_STATUSES and not _is_lapse(row)
+        return row.as_of > stored.as_of and row.status in ACTIVE_STATUSES and not is_lapse(row)
     return report.verdict == "no_expiration"
 
 
@@ -151,6 +151,8 @@ def _merge(
     stored: CredentialStatus, new: CredentialStatus, last_message_at: datetime, today: date, *, is_overtaken: bool
 ) -> CredentialStatus | _Rejection:
     """Return the status that results from a new report, or why the stored one remains. What the report omits is kept."""
+    if new.status in SANCTIONS and new.as_of < stored.as_of:
+        stored = _disregard_unconfirmed_renewal(stored, last_message_at)
     if stored.source == "message":
         last_message_at = stored.as_of
     rival = _date_by_last_statement(stored, new)
@@ -163,6 +165,14 @@ def _merge(
     if isinstance(result, str) or result.status == "active":
         return result
     return add_expiration(replace(result, active_as_of=None), stored.expiration)
+
+
+def _disregard_unconfirmed_renewal(stored: CredentialStatus, last_message_at: datetime) -> CredentialStatus:
+    """Return the lapse that a recorded renewal has replaced, because only the licensing office can end a sanction."""
+    if stored.source != "administrator" or stored.active_as_of != UNDATED:
+        return stored
+    source: Source = "message" if stored.as_of == last_message_at else "list"
+    return replace(stored, status="lapsed", source=source, active_as_of=None, term_ends_on=stored.expiration)
 
 
 def _date_by_last_statement(stored: CredentialStatus, new: CredentialStatus) -> CredentialStatus:
@@ -202,7 +212,7 @@ def _decide(stored: CredentialStatus, new: CredentialStatus, today: date) -> Cre
     """Return the status that results from a report that is not older than the stored one, or why that remains."""
     if new.source == "list" and (rejection := _find_rejection(stored, new, today)):
         return rejection
-    if stored.status in SANCTIONS and _is_lapse(new):
+    if stored.status in SANCTIONS and is_lapse(new):
         return _keep_sanction(stored, new)
     if new.source == "list" and new.status == stored.status and new.status not in ACTIVE_STATUSES:
         # An inactive registration lapsed on the day of the first list that reported it.
@@ -219,7 +229,7 @@ def _decide_late_sanction(
             return "older"
         if sanction.source == "message" and stored.as_of < sanction.as_of + _LIST_DELAY_MAX:
             return sanction
-    return _keep_sanction(sanction, stored) if _is_lapse(stored) else "older"
+    return _keep_sanction(sanction, stored) if is_lapse(stored) else "older"
 
 
 def _find_rejection(stored: CredentialStatus, row: CredentialStatus, today: date) -> _Rejection | None:
@@ -247,10 +257,10 @@ def _rank(status: CredentialStatus) -> tuple[int, date, str]:
         return 0, date.min, ""
     if status.status == "active" and status.expiration is None:  # Any row with an expiration date says more.
         return 1, date.min, ""
-    return (1 if _is_lapse(status) else 2), status.lapses_on, status.status
+    return (1 if is_lapse(status) else 2), status.lapses_on, status.status
 
 
-def _is_lapse(status: CredentialStatus) -> bool:
+def is_lapse(status: CredentialStatus) -> bool:
     """Return whether a status says only that the credential has ended, and not why."""
     if status.status in (*SANCTIONS, IN_RENEWAL):
         return False

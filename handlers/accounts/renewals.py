@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import date, timedelta
 from typing import Final
 
+from handlers.accounts.precedence import is_lapse
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, end_suspension, record_account_change
 from handlers.accounts.validity import compute_day_after
 from handlers.context import HandlerContext
@@ -15,6 +17,7 @@ from messages.account import AccountRenewalRecorded
 from messages.credential import SANCTIONS
 from messages.values.date_display import format_date
 from store.accounts import credentials
+from store.accounts.credentials import UNDATED
 from store.contract import Conflict
 
 _TERM_MAX_YEARS: Final = 5
@@ -32,11 +35,14 @@ async def record_renewal(context: HandlerContext[AccountRenewalRecorded]) -> Don
         text = f"The new expiration date must be between today and {_TERM_MAX_YEARS} years from now."
         raise Refuse("not_valid", text, field="expires_on")
     number = await _find_renewable_number(context)
+    previous = await credentials.csp_status(context.tx, number)
     lapses_on = compute_day_after(message.expires_on)
     if not await credentials.record_renewal(
         context.tx, number, lapses_on=lapses_on, today=context.received_on, seq=context.seq
     ):
         raise Conflict("The licensing system has just reported a sanction.")
+    if previous is not None and is_lapse(previous):  # The reason for the lapse may be a sanction that arrives late.
+        await credentials.store_details(context.tx, [replace(previous, active_as_of=UNDATED)], context.seq)
 
     cause = CREDENTIAL_CAUSES["csp"]
     await record_account_change(

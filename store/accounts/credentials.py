@@ -64,7 +64,8 @@ class CredentialStatus:
     active_as_of: datetime | None = None
     """When a source last said that the credential is active, if that was not at ``as_of``.
 
-    It is earlier if the list's row had no status, and later if a newer row had no expiration date.
+    It is earlier if the list's row had no status, and later if a newer row had no expiration date. It is ``UNDATED`` if
+    a recorded renewal has replaced a lapse.
     """
     scope: str = ""
     """Whose status this is, as ``license_scopes`` explains."""

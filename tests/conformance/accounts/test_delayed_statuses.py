@@ -110,6 +110,27 @@ async def test_a_list_that_gave_way_to_a_renewal_still_counts_against_an_older_l
     assert bool(await suspended(bench)) == is_suspended
 
 
+@pytest.mark.parametrize("sanction", [license_list(1, "revoked"), csp("revoked", as_of=evening(1))])
+@pytest.mark.parametrize(
+    ("reports", "is_suspended"),
+    [
+        ([license_list(9, "lapsed"), RENEWAL], True),
+        ([csp("lapsed", as_of=evening(9)), RENEWAL, RENEWAL], True),
+        ([license_list(9, "active"), RENEWAL], False),
+        ([license_list(9, "lapsed"), RENEWAL, license_list(10, "active")], False),
+        ([csp("active", as_of=evening(2)), license_list(9, "lapsed"), RENEWAL], False),
+    ],
+)
+async def test_a_recorded_renewal_does_not_hide_a_late_sanction(bench, sanction, reports, is_suspended):
+    bench.now = evening(12)
+    for message in (*reports, sanction):
+        await bench.send(message)
+    assert bool(await suspended(bench)) == is_suspended
+    bench.now += LATER
+    await bench.send(license_list(20, "active"))
+    assert not await suspended(bench)
+
+
 @pytest.mark.parametrize(
     ("kind", "number"), [("csp", "12345"), ("csp", None), ("dea", "AB1234563"), ("license", "PCT.0012345")]
 )
