@@ -455,6 +455,7 @@ class AccountChangeDecided(FromAdministrator):
         "number_in_use",
         "number_unknown",
         "numbers_not_confirmed",
+        "superseded",
         same_administrator=(
             "The change must be approved by a second administrator who is independent of the one who started it.",
             "Ask another administrator to approve it, or list both administrators in the PMP_ADMINISTRATORS setting.",

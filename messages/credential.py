@@ -80,8 +80,9 @@ class CredentialChanged(Message):
 
     Different boards issue the same license numbers, so a license's status with ``account_id`` applies only to that account.
 
-    An additional DEA number on the account becomes the primary number only if it is valid and the primary number has lapsed.
-    When you report a new DEA number, the previous one is kept as an additional number unless it has lapsed.
+    An additional DEA number on the account becomes the primary number only if it is valid and the primary number has lapsed,
+    but is under no sanction. When you report a new DEA number, the previous one is kept as an additional number unless it has
+    lapsed.
     """
 
     builds_on = "account_id"

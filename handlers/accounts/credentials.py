@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import date
-from typing import Final, get_args
+from typing import Final, Literal, get_args
 
 from pydantic import JsonValue
 
 from handlers.accounts.holds import apply_list
-from handlers.accounts.license_scopes import find_reach, share_license_status
+from handlers.accounts.license_scopes import Reach, find_reach, share_license_status
+from handlers.accounts.main_numbers import is_assignment_outdated
 from handlers.accounts.numbers import check_numbers_unused, flag_patients_for_recount, has_lapsed_dea
 from handlers.accounts.precedence import Report, store_reports
 from handlers.accounts.states import compute_lapse_date
@@ -32,7 +33,7 @@ from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder, PartlyReadHolder
 from messages.values.identifiers import dea_is_valid
 from messages.values.typed import normalize_identifier, read_npi, split_dea
-from store.accounts import accounts, credentials
+from store.accounts import accounts, credentials, main_numbers
 from store.accounts.credentials import UNDATED, CredentialStatus
 from store.registration import registrations
 from store.reviews import additional_dea_numbers
@@ -41,6 +42,10 @@ _SUPERSEDED_TEXT: Final = "A more recent status is already on file for this cred
 _ERASED_TEXT: Final = (
     "The message has no expires_on, so the expiration date on file was erased and the credential never expires. "
     "If it does expire, send the message again with expires_on."
+)
+_NUMBER_KEPT_TEXT: Final = (
+    "The status was stored, but the account keeps its present number, because the information about that one is more recent. "
+    "If the account should have this number, send the message again with a current as_of."
 )
 _SANCTION_KEPT_TEXT: Final = (
     "Several people have this license number, so a sanction that was reported for one of them remains. "
@@ -56,18 +61,18 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
     is_for_applicant = message.account_id is not None and account is None
     number = await (_find_applicants_number(context) if is_for_applicant else _resolve_number(context))
     status = _build_reported_status(context, number)
-    is_new_number = account is not None and await _check_new_number(context, account.account_id, status)
+    assignment = await _judge_assignment(context, account.account_id, status) if account else None
 
     reach = await find_reach(context, status, message.account_id)
-    reports = [(await store_reports(context, [replace(status, scope=scope)]))[0] for scope in reach.scopes]
+    reports = await _store_status(context, status, reach)
     is_accepted = any(report.is_accepted for report in reports)
-    if is_accepted and message.account_id is None and "" not in reach.scopes:
-        await store_reports(context, [status])  # The next holder of the number starts from this status.
-    if not is_accepted and not is_new_number and not await _repeats_main_number(context, reports[0]):
+    if not is_accepted and assignment != "new" and not await _repeats_main_number(context, reports[0]):
         raise Refuse("superseded", _SUPERSEDED_TEXT, field="as_of", superseded_by=reports[0].overtaken_by)
 
-    if account is not None and is_new_number:
-        await _set_main_number(context, account.account_id, status)
+    if account is not None and assignment in ("new", "confirmed"):
+        if assignment == "new":
+            await _set_main_number(context, account.account_id, status)
+        await main_numbers.confirm(context.tx, account.account_id, status.kind, as_of=status.as_of)
     await share_license_status(context, reach)
 
     changed_count = 0
@@ -76,10 +81,28 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
         changed_count += await update_credential_suspensions(context, held_credentials)
     changed_count += await _apply_changed_statuses(context)
     context.publish("credential.changed", {"credential": message.credential, "account_id": message.account_id})
+    reply = _reply({"accounts_changed": changed_count}, _list_warnings(reports, reach))
+    if assignment == "outdated":
+        return replace(reply, status="partly_accepted", code="superseded", text=_NUMBER_KEPT_TEXT)
+    return reply
+
+
+async def _store_status(
+    context: HandlerContext[CredentialChanged], status: CredentialStatus, reach: Reach
+) -> list[Report]:
+    """Store the status for everyone whom it concerns, and return a report for each scope."""
+    reports = [(await store_reports(context, [replace(status, scope=scope)]))[0] for scope in reach.scopes]
+    is_accepted = any(report.is_accepted for report in reports)
+    if is_accepted and context.message.account_id is None and "" not in reach.scopes:
+        await store_reports(context, [status])  # The next holder of the number starts from this status.
+    return reports
+
+
+def _list_warnings(reports: Sequence[Report], reach: Reach) -> list[str]:
     warnings = [_ERASED_TEXT] if any(map(_erases_expiration, reports)) else []
     if reach.keeps_sanction:
         warnings.append(_SANCTION_KEPT_TEXT)
-    return _reply({"accounts_changed": changed_count}, warnings)
+    return warnings
 
 
 def _reply(result: dict[str, JsonValue], warnings: Sequence[str]) -> Done:
@@ -125,15 +148,18 @@ async def _is_main_number(context: AnyContext, account_id: str, status: Credenti
     return main_number is not None and credentials.match_key(status.kind, main_number) == status.key
 
 
-async def _check_new_number(
+async def _judge_assignment(
     context: HandlerContext[CredentialChanged], account_id: str, status: CredentialStatus
-) -> bool:
-    """Return whether the message gives the account another main number. Refuse another account's DEA number."""
+) -> Literal["confirmed", "new", "outdated"] | None:
+    """Return what the message says about the account's main number, if anything. Refuse another account's DEA number."""
     if await _is_main_number(context, account_id, status):
-        return False
+        # The end of a number does not confirm it, because the message with its successor may still be on its way.
+        return "confirmed" if context.message.number is not None and status.status == "active" else None
     if status.kind == "dea":
         await check_numbers_unused(context.tx, account_id, [status.number], field="number")
-    return not await _remains_additional_number(context, status)
+    if await _remains_additional_number(context, status):
+        return None
+    return "outdated" if await is_assignment_outdated(context, account_id, status) else "new"
 
 
 async def _repeats_main_number(context: HandlerContext[CredentialChanged], report: Report) -> bool:
@@ -170,7 +196,7 @@ async def _set_main_number(context: AnyContext, account_id: str, status: Credent
 async def _remains_additional_number(context: HandlerContext[CredentialChanged], status: CredentialStatus) -> bool:
     """Return whether the reported number is one of the account's additional DEA numbers, and should remain one.
 
-    It is promoted to the main number only if it is valid and the current main number has lapsed.
+    It is promoted to the main number only if it is valid and the current main number has lapsed without a sanction.
     """
     tx = context.tx
     account_id = context.message.account_id
@@ -180,7 +206,8 @@ async def _remains_additional_number(context: HandlerContext[CredentialChanged],
     )
     if normalize_identifier(status.number) not in map(normalize_identifier, additional_numbers):
         return False
-    return not await has_lapsed_dea(context, account_id) or status.lapses_on <= context.today
+    is_sanctioned = "dea" in await credentials.list_sanctioned_kinds(tx, account_id)
+    return is_sanctioned or not await has_lapsed_dea(context, account_id) or status.lapses_on <= context.today
 
 
 async def _resolve_number(context: HandlerContext[CredentialChanged]) -> str:

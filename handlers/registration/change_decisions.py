@@ -15,6 +15,7 @@ from typing import Any
 
 from handlers.accounts.change_requests import describe_request, end_request
 from handlers.accounts.delegates import notify_delegate
+from handlers.accounts.main_numbers import check_no_later_sanction
 from handlers.accounts.numbers import add_dea_number, flag_patients_for_recount
 from handlers.accounts.profile import (
     build_confirmation_link,
@@ -36,7 +37,13 @@ from handlers.registration.change_requests import as_registration, list_request_
 from handlers.registration.corrections import apply_correction, check_correction, would_undo_correction
 from handlers.registration.earlier_requests import end_earlier_requests
 from handlers.registration.form import check_numbers
-from handlers.registration.newer_data import NewerData, can_replace_main_dea, find_newer_data, is_same_number
+from handlers.registration.newer_data import (
+    NewerData,
+    can_replace_main_dea,
+    find_newer_data,
+    is_same_number,
+    list_replaced_credentials,
+)
 from handlers.registration.supervisors import update_applicants
 from handlers.registry import handles
 from handlers.rights.administrators import is_administrator
@@ -45,9 +52,10 @@ from handlers.rights.users import has_full_access
 from messages.account import AccountChangeDecided, AccountProfileChanged
 from messages.registration import Applicant
 from messages.values.role_titles import role_title
-from store.accounts import accounts, change_requests, credentials, delegates, numbers, reset_links
+from store.accounts import accounts, change_requests, credentials, delegates, main_numbers, numbers, reset_links
 from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
+from store.accounts.credentials import Kind
 from store.registration import registrations
 
 _DecisionContext = HandlerContext[AccountChangeDecided]
@@ -62,8 +70,12 @@ async def decide_change(context: _DecisionContext) -> Done:
         await _reject(context, account, request, message.reason)
         return DONE
     await _check_ready(context, account, request)
+    replaced_kinds = await list_replaced_credentials(context, request)
+    for kind in replaced_kinds:
+        await check_no_later_sanction(context, account.account_id, kind)
     await end_request(context, account, request, "approved")
     details = await _apply_change(context, account, request)
+    await _confirm_main_numbers(context, request, replaced_kinds)
     history_lines = filter(None, (describe_request(request), *details, message.reason))
     text = "\n".join(history_lines)
     await record_account_change(
@@ -82,6 +94,15 @@ async def decide_change(context: _DecisionContext) -> Done:
         # ``changed`` lists the credentials whose new number counts as valid without a reported status. There are none here.
         await recheck_credentials(context, account.account_id, changed=(), by=message.administrator)
     return DONE
+
+
+async def _confirm_main_numbers(context: _DecisionContext, request: ChangeRequest, replaced_kinds: list[Kind]) -> None:
+    """Keep an older status from bringing back a number that this approval has replaced or removed."""
+    kinds = set(replaced_kinds)
+    if request.correction is not None and request.correction.removed_dea_numbers:
+        kinds.add("dea")
+    for kind in sorted(kinds):
+        await main_numbers.confirm(context.tx, request.account_id, kind, as_of=context.received_at)
 
 
 async def _reject(context: _DecisionContext, account: Account, request: ChangeRequest, reason: str | None) -> None:

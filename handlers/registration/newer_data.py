@@ -85,22 +85,30 @@ async def can_replace_main_dea(context: Context, request: ChangeRequest) -> bool
 
 async def list_replaced_credentials(context: Context, request: ChangeRequest) -> list[Kind]:
     """Return the credentials to which the approval of a request gives another main number."""
-    if request.what == "dea_number":
-        return ["dea"] if await can_replace_main_dea(context, request) else []
-    if request.form is None:
-        return []
-    numbers = {kind: number for kind, field in NUMBER_FIELDS.items() if (number := getattr(request.form, field))}
-    if request.what == "numbers":  # A correction's form has only the new values.
-        return list(numbers)
-    if not await can_replace_main_dea(context, request):
-        numbers.pop("dea", None)
-    approved = await registrations.get(context.tx, request.account_id)
-    assert approved is not None, "every account has a registration"
+    numbers = await _find_requested_numbers(context, request)
+    if "dea" in numbers and request.correction is None and not await can_replace_main_dea(context, request):
+        del numbers["dea"]  # It becomes an additional number.
     return [
         kind
         for kind, number in numbers.items()
-        if not is_same_number(kind, number, getattr(approved.applicant, NUMBER_FIELDS[kind]))
+        if not is_same_number(kind, number, await credentials.get_number(context.tx, request.account_id, kind))
     ]
+
+
+async def _find_requested_numbers(context: Context, request: ChangeRequest) -> dict[Kind, str]:
+    """Return the numbers on a request, except those that only repeat the approved form."""
+    if request.form is None:
+        return {"dea": request.value} if request.what == "dea_number" else {}
+    numbers = {kind: number for kind, field in NUMBER_FIELDS.items() if (number := getattr(request.form, field))}
+    if request.what == "numbers":  # A correction's form has only the new values.
+        return numbers
+    approved = await registrations.get(context.tx, request.account_id)
+    assert approved is not None, "every account has a registration"
+    return {
+        kind: number
+        for kind, number in numbers.items()
+        if not is_same_number(kind, number, getattr(approved.applicant, NUMBER_FIELDS[kind]))
+    }
 
 
 def is_same_number(kind: Kind, number: str, other_number: str | None) -> bool:

@@ -99,7 +99,11 @@ WHERE held.account_id = :account_id
     AND (status IN ('suspended', 'surrendered', 'revoked') OR (hold <> '' AND ended_sanction <> '')) IS TRUE
 
 -- name: held_number
-SELECT number_key FROM held_credentials WHERE account_id = :account_id AND credential = :credential
+SELECT number_key, match_key, scope, confirmed_as_of FROM held_credentials WHERE account_id = :account_id AND credential = :credential
+
+-- name: confirm_number
+UPDATE held_credentials SET confirmed_as_of = :as_of
+WHERE account_id = :account_id AND credential = :credential AND confirmed_as_of < :as_of
 
 -- name: held_by
 -- The credentials of an account that the licensing system knows.

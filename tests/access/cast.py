@@ -8,7 +8,7 @@ from datetime import date, datetime
 from typing import Any, Literal, NamedTuple
 
 from tests.access import exceptions
-from tests.access.credentials import Credential, Validity
+from tests.access.credentials import Credential, MainNumber, Validity
 from tests.access.values import ACTIVE, AccountStanding, Decided, Doubt, Imported, LatestRoster, Newest
 from tests.correction.site import GATEWAY, VENDOR
 from tests.simulation.story.cast import (
@@ -119,7 +119,7 @@ class Account:
         self.name, self.account_id, self.roles_file = name, account_id, roles_file
         self.role = Decided(role)
         numbers = {"csp": f"CSP.{7000 + no}", "dea": with_check("AE", 1000 + no), "license": f"0123{no:02}"}
-        self.credentials = {kind: Decided(Credential(numbers[kind])) for kind in ROLES[role].credentials}
+        self.credentials = {kind: MainNumber(Credential(numbers[kind])) for kind in ROLES[role].credentials}
         self.npi = with_npi(2000 + no) if "dea" in self.credentials else None
         self.phone = Decided[str | None](None)
 

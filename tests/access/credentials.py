@@ -7,8 +7,10 @@ from datetime import date, datetime
 from functools import reduce
 from typing import Literal
 
+from store.accounts.credentials import UNDATED
 from tests.access import exceptions
 from tests.access.values import Decided, Receipt
+from tests.correction.site import StepFailed
 from tests.simulation.story.script import ZONE
 
 Validity = Literal["valid", "expired", "sanctioned", "unconfirmed"]
@@ -63,6 +65,8 @@ class Credential:
 
     def decide(self, statement: Statement, receipt: Receipt) -> None:
         statement = replace(statement, as_of=statement.as_of or receipt.at)
+        if self._statements and exceptions.is_row_discarded(statement, self._combine()):
+            return
         if self._statements and exceptions.is_date_too_late(statement, self._combine()):
             statement = replace(statement, last_valid_on=None)
         self._statements[receipt.no] = statement
@@ -75,6 +79,13 @@ class Credential:
     def _combine(self) -> Statement:
         in_order = sorted(self._statements, key=lambda no: (self._statements[no].as_of, no))
         return reduce(_choose, (self._statements[no] for no in in_order))
+
+    def has_sanction_after(self, receipt: Receipt) -> bool:
+        return any(no > receipt.no for no in self._statements) and self._combine().is_sanction
+
+    def is_sanctioned_by_message_after(self, moment: datetime) -> bool:
+        is_reported = any(other.source == "message" and other.as_of > moment for other in self._statements.values())
+        return is_reported and self._combine().is_sanction
 
     def assess(self, today: date) -> Validity:
         if not self._statements:
@@ -90,10 +101,26 @@ class Credential:
 
 
 @dataclass(eq=False)
+class MainNumber(Decided[Credential]):
+    """The credential on which an account depends. Older information does not replace it."""
+
+    confirmed_at: datetime = UNDATED
+    mention_no: int = 0
+    """The position of the last message that gave the account this number or said that it has ended."""
+
+    def is_newer_than(self, as_of: datetime, receipt: Receipt) -> bool:
+        is_overtaken = receipt.no < max(self.no, self.mention_no)
+        return is_overtaken or as_of < self.confirmed_at or self.value.is_sanctioned_by_message_after(as_of)
+
+    def confirm(self, as_of: datetime) -> None:
+        self.confirmed_at = max(self.confirmed_at, as_of)
+
+
+@dataclass(eq=False)
 class AccountsCredential:
     """The subject of a message with an account ID: the number that it gives the account, or else the account's own."""
 
-    current: Decided[Credential]
+    current: MainNumber
     named: Credential | None
     counts_while_waiting: bool
 
@@ -104,8 +131,33 @@ class AccountsCredential:
 
     def decide(self, statement: Statement, receipt: Receipt) -> None:
         (self.named or self.current.value).decide(statement, receipt)
-        if self.named not in (None, self.current.value):
-            self.current.decide(self.named, receipt)
+        current, as_of = self.current, statement.as_of or receipt.at
+        is_other_number = self.named not in (None, current.value)
+        if is_other_number and current.is_newer_than(as_of, receipt):
+            return
+        if is_other_number:
+            current.decide(self.named, receipt)
+        if is_other_number or (self.named and statement.is_active):
+            current.confirm(as_of)
+        if self.named or not statement.is_active:
+            current.mention_no = max(current.mention_no, receipt.no)
+
+
+@dataclass(eq=False)
+class Replacement:
+    """The approval of another number. Its author cannot have weighed a sanction that was received afterward."""
+
+    current: MainNumber
+
+    counts_while_waiting = False
+
+    def is_superseded(self, _: None, receipt: Receipt) -> bool:
+        return self.current.value.has_sanction_after(receipt)
+
+    def decide(self, _: None, receipt: Receipt) -> None:
+        if self.is_superseded(None, receipt):
+            raise StepFailed("An approval has replaced a number although its sanction was received later.")
+        self.current.confirm(receipt.at)
 
 
 def _choose(earlier: Statement, later: Statement) -> Statement:

@@ -29,6 +29,12 @@ def is_too_weak(later: Statement, earlier: Statement) -> bool:
     return later.source == "administrator" or (later.is_active and later.is_ambiguous and earlier.names_account)
 
 
+def is_row_discarded(statement: Statement, on_file: Statement) -> bool:
+    """Rule 21: A list that gave way to a sanction is not applied afterward, when the message that ended it arrives late."""
+    is_newer_row = statement.source == "list" and statement.as_of > on_file.as_of
+    return is_newer_row and on_file.is_sanction and is_too_weak(statement, on_file)
+
+
 def is_date_too_late(statement: Statement, on_file: Statement) -> bool:
     """Rule 21: A list that is older than the status on file does not replace the expiration date which that status has kept."""
     return statement.source == "list" and statement.as_of < on_file.as_of and on_file.has_inherited_date

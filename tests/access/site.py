@@ -25,11 +25,12 @@ from messages.envelope import Envelope
 from messages.message import Message, sealed_fields
 from messages.session import SignedIn
 from store.accounts.sessions import Holder, Session
-from store.contract import Transaction
+from store.contract import Transaction, parse_timestamp
 from store.messaging import dead_letters, inbox
 from store.operations.audit import Operator
 from tests.access.mail_server import MailServer
 from tests.correction.site import PORTAL, Site, StepFailed
+from tests.helpers.databases import rows
 from tests.simulation.story.script import CHIEF
 from workers.consumer.attempt import Attempt, PreparedMessage
 from workers.consumer.deferred import DeferredProcessor
@@ -37,7 +38,7 @@ from workers.consumer.processor import Processor
 
 _ANSWER_KEY = public_part(make_key())
 _LONGEST_RETRY_DELAY = timedelta(seconds=320)
-_LONGEST_EMAIL_DELAY = timedelta(minutes=40)
+_USUAL_EMAIL_DELAY = timedelta(minutes=40)
 
 
 class _RolledBack(Exception):
@@ -125,7 +126,11 @@ class AccessSite(Site):
     async def empty_outbox(self) -> None:
         """Let the time pass for which emails are delayed by the mail server, or collected to be sent together."""
         self.mail_server.end_delay()
-        self.clock.now += _LONGEST_EMAIL_DELAY
+        self.clock.now += _USUAL_EMAIL_DELAY
+        for (retry_at,) in await rows(
+            self.store, "SELECT due_at FROM outbox WHERE state = 'due' AND reply LIKE '451 %'"
+        ):
+            self.clock.now = max(self.clock.now, parse_timestamp(retry_at))
         await self.send_emails()
         self.mail_server.late_addresses.clear()
 

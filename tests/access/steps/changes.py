@@ -12,7 +12,7 @@ from messages.account import (
     AccountRoleRequested,
 )
 from tests.access.cast import ROLES, Account, ChangeRequest
-from tests.access.credentials import Credential
+from tests.access.credentials import Credential, Replacement
 from tests.access.steps.sign_in import make_address
 from tests.access.steps.step import step
 from tests.access.story import Story
@@ -82,12 +82,16 @@ def _can_be_approved(story: Story, account: Account) -> bool:
 @step(AccountChangeDecided, when=_can_be_approved, weight=8)
 async def approve_change(story: Story, account: Account) -> None:
     request = account.change.value
-
+    replacements = {
+        Replacement(credential): None
+        for kind, credential in account.credentials.items()
+        if credential in request.decisions or (kind == "dea" and request.dea_number)
+    }
     fields = {"account_id": account.account_id, "administrator": DEPUTY, "change_id": request.change_id}
     await story.send(
         f"An administrator approves {account}'s {request.text}.",
         story.site.write(AccountChangeDecided, **fields, decision="approve"),
-        {**request.decisions, account.change: None},
+        {**replacements, **request.decisions, account.change: None},
         then=lambda: _apply_consequences(story, account, request),
     )
 

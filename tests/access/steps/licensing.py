@@ -66,6 +66,23 @@ async def report_credential(story: Story, account: Account) -> None:
     )
 
 
+def _has_first_csp(story: Story, account: Account) -> bool:
+    return account.is_open and _has_csp(story, account) and account.credentials["csp"].received_at is None
+
+
+@step(CredentialChanged, when=_has_first_csp, weight=2)
+async def issue_number(story: Story, account: Account) -> None:
+    credential = Credential(f"CSP.{8000 + story.new_number()}")
+    as_of = story.maybe(story.site.clock.now)
+    fields = {"account_id": account.account_id, "number": credential.number, "as_of": as_of}
+    subject = AccountsCredential(account.credentials["csp"], credential, counts_while_waiting=False)
+    await story.send(
+        f"The licensing system gives {account} a new csp number{' (with as_of)' if as_of else ''}.",
+        story.site.write(CredentialChanged, credential="csp", status="active", **fields),
+        {subject: Statement("message", "active", as_of=as_of, names_account=True)},
+    )
+
+
 def _choose_row(story: Story, *statuses: str | None) -> tuple[str | None, date | None, str]:
     status = story.choose("active", "active", "active", "revoked", "lapsed", "active_in_renewal", *statuses)
     days = story.choose(400, 3, -3, None, None)
@@ -112,8 +129,9 @@ def _can_renew(story: Story, account: Account) -> bool:
 async def record_renewal(story: Story, account: Account) -> None:
     expires_on = story.site.today + story.choose(400, 3) * _DAY
     fields = {"account_id": account.account_id, "administrator": CHIEF, "reason": "We saw the certificate."}
+    subject = AccountsCredential(account.credentials["csp"], named=None, counts_while_waiting=False)
     await story.send(
         f"An administrator records that {account}'s csp is renewed until {expires_on:%b %d, %Y}.",
         story.site.write(AccountRenewalRecorded, expires_on=expires_on, **fields),
-        {account.credentials["csp"].value: Statement("administrator", "active", expires_on)},
+        {subject: Statement("administrator", "active", expires_on)},
     )

@@ -16,6 +16,7 @@ from messages.registration import (
     RegistrationWithdrawn,
 )
 from tests.access.cast import Account, Password, PhotoId
+from tests.access.credentials import MainNumber
 from tests.access.steps.step import is_applicant, step
 from tests.access.story import Story
 from tests.access.values import Decided
@@ -35,7 +36,7 @@ def _can_apply_again(story: Story, account: Account) -> bool:
 async def apply_again(story: Story, account: Account) -> None:
     (earlier,) = story.cast.list_namesakes(account)
     account.address, account.addresses = Decided(earlier.address.value), []
-    account.credentials = {kind: Decided(number.value) for kind, number in earlier.credentials.items()}
+    account.credentials = {kind: MainNumber(number.value) for kind, number in earlier.credentials.items()}
     account.npi = earlier.npi
     await apply(story, account, loses_first_link=True)
 

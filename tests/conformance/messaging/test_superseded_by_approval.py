@@ -56,10 +56,14 @@ def report(kind, number, status="active"):
     return CredentialChanged(credential=kind, status=status, account_id="doctor", number=number)
 
 
-async def decide(office, decision="approve"):
+async def write_decision(office, decision="approve"):
     ((change_id,),) = await rows(office.store, "SELECT change_id FROM change_requests WHERE state = 'open'")
     fields = BY_ADMINISTRATOR | {"administrator": "b@example.org"}
-    await office.accept(account.AccountChangeDecided(**fields, change_id=change_id, decision=decision))
+    return account.AccountChangeDecided(**fields, change_id=change_id, decision=decision)
+
+
+async def decide(office, decision="approve"):
+    await office.accept(await write_decision(office, decision))
 
 
 async def replay_after_decision(office, message, decision="approve", *, is_upgraded=False):
@@ -140,6 +144,45 @@ async def test_a_sanction_of_the_approved_number_takes_effect(office, number):
     assert (reply.status, state) == ("accepted", "suspended")
 
 
+async def test_respelling_a_number_supersedes_no_status(office):
+    await office.accept(correct(csp_number="0001"))
+    assert (await replay_after_decision(office, report("csp", None, "lapsed"))).status == "accepted"
+
+
+async def test_an_older_status_does_not_undo_a_correction(office):
+    older = report("csp", OLD["csp"]).model_copy(update={"as_of": office.now})
+    await office.accept(correct(csp_number=NEW["csp"]))
+    await decide(office)
+    reply = await office.reply(await office.send(older))
+    assert (reply.code, await get_number(office, "csp")) == ("superseded", NEW["csp"])
+
+
+async def test_a_replay_does_not_restore_a_removed_dea_number(office):
+    await office.accept(report("dea", NEW["dea"]), correct(removed_dea_numbers=(OLD["dea"],)))
+    reply = await replay_after_decision(office, report("dea", OLD["dea"]))
+    assert (reply.code, await get_number(office, "dea")) == ("superseded", NEW["dea"])
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "code"),
+    [
+        ([], [report("license", None, "revoked")], "superseded"),
+        ([report("license", None, "revoked")], [], None),
+        ([], [report("license", None, "lapsed")], None),
+        ([], [report("csp", None, "revoked")], None),
+    ],
+)
+async def test_a_replayed_approval_ends_no_sanction_that_its_author_has_not_seen(office, before, after, code):
+    await office.accept(correct(license_number=NEW["license"]), *before)
+    message_id = await office.fail(await write_decision(office))
+    await office.accept(*after)
+    assert (await office.run_again(message_id)).code == code
+    if code:
+        assert await get_number(office, "license") == OLD["license"]
+        await decide(office)
+    assert await get_number(office, "license") == NEW["license"]
+
+
 async def start_address_change(office):
     await office.accept(
         account.AccountEmailChangeStarted(**BY_ADMINISTRATOR, change_id="C-1", new_email="new@example.org")
@@ -171,8 +214,7 @@ async def test_an_approved_address_ends_an_earlier_request_for_another(office, d
 @pytest.mark.parametrize(("has_later_request", "code"), [(True, "superseded"), (False, None)])
 async def test_a_replayed_approval_ends_no_later_request_for_an_address(office, has_later_request, code):
     await start_address_change(office)
-    fields = BY_ADMINISTRATOR | {"administrator": "b@example.org"}
-    message_id = await office.fail(account.AccountChangeDecided(**fields, change_id="C-1", decision="approve"))
+    message_id = await office.fail(await write_decision(office))
     if has_later_request:
         await office.accept(account.AccountEmailChangeRequested(account_id="doctor", new_email="other@example.org"))
     assert (await office.run_again(message_id)).code == code

@@ -1,0 +1,47 @@
+"""Keep outdated information from giving an account another main number (rules 20, 21).
+
+A status belongs to its number, so a late message with another number could end a sanction that its author never saw.
+"""
+
+from __future__ import annotations
+
+from handlers.context import AnyContext
+from handlers.outcomes import Refuse
+from messages.credential import SANCTIONS
+from store.accounts import credentials, main_numbers
+from store.accounts.credentials import UNDATED, CredentialStatus, Kind, StoredStatus
+from store.contract import Transaction
+
+
+async def is_assignment_outdated(context: AnyContext, account_id: str, status: CredentialStatus) -> bool:
+    """Return whether the account's main number was confirmed, or a message put it under a sanction, after this status."""
+    main_number = await main_numbers.get(context.tx, account_id, status.kind)
+    if main_number is not None and (main_number.confirmed_as_of or UNDATED) > status.as_of:
+        return True
+    sanction = await _lock_sanction(context.tx, account_id, status.kind)
+    if sanction is None:
+        return False
+    # A list's date does not count, because every list repeats the sanction of a number that has long been replaced.
+    reported_at = sanction.status.as_of if sanction.status.source == "message" else sanction.message_as_of
+    return (reported_at or UNDATED, sanction.seq) > (status.as_of, context.seq)
+
+
+async def check_no_later_sanction(context: AnyContext, account_id: str, kind: Kind) -> None:
+    """Refuse the approval of another number if a sanction of the present one was received after that approval."""
+    sanction = await _lock_sanction(context.tx, account_id, kind)
+    if sanction is not None and sanction.seq > context.seq:
+        text = (
+            "Please review this request again. After it was approved, we received a report that the number "
+            f"it would replace is {sanction.status.status}."
+        )
+        raise Refuse("superseded", text, field="change_id", superseded_by=sanction.seq)
+
+
+async def _lock_sanction(tx: Transaction, account_id: str, kind: Kind) -> StoredStatus | None:
+    """Return the status of the account's main number, if that is a sanction."""
+    main_number = await main_numbers.get(tx, account_id, kind)
+    if main_number is None:
+        return None
+    stored_by_key = await credentials.lock_all(tx, kind, [main_number.match_key], main_number.scope)
+    stored = stored_by_key.get(main_number.match_key)
+    return stored if stored is not None and stored.status.status in SANCTIONS else None
