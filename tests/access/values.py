@@ -5,7 +5,7 @@ The order of receipt is not the order of processing, because a message can wait,
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Any, Generic, Literal, NamedTuple, TypeVar
 
@@ -119,9 +119,12 @@ class AccountStanding(Decided[Standing]):
     suspension_no: int = 0
     suspended_until: date = date.min
     """The end of the last suspension, which deactivating the account does not end."""
+    suspensions: dict[int, Standing] = field(default_factory=dict)
+    """All suspensions by position. One that was shortened afterward has still replaced the earlier, shorter ones."""
 
     def is_superseded(self, value: Standing, receipt: Receipt) -> bool:
-        if receipt.no < self.reinstatement_no:
+        is_extended = any(no > receipt.no and other.severity > value.severity for no, other in self.suspensions.items())
+        if receipt.no < self.reinstatement_no or is_extended:
             return True
         if self._is_ban(value):
             return receipt.no < self.suspension_no and value.until <= self.suspended_until
@@ -133,6 +136,7 @@ class AccountStanding(Decided[Standing]):
         if value == ACTIVE:
             self.reinstatement_no, self.suspended_until = receipt.no, date.min
         elif value.state == "suspended":
+            self.suspensions[receipt.no] = value
             self.suspension_no, self.suspended_until = max(self.suspension_no, receipt.no), value.until
         if not self._is_ban(value):
             self.value = self.last_decision = value
