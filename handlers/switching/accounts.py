@@ -20,7 +20,7 @@ from handlers.program.roles import Role, Roles
 from handlers.registration.form import find_impossible_values, validate_form
 from handlers.registry import handles
 from handlers.switching.account_differences import iter_differences
-from handlers.switching.barred_users import check_not_barred
+from handlers.switching.second_accounts import check_not_barred, find_duplicate_warnings
 from handlers.switching.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from messages.errors import FieldFault
 from messages.import_ import ROWS_MAX, ImportAccounts, ImportDelegates, ImportedAccount, ImportedLink, ImportedRows
@@ -149,6 +149,8 @@ async def _find_account_warnings(context: AnyContext, rows: Mapping[int, Importe
         account = await accounts.get(tx, row.account_id)
         if account is None or account.state not in OPEN_STATES:
             continue
+        async for warning in find_duplicate_warnings(context, row):
+            yield position, warning
         held_kinds = {credential.kind for credential in await credentials.list_for_account(tx, row.account_id)}
         if "csp" in roles.named(account.role).credentials and "csp" not in held_kinds:
             text = _UNMATCHED_LICENSE_TEXT if has_licenses else _UNCHECKED_LICENSE_TEXT

@@ -77,3 +77,11 @@ SELECT until_on FROM suspensions WHERE account_id = :account_id AND cause = :cau
 -- name: last_fills
 SELECT seq FROM inbox WHERE kind = 'import.fills' AND state = 'done' AND sender = :sender
 ORDER BY received_at DESC, seq DESC LIMIT 1
+
+-- name: registered_matches
+SELECT registration_id FROM registrations
+WHERE (state = 'approved' AND decided_by <> :importer AND registration_id <> :account_id) IS TRUE AND registration_id IN (
+    SELECT registration_id FROM registrations WHERE email_key = :email_key
+    UNION SELECT account_id FROM accounts WHERE email_key = :email_key
+    UNION SELECT account_id FROM held_credentials WHERE match_key = :license_key AND credential = 'license')
+ORDER BY registration_id

@@ -99,6 +99,18 @@ async def insert_account(
             await run_with_attribute_parameters(tx, "imports.document", document, document=name, **columns)
 
 
+async def list_registered_matches(tx: Transaction, row: ImportedAccount) -> list[str]:
+    """Return the IDs of the other accounts with a row's license number or email address, except imported ones."""
+    matches = await tx.rows(
+        "imports.registered_matches",
+        account_id=row.account_id,
+        email_key=normalize_address(row.email),
+        license_key=credentials.match_key("license", row.license_number or ""),
+        importer=IMPORT,
+    )
+    return [match["registration_id"] for match in matches]
+
+
 async def insert_link(
     tx: Transaction, delegate_id: str, supervisor_id: str, *, linked_at: datetime, now: datetime, seq: int = 0
 ) -> bool:

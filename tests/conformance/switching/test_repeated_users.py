@@ -15,6 +15,7 @@ from workers.cli.importing import commands
 from workers.cli.importing.run import Options
 
 NOTHING = ([], [])
+ELSEWHERE = {"email": "new@example.org", **own_numbers("AGAIN")}
 FOR_A_TIME = {"state": "suspended", "suspended_until": "2090-01-01"}
 
 
@@ -83,22 +84,25 @@ async def test_right_list_wrong_list_right_list_ends_right(clinic):
 
 
 @pytest.mark.parametrize(
-    ("state", "approver", "cells", "rejected"),
+    ("state", "approver", "cells", "expected"),
     [
-        ("revoked", "a@example.org", {}, ["account_id"]),
-        ("revoked", "a@example.org", {"email": "new@example.org"}, ["account_id"]),
-        ("revoked", "a@example.org", {"license_number": "L.NEW"}, ["account_id"]),
-        ("revoked", "a@example.org", {"email": "new@example.org", "last_name": "Other"}, []),
-        ("revoked", "a@example.org", {"state": "deactivated"}, []),
-        ("deactivated", "a@example.org", {}, []),
-        ("revoked", IMPORT, {}, []),
+        ("revoked", "a@example.org", {}, ([], ["account_id"])),
+        ("revoked", "a@example.org", ELSEWHERE, ([], ["account_id"])),
+        ("revoked", "a@example.org", {"license_number": "L.NEW"}, ([], ["account_id"])),
+        ("revoked", "a@example.org", ELSEWHERE | {"last_name": "Other"}, (["account_id"], [])),
+        ("revoked", "a@example.org", ELSEWHERE | {"date_of_birth": "1970-01-01"}, (["account_id"], [])),
+        ("revoked", "a@example.org", ELSEWHERE | {"last_name": "Other", "date_of_birth": "1970-01-01"}, NOTHING),
+        ("revoked", "a@example.org", {"state": "deactivated"}, NOTHING),
+        ("active", "a@example.org", ELSEWHERE, (["account_id"], [])),
+        ("deactivated", "a@example.org", {}, NOTHING),
+        ("revoked", IMPORT, {}, NOTHING),
     ],
 )
-async def test_a_person_who_was_barred_here_gets_no_second_account(operator, store, state, approver, cells, rejected):
+async def test_a_person_who_has_registered_here_is_recognized(operator, store, state, approver, cells, expected):
     await operator.imports_table("licenses", holder("DOC"))
     await operator.imports_table("accounts", account("DOC", state=state))
     await change(store, f"UPDATE registrations SET decided_by = '{approver}'")
-    assert await operator.imports_table("accounts", account("DOC", account_id="AGAIN", **cells)) == ([], rejected)
+    assert await operator.imports_table("accounts", account("DOC", account_id="AGAIN", **cells)) == expected
 
 
 async def test_an_imported_account_has_the_license_status_of_the_persons_other_account(operator):
