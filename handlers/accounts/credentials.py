@@ -15,7 +15,7 @@ from pydantic import JsonValue
 
 from handlers.accounts.holds import apply_list
 from handlers.accounts.license_scopes import Reach, find_reach, share_license_status
-from handlers.accounts.main_numbers import is_assignment_outdated
+from handlers.accounts.main_numbers import get_reported_at, is_assignment_outdated
 from handlers.accounts.numbers import check_numbers_unused, flag_patients_for_recount, has_lapsed_dea
 from handlers.accounts.precedence import Report, store_reports
 from handlers.accounts.states import compute_lapse_date
@@ -110,9 +110,8 @@ def _reply(result: dict[str, JsonValue], warnings: Sequence[str]) -> Done:
 
 
 def _build_reported_status(context: HandlerContext[CredentialChanged], number: str) -> CredentialStatus:
-    """Return the message's status. It is no newer than its receipt, however long the message has waited since."""
     message = context.message
-    as_of = min(message.as_of or context.received_at, context.received_at)
+    as_of = get_reported_at(context)
     lapses_on = compute_lapse_date(message.status, message.expires_on, context.policy.local_date(as_of))
     status = CredentialStatus(message.credential, number, message.status, lapses_on, as_of)
     return add_expiration(status, message.expires_on)

@@ -5,24 +5,32 @@ A status belongs to its number, so a late message with another number could end 
 
 from __future__ import annotations
 
-from handlers.context import AnyContext
+from datetime import datetime
+
+from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Refuse
-from messages.credential import SANCTIONS
+from messages.credential import SANCTIONS, CredentialChanged
 from store.accounts import credentials, main_numbers
 from store.accounts.credentials import UNDATED, CredentialStatus, Kind, StoredStatus
 from store.contract import Transaction
 
 
+def get_reported_at(context: HandlerContext[CredentialChanged]) -> datetime:
+    """Return the time of a message's status. It is no later than its receipt, however long the message has waited since."""
+    return min(context.message.as_of or context.received_at, context.received_at)
+
+
 async def is_assignment_outdated(context: AnyContext, account_id: str, status: CredentialStatus) -> bool:
-    """Return whether the account's main number was confirmed, or a message put it under a sanction, after this status."""
+    """Return whether the account's main number was confirmed, or put under a sanction, after this status."""
     main_number = await main_numbers.get(context.tx, account_id, status.kind)
     if main_number is not None and (main_number.confirmed_as_of or UNDATED) > status.as_of:
         return True
     sanction = await _lock_sanction(context.tx, account_id, status.kind)
     if sanction is None:
         return False
-    # A list's date does not count, because every list repeats the sanction of a number that has long been replaced.
-    reported_at = sanction.status.as_of if sanction.status.source == "message" else sanction.message_as_of
+    # Every list repeats a sanction, so its date does not count if the number had ended before the day of this status.
+    had_ended = sanction.status.lapses_on < context.policy.local_date(status.as_of)
+    reported_at = sanction.message_as_of if had_ended and sanction.status.source == "list" else sanction.status.as_of
     return (reported_at or UNDATED, sanction.seq) > (status.as_of, context.seq)
 
 

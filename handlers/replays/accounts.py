@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from datetime import date
+from datetime import date, datetime
 from typing import Final
 
+from handlers.accounts.main_numbers import get_reported_at
 from handlers.context import HandlerContext
 from handlers.registration.amending import IDENTITY_FIELD_LABELS, NUMBER_FIELDS
 from handlers.registration.newer_data import is_same_number, list_replaced_credentials
@@ -33,7 +34,8 @@ from messages.account import (
     AccountSuspended,
 )
 from messages.credential import SANCTIONS, CredentialChanged
-from store.accounts import accounts, change_requests, credentials, reset_links
+from store.accounts import accounts, change_requests, main_numbers, reset_links
+from store.contract import Transaction
 from store.messaging.decisions import Subject
 from store.registration import agencies
 from store.reviews import additional_dea_numbers
@@ -133,16 +135,31 @@ async def _credential_number(context: HandlerContext[CredentialChanged]) -> Asyn
         if message.status not in SANCTIONS:
             yield Decision(Subject("approved number", account_id, kind), can_supersede=False)
         return
-    main_number = await credentials.get_number(context.tx, account_id, kind)
-    would_replace = main_number is not None and not is_same_number(kind, message.number, main_number)
-    if would_replace and kind == "dea":
-        additional_numbers = await additional_dea_numbers.load_account_numbers(context.tx, account_id)
-        if any(is_same_number(kind, message.number, number) for number in additional_numbers):
-            return
+    main_number = await main_numbers.get(context.tx, account_id, kind)
+    if main_number is None or is_same_number(kind, message.number, main_number.match_key):
+        yield Decision(subject, can_be_superseded=False)
+    elif kind != "dea" or not await _is_additional_dea_number(context.tx, account_id, message.number):
+        yield _declare_replacement(context, subject, main_number.confirmed_as_of)
+        yield ADDITION
+
+
+async def _is_additional_dea_number(tx: Transaction, account_id: str, number: str) -> bool:
+    additional_numbers = await additional_dea_numbers.load_account_numbers(tx, account_id)
+    return any(is_same_number("dea", number, other) for other in additional_numbers)
+
+
+def _declare_replacement(
+    context: HandlerContext[CredentialChanged], subject: Subject, confirmed_as_of: datetime | None
+) -> Decision:
+    """Return the decision of a message that would replace a main number, which was last confirmed at the given time."""
+    message = context.message
+    if confirmed_as_of is not None:
+        if confirmed_as_of > get_reported_at(context):  # The handler itself stores only the status.
+            return Decision(subject, leave_out=replacing({}), can_supersede=False)
+        if message.status in SANCTIONS:  # It does not give way to older information that was received later.
+            return Decision(subject, can_be_superseded=False)
     # Two people can have the same license number, so its status must not be stored without the account.
-    leave_out = None if kind == "license" else replacing({"account_id": None})
-    yield Decision(subject, leave_out=leave_out, can_be_superseded=would_replace)
-    yield ADDITION
+    return Decision(subject, leave_out=None if message.credential == "license" else replacing({"account_id": None}))
 
 
 @decides(AccountRenewalRecorded)

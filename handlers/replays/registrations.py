@@ -18,7 +18,7 @@ from messages.history import HistoryRequestDecided
 from messages.import_ import ImportDelegates
 from messages.registration import RegistrationInformationSupplied
 from messages.review import ReviewCaseClosed, ReviewCaseOpened
-from store.accounts import accounts, applicants
+from store.accounts import accounts, addresses, applicants
 from store.messaging.decisions import Subject
 from store.registration import agencies
 
@@ -69,6 +69,10 @@ async def _supervisor_decided(context: HandlerContext[ApprovalSupervisorDecided]
 async def _linked(context: HandlerContext[DelegateLinked]) -> AsyncIterator[Decision]:
     for link in await _name_link_of_addresses(context):
         yield Decision(link)
+        # If an account has been closed since, its address now means another account than the sender chose.
+        for address in (context.message.delegate, context.message.supervisor):
+            if closed_id := await addresses.find_last_closed_id(context.tx, address):
+                yield Decision(Subject("account state", closed_id), can_supersede=False)
 
 
 @decides(DelegateDecided)

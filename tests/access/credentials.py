@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
-from datetime import date, datetime
+from datetime import date, datetime, timedelta
 from functools import reduce
 from typing import Literal
 
@@ -80,12 +80,22 @@ class Credential:
         in_order = sorted(self._statements, key=lambda no: (self._statements[no].as_of, no))
         return reduce(_choose, (self._statements[no] for no in in_order))
 
-    def has_sanction_after(self, receipt: Receipt) -> bool:
+    def is_sanction_received_after(self, receipt: Receipt) -> bool:
         return any(no > receipt.no for no in self._statements) and self._combine().is_sanction
 
-    def is_sanctioned_by_message_after(self, moment: datetime) -> bool:
-        is_reported = any(other.source == "message" and other.as_of > moment for other in self._statements.values())
-        return is_reported and self._combine().is_sanction
+    def is_sanction_newer_than(self, moment: datetime) -> bool:
+        """A list does not count if the credential had already ended on an earlier day."""
+        newer = [
+            other for other in self._statements.values() if other.as_of > moment and other.source != "undated list"
+        ]
+        if not newer or not self._combine().is_sanction:
+            return False
+        day_before = moment.astimezone(ZONE).date() - timedelta(days=1)
+        sanctions = (other for other in self._statements.values() if other.status == self._combine().status)
+        had_ended = any(
+            other.day <= day_before or (other.last_valid_on or date.max) < day_before for other in sanctions
+        )
+        return not had_ended or any(other.source == "message" for other in newer)
 
     def assess(self, today: date) -> Validity:
         if not self._statements:
@@ -108,9 +118,11 @@ class MainNumber(Decided[Credential]):
     mention_no: int = 0
     """The position of the last message that gave the account this number or said that it has ended."""
 
-    def is_newer_than(self, as_of: datetime, receipt: Receipt) -> bool:
-        is_overtaken = receipt.no < max(self.no, self.mention_no)
-        return is_overtaken or as_of < self.confirmed_at or self.value.is_sanctioned_by_message_after(as_of)
+    def is_newer_than(self, statement: Statement, receipt: Receipt) -> bool:
+        as_of = statement.as_of or receipt.at
+        goes_by_date = statement.is_sanction and self.confirmed_at != UNDATED
+        is_overtaken = not goes_by_date and receipt.no < max(self.no, self.mention_no)
+        return is_overtaken or as_of < self.confirmed_at or self.value.is_sanction_newer_than(as_of)
 
     def confirm(self, as_of: datetime) -> None:
         self.confirmed_at = max(self.confirmed_at, as_of)
@@ -133,10 +145,10 @@ class AccountsCredential:
         (self.named or self.current.value).decide(statement, receipt)
         current, as_of = self.current, statement.as_of or receipt.at
         is_other_number = self.named not in (None, current.value)
-        if is_other_number and current.is_newer_than(as_of, receipt):
+        if is_other_number and current.is_newer_than(statement, receipt):
             return
         if is_other_number:
-            current.decide(self.named, receipt)
+            current.decide(self.named, receipt._replace(no=max(receipt.no, current.no)))
         if is_other_number or (self.named and statement.is_active):
             current.confirm(as_of)
         if self.named or not statement.is_active:
@@ -152,7 +164,7 @@ class Replacement:
     counts_while_waiting = False
 
     def is_superseded(self, _: None, receipt: Receipt) -> bool:
-        return self.current.value.has_sanction_after(receipt)
+        return self.current.value.is_sanction_received_after(receipt)
 
     def decide(self, _: None, receipt: Receipt) -> None:
         if self.is_superseded(None, receipt):

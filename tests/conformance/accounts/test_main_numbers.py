@@ -72,11 +72,36 @@ async def test_a_successor_counts_although_the_lapse_has_overtaken_it(office, ki
     assert await read_account(office, kind) == ("active", second)
 
 
-@pytest.mark.parametrize(("days_ago", "expected"), [(21, ("suspended", "CSP1")), (19, ("active", "CSP2"))])
-async def test_a_list_that_repeats_a_sanction_does_not_change_its_time(office, days_ago, expected):
+@pytest.mark.parametrize("kind", ["license", "csp"])  # A former DEA number has become an additional one.
+async def test_a_replayed_sanction_beats_an_older_number(office, kind):
+    first, second = NUMBERS[kind]
+    message_id = await office.fail(report(kind, first, "revoked"))
+    await office.accept(report(kind, second, days_ago=5))
+    assert (await office.run_again(message_id)).status == "accepted"
+    assert await read_account(office, kind) == ("suspended", first)
+
+
+@pytest.mark.parametrize("kind", ["license", "csp"])
+async def test_a_replayed_sanction_is_stored_for_the_former_number(office, kind):
+    first, second = NUMBERS[kind]
+    message_id = await office.fail(report(kind, first, "revoked"))
+    await office.accept(report(kind, second))
+    assert (await office.run_again(message_id)).status == "partly_accepted"
+    assert await read_account(office, kind) == ("active", second)
+    assert [
+        row[0] for row in await rows(office.store, "SELECT number_key FROM credentials WHERE status = 'revoked'")
+    ] == [first]
+
+
+def list_as_revoked(*, days_ago):
     holder = {"csp_number": "CSP1", "name": "Sam Sample", "status": "revoked"}
-    roster = CredentialRosterReceived(as_of=START, holders=(holder,))
-    await office.accept(report("csp", None, "revoked", days_ago=20), roster)
+    return CredentialRosterReceived(as_of=START - timedelta(days=days_ago), holders=(holder,))
+
+
+@pytest.mark.parametrize("sanction", [report("csp", None, "revoked", days_ago=20), list_as_revoked(days_ago=20)])
+@pytest.mark.parametrize(("days_ago", "expected"), [(21, ("suspended", "CSP1")), (19, ("active", "CSP2"))])
+async def test_a_list_that_repeats_a_sanction_does_not_change_its_time(office, sanction, days_ago, expected):
+    await office.accept(sanction, list_as_revoked(days_ago=0))
     await office.send(report("csp", "CSP2", days_ago=days_ago))
     assert await read_account(office, "csp") == expected
 

@@ -595,6 +595,15 @@ async def test_a_replayed_link_does_not_concern_a_mailboxs_next_owner(office, be
     assert ((await office.run_again(message_id)).status, await read(office, LINKS)) == ("accepted", links)
 
 
+@pytest.mark.parametrize(("is_sent_before", "expected"), [(True, ("superseded", [])), (False, (None, ["dentist"]))])
+async def test_a_link_with_a_closed_account_does_not_pass_to_the_mailboxs_next_owner(office, is_sent_before, expected):
+    message_id = await office.fail(link()) if is_sent_before else None
+    await office.accept(REVOKE)
+    await move(office, "dentist", "doctor@example.org")
+    reply = await office.run_again(message_id or await office.fail(link()))
+    assert (reply.code, await read(office, LINKS)) == expected
+
+
 def card_list(valid_until, *numbers, as_of=START):
     cards = tuple(
         card.Card(number=number, date_of_birth=date(1980, 1, 31), valid_until=valid_until) for number in numbers
