@@ -153,11 +153,11 @@ def _declare_replacement(
 ) -> Decision:
     """Return the decision of a message that would replace a main number, which was last confirmed at the given time."""
     message = context.message
-    if confirmed_as_of is not None:
-        if confirmed_as_of > get_reported_at(context):  # The handler itself stores only the status.
-            return Decision(subject, leave_out=replacing({}), can_supersede=False)
-        if message.status in SANCTIONS:  # It does not give way to older information that was received later.
-            return Decision(subject, can_be_superseded=False)
+    reported_at = get_reported_at(context)
+    if confirmed_as_of and confirmed_as_of > reported_at:  # The handler itself stores only the status.
+        return Decision(subject, leave_out=replacing({}), can_supersede=False)
+    if confirmed_as_of and confirmed_as_of < reported_at and message.status in SANCTIONS:
+        return Decision(subject, can_be_superseded=False)  # It beats older information that was received later.
     # Two people can have the same license number, so its status must not be stored without the account.
     return Decision(subject, leave_out=None if message.credential == "license" else replacing({"account_id": None}))
 
