@@ -9,7 +9,7 @@ from typing import Any, Literal, NamedTuple
 
 from tests.access import exceptions
 from tests.access.credentials import Credential, MainNumber, Validity
-from tests.access.values import ACTIVE, AccountStanding, Decided, Doubt, Imported, LatestRoster, Newest
+from tests.access.values import ACTIVE, AccountStanding, Decided, Doubt, Imported, LatestRoster, Link, Newest
 from tests.correction.site import GATEWAY, VENDOR
 from tests.simulation.story.cast import (
     DENTIST,
@@ -126,7 +126,7 @@ class Account:
         self.stage = Decided[Literal["unknown", "applicant", "approved", "ended"]]("unknown")
         self.applied_on: date | None = None
         self.photo_id = Newest[PhotoId | None](None)
-        self.has_question = Decided(False)
+        self.has_question = Doubt(False)
 
         self.standing = AccountStanding(ACTIVE)
         self.invalid_credentials: set[str] = set()
@@ -141,7 +141,7 @@ class Account:
         self.address_link: AddressLink | None = None
         self.requested_address = Decided[str | None](None)
 
-        self.links: dict[Account, Decided[Literal["none", "asked", "approved"]]] = {}
+        self.links: dict[Account, Link] = {}
         """A delegate's link to each supervisor."""
         self.confirmed_delegates = Decided[tuple[str, ...]](())
 
@@ -273,7 +273,7 @@ class Cast:
         # Two licensing boards have given out the same number.
         self.gus.credentials["license"].value.number = self.ben.credentials["license"].value.number
         for delegate in (self.dana, self.eli):
-            delegate.links = {supervisor: Decided("none") for supervisor in (self.ada, self.ben)}
+            delegate.links = {supervisor: Link("none") for supervisor in (self.ada, self.ben)}
         self.imported = [self.ada, self.ben, self.dana, self.fay, self.gus, self.ivan, self.jo]
         self.roster = LatestRoster(None)
         self.pharmacies = {"Fay": _make_pharmacy("Elm", 1, self.fay), "Gus": _make_pharmacy("Oak", 2, self.gus)}

@@ -67,10 +67,10 @@ class Credential:
         statement = replace(statement, as_of=statement.as_of or receipt.at)
         if self._statements and exceptions.is_row_discarded(statement, self._combine()):
             return
-        if self._statements and exceptions.is_date_too_late(statement, self._combine()):
+        newer = {no: other for no, other in self._statements.items() if other.as_of > statement.as_of}
+        if self._statements and exceptions.is_date_too_late(statement, newer.values(), self._combine()):
             statement = replace(statement, last_valid_on=None)
         self._statements[receipt.no] = statement
-        newer = {no: other for no, other in self._statements.items() if other.as_of > statement.as_of}
         on_file = self._combine()
         if newer and exceptions.is_end_of_sanction_forgotten(statement, newer.values(), on_file):
             lapse_nos = [no for no, other in newer.items() if other.as_of == on_file.as_of]

@@ -35,9 +35,13 @@ def is_row_discarded(statement: Statement, on_file: Statement) -> bool:
     return is_newer_row and on_file.is_sanction and is_too_weak(statement, on_file)
 
 
-def is_date_too_late(statement: Statement, on_file: Statement) -> bool:
-    """Rule 21: A list that is older than the status on file does not replace the expiration date which that status has kept."""
-    return statement.source == "list" and statement.as_of < on_file.as_of and on_file.has_inherited_date
+def is_date_too_late(statement: Statement, newer: Iterable[Statement], on_file: Statement) -> bool:
+    """Rule 21: An older list does not replace the expiration date that a newer row without one has kept."""
+    if statement.source != "list":
+        return False
+    is_listed_as_active = on_file.is_active and any(row.source == "list" and row.status == "active" for row in newer)
+    has_ended = statement.is_sanction or statement.status == "lapsed"
+    return (has_ended and is_listed_as_active) or (statement.as_of < on_file.as_of and on_file.has_inherited_date)
 
 
 def is_end_of_sanction_forgotten(late: Statement, newer: Iterable[Statement], on_file: Statement) -> bool:

@@ -50,11 +50,25 @@ class Newest(Decided[T]):
 
 
 class Doubt(Decided[bool]):
-    """A user's report of leaving. An administrator cannot answer one that the site has not processed yet (rule 22)."""
+    """A user's report of leaving, or a question to an applicant. Nobody can answer one that the site has not processed yet."""
 
     def decide(self, value: bool, receipt: Receipt) -> None:
         super().decide(value, receipt)
         self.value |= value
+
+
+@dataclass(eq=False)
+class Link(Decided[Literal["none", "asked", "approved"]]):
+    """A delegate's link. Ending it counts unless it was requested or approved later (rule 20)."""
+
+    grant_no: int = 0
+
+    def decide(self, value: str, receipt: Receipt) -> None:
+        super().decide(value, receipt)
+        if value != "none":
+            self.grant_no = max(self.grant_no, receipt.no)
+        elif receipt.no > self.grant_no:
+            self.value = value
 
 
 @dataclass(eq=False)
