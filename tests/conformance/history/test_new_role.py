@@ -130,12 +130,13 @@ async def test_the_user_s_open_requests_end_and_those_of_colleagues_stay(office)
     assert [request.request_id for request in waiting.requests] == ["COLLEAGUE"]
 
 
-async def test_a_role_that_an_earlier_release_approved_counts_by_its_time(office):
+@pytest.mark.parametrize("seq", ["NULL", "1"], ids=["approved in an earlier release", "replayed"])
+async def test_a_role_counts_from_the_time_when_it_took_effect(office, seq):
     await hire(office, EXAMINER)
     await get_report(office, EXAMINER, "EARLIER")
     office.now += timedelta(minutes=1)
     await change_role(office, OFFICER)
-    await change(office.store, "UPDATE change_requests SET decided_seq = NULL")
+    await change(office.store, f"UPDATE change_requests SET decided_seq = {seq}")
     office.now += timedelta(minutes=1)
     await get_report(office, OFFICER, "LATER")
     assert (await reopen(office, "EARLIER"), await reopen(office, "LATER")) == ("not_approved", None)
