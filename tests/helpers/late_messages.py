@@ -89,6 +89,7 @@ class Office:
     async def upgrade(self) -> None:
         """Replace the stored decisions with those that the migration finds, as if an earlier release had run so far."""
         await change(self.store, "DELETE FROM decisions")
+        await change(self.store, "UPDATE held_credentials SET confirmed_as_of = ''")
         _, backfill = split_script(dict(migrations("sqlite"))["0360_decisions"])
         await change(self.store, backfill)
 
