@@ -16,7 +16,12 @@ from pydantic import JsonValue
 from handlers.accounts.holds import apply_list
 from handlers.accounts.license_scopes import Reach, find_reach, share_license_status
 from handlers.accounts.main_numbers import get_reported_at, is_assignment_outdated
-from handlers.accounts.numbers import check_numbers_unused, flag_patients_for_recount, has_lapsed_dea
+from handlers.accounts.numbers import (
+    check_numbers_unused,
+    flag_patients_for_recount,
+    has_lapsed_dea,
+    is_additional_dea_number,
+)
 from handlers.accounts.precedence import Report, store_reports
 from handlers.accounts.states import compute_lapse_date
 from handlers.accounts.suspensions import (
@@ -44,7 +49,7 @@ _ERASED_TEXT: Final = (
     "If it does expire, send the message again with expires_on."
 )
 _NUMBER_KEPT_TEXT: Final = (
-    "The status was stored, but the account keeps its present number, because the information about that one is more recent. "
+    "The status was stored, but the account keeps its current number, because the information about that one is more recent. "
     "If the account should have this number, send the message again with a current as_of."
 )
 _SANCTION_KEPT_TEXT: Final = (
@@ -200,10 +205,7 @@ async def _remains_additional_number(context: HandlerContext[CredentialChanged],
     tx = context.tx
     account_id = context.message.account_id
     assert account_id is not None
-    additional_numbers = (
-        await additional_dea_numbers.load_account_numbers(tx, account_id) if status.kind == "dea" else ()
-    )
-    if normalize_identifier(status.number) not in map(normalize_identifier, additional_numbers):
+    if status.kind != "dea" or not await is_additional_dea_number(tx, account_id, status.number):
         return False
     is_sanctioned = "dea" in await credentials.list_sanctioned_kinds(tx, account_id)
     return is_sanctioned or not await has_lapsed_dea(context, account_id) or status.lapses_on <= context.today

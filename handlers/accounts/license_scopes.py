@@ -99,12 +99,12 @@ def _is_open(holder: LicenseHolder) -> bool:
 
 
 async def _is_same_licensee(context: Context, registration_id: str, other_id: str) -> bool:
-    one = await registrations.get(context.tx, registration_id)
+    registration = await registrations.get(context.tx, registration_id)
     other = await registrations.get(context.tx, other_id)
-    if one is None or other is None:
+    if registration is None or other is None:
         return False
     # The license type does not count, because an applicant could escape a sanction by typing another one.
-    return describe_person(one).is_same(describe_person(other))
+    return describe_person(registration).is_same(describe_person(other))
 
 
 def describe_person(registration: Registration) -> PersonDetails:

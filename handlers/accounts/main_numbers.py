@@ -12,6 +12,7 @@ from handlers.outcomes import Refuse
 from messages.credential import SANCTIONS, CredentialChanged
 from store.accounts import credentials, main_numbers
 from store.accounts.credentials import UNDATED, CredentialStatus, Kind, StoredStatus
+from store.accounts.main_numbers import MainNumber
 from store.contract import Transaction
 
 
@@ -25,7 +26,7 @@ async def is_assignment_outdated(context: AnyContext, account_id: str, status: C
     main_number = await main_numbers.get(context.tx, account_id, status.kind)
     if main_number is not None and (main_number.confirmed_as_of or UNDATED) > status.as_of:
         return True
-    sanction = await _lock_sanction(context.tx, account_id, status.kind)
+    sanction = await _lock_sanction(context.tx, status.kind, main_number)
     if sanction is None:
         return False
     # Every list repeats a sanction, so its date does not count if the number had ended before the day of this status.
@@ -35,8 +36,9 @@ async def is_assignment_outdated(context: AnyContext, account_id: str, status: C
 
 
 async def check_no_later_sanction(context: AnyContext, account_id: str, kind: Kind) -> None:
-    """Refuse the approval of another number if a sanction of the present one was received after that approval."""
-    sanction = await _lock_sanction(context.tx, account_id, kind)
+    """Refuse the approval of another number if a sanction of the current one was received after that approval."""
+    main_number = await main_numbers.get(context.tx, account_id, kind)
+    sanction = await _lock_sanction(context.tx, kind, main_number)
     if sanction is not None and sanction.seq > context.seq:
         text = (
             "Please review this request again. After it was approved, we received a report that the number "
@@ -45,9 +47,8 @@ async def check_no_later_sanction(context: AnyContext, account_id: str, kind: Ki
         raise Refuse("superseded", text, field="change_id", superseded_by=sanction.seq)
 
 
-async def _lock_sanction(tx: Transaction, account_id: str, kind: Kind) -> StoredStatus | None:
+async def _lock_sanction(tx: Transaction, kind: Kind, main_number: MainNumber | None) -> StoredStatus | None:
     """Return the status of the account's main number, if that is a sanction."""
-    main_number = await main_numbers.get(tx, account_id, kind)
     if main_number is None:
         return None
     stored_by_key = await credentials.lock_all(tx, kind, [main_number.match_key], main_number.scope)

@@ -58,6 +58,12 @@ async def has_lapsed_dea(context: Context, account_id: str) -> bool:
     return any(credential.kind == "dea" and credential.lapses_on <= context.today for credential in main_credentials)
 
 
+async def is_additional_dea_number(tx: Transaction, account_id: str, number: str) -> bool:
+    """Return whether an account has this number, in any spelling, among its additional ones."""
+    additional_numbers = await additional_dea_numbers.load_account_numbers(tx, account_id)
+    return normalize_identifier(number) in map(normalize_identifier, additional_numbers)
+
+
 async def add_dea_number(tx: Transaction, account_id: str, number: str, *, field: str) -> None:
     """Add a valid DEA number to an account. If the account has none yet, it becomes the main number (rule 21).
 

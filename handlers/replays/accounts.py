@@ -7,6 +7,7 @@ from datetime import date, datetime
 from typing import Final
 
 from handlers.accounts.main_numbers import get_reported_at
+from handlers.accounts.numbers import is_additional_dea_number
 from handlers.context import HandlerContext
 from handlers.registration.amending import IDENTITY_FIELD_LABELS, NUMBER_FIELDS
 from handlers.registration.newer_data import is_same_number, list_replaced_credentials
@@ -35,10 +36,8 @@ from messages.account import (
 )
 from messages.credential import SANCTIONS, CredentialChanged
 from store.accounts import accounts, change_requests, main_numbers, reset_links
-from store.contract import Transaction
 from store.messaging.decisions import Subject
 from store.registration import agencies
-from store.reviews import additional_dea_numbers
 
 _DEACTIVATION: Final = date.max.toordinal() + 1
 """A suspension's severity is the number of the day on which it ends. Closing an account is more severe than any of them."""
@@ -138,14 +137,9 @@ async def _credential_number(context: HandlerContext[CredentialChanged]) -> Asyn
     main_number = await main_numbers.get(context.tx, account_id, kind)
     if main_number is None or is_same_number(kind, message.number, main_number.match_key):
         yield Decision(subject, can_be_superseded=False)
-    elif kind != "dea" or not await _is_additional_dea_number(context.tx, account_id, message.number):
+    elif kind != "dea" or not await is_additional_dea_number(context.tx, account_id, message.number):
         yield _declare_replacement(context, subject, main_number.confirmed_as_of)
         yield ADDITION
-
-
-async def _is_additional_dea_number(tx: Transaction, account_id: str, number: str) -> bool:
-    additional_numbers = await additional_dea_numbers.load_account_numbers(tx, account_id)
-    return any(is_same_number("dea", number, other) for other in additional_numbers)
 
 
 def _declare_replacement(

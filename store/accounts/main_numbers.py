@@ -28,7 +28,7 @@ async def get(tx: Transaction, account_id: str, kind: Kind) -> MainNumber | None
 
 
 async def confirm(tx: Transaction, account_id: str, kind: Kind, *, as_of: datetime) -> None:
-    """Store that the account's present number was the right one at this time, unless a later time is stored."""
+    """Store that the account's current number was the right one at this time, unless a later time is stored."""
     await run_with_attribute_parameters(
         tx, "credentials.confirm_number", account_id=account_id, credential=kind, as_of=as_of
     )
