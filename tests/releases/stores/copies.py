@@ -4,7 +4,7 @@
 ``format3`` from release 0.2.0 (171360f), ``format4`` from release 0.3.0 (f2ab0e34),
 ``format5`` from release 0.4.0 (aa76e4ff), ``format6`` from release 0.5.0 (1a8482bf),
 ``format7`` from release 0.6.0 (024839ec), ``format8`` from release 0.7.0 (553dcf2f),
-and ``format9`` from release 0.8.0 (a8af9513).
+``format9`` from release 0.8.0 (a8af9513), and ``format10`` from release 0.9.0 (d8d24161).
 
     @pytest.mark.parametrize("name", STORES)
     async def test_something(name, empty_store_url, tmp_path):  # runs on both engines
@@ -41,7 +41,7 @@ from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import Settings, load_settings
 
 HERE = Path(__file__).parent
-STORES = sorted(file.parent.name for file in HERE.glob("*/sqlite.xz"))
+STORES = [f"format{number}" for number in range(1, len([*HERE.glob("*/sqlite.xz")]) + 1)]
 _NUMBERS = count(1)
 
 
