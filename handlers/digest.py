@@ -177,11 +177,16 @@ class Section:
     """Whether ``find`` hides rows from some administrators. It is then called for each recipient of the email."""
     is_for_support_staff: bool = False
     """Whether the rows are tickets that the support staff get in an email of their own."""
+    declared_key: str = ""
+    """The ``key`` in the section's declaration. Portals request it, so it never changes after a release."""
+    is_retired: bool = False
+    """Whether another section now has these rows. A retired section only answers requests for its key."""
 
     @property
     def key(self) -> str:
         """Return the name by which the section's complete list is requested."""
-        return self.follow_up or "-".join(re.findall(r"\w+", self.title.lower().replace("'", "")))
+        # Only the sections of outside programs declare no key.
+        return self.declared_key or self.follow_up or "-".join(re.findall(r"\w+", self.title.lower().replace("'", "")))
 
     def format_email_row(self, entry: DigestEntry) -> str:
         """Return a row as the email shows it."""
@@ -198,6 +203,7 @@ def digest_section(
     title: str,
     to_do: str,
     *,
+    key: str = "",
     page: str = "",
     needs_you: bool = True,
     is_listed: bool = True,
@@ -210,6 +216,7 @@ def digest_section(
     recheck: Recheck | None = None,
     depends_on_reader: bool = False,
     is_for_support_staff: bool = False,
+    is_retired: bool = False,
 ) -> Callable[[Find], Find]:
     """Register a function that loads the rows of a digest section. ``Section`` describes the arguments."""
 
@@ -231,6 +238,8 @@ def digest_section(
             recheck=recheck,
             depends_on_reader=depends_on_reader,
             is_for_support_staff=is_for_support_staff,
+            declared_key=key,
+            is_retired=is_retired,
         )
         _registered.append(section)
         return find
@@ -243,6 +252,7 @@ def follow_up_section(
     title: str,
     to_do: str,
     *,
+    key: str = "",
     page: str = "",
     about: str = "",
     is_slow: IsSlow | None = None,
@@ -257,7 +267,7 @@ def follow_up_section(
     """
 
     def register(load_tasks: Callable[[DigestContext], Awaitable[Iterable[DigestEntry]]]) -> Find:
-        name = load_tasks.__name__.replace("_", "-")
+        name = key or load_tasks.__name__.replace("_", "-")
 
         @wraps(load_tasks)
         async def find(context: DigestContext) -> SectionRows:
@@ -267,6 +277,7 @@ def follow_up_section(
             place,
             title,
             to_do,
+            key=key,
             page=page,
             about=about,
             is_slow=is_slow,
@@ -292,9 +303,15 @@ async def filter_open_tasks(
 
 @cache
 def sections() -> tuple[Section, ...]:
-    """Return all sections, the most urgent first."""
+    """Return the sections of the email and the Dashboard, the most urgent first."""
+    return tuple(section for section in sections_by_key().values() if not section.is_retired)
+
+
+@cache
+def sections_by_key() -> Mapping[str, Section]:
+    """Return all sections, including the retired ones."""
     list(feature_modules("digest"))  # Importing each feature's ``digest.py`` registers its sections.
-    return tuple(sorted(_registered, key=lambda section: section.place))
+    return {section.key: section for section in sorted(_registered, key=lambda section: section.place)}
 
 
 async def store_section_rows(context: Context, section: Section, section_rows: SectionRows) -> None:

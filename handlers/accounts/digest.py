@@ -36,7 +36,11 @@ _FIELD_LABELS = {"facility": "workplace", "job": "job title", "phone": "phone nu
 
 
 @digest_section(
-    40, "Users who may no longer be eligible", "Decide whether each account should remain active.", page="admin_account"
+    40,
+    "Users who may no longer be eligible",
+    "Decide whether each account should remain active.",
+    key="users-who-may-no-longer-be-eligible",
+    page="admin_account",
 )
 async def eligibility_reports(context: DigestContext) -> SectionRows:
     """Return reported changes that may end an account's eligibility, oldest first (rule 22).
@@ -56,6 +60,7 @@ async def eligibility_reports(context: DigestContext) -> SectionRows:
     41,
     "Accounts suspended for an expired license or registration",
     "No action is needed unless the license or registration records are incorrect.",
+    key="accounts-suspended-for-an-expired-license-or-registration",
     page="admin_account",
     needs_you=False,
 )
@@ -82,6 +87,7 @@ async def expired_credentials(context: DigestContext) -> SectionRows:
     "Prescribers without an account",
     "These prescribers have a state controlled substance practitioner (CSP) registration but no PMP account. "
     "Please remind them to register. If any of them have retired, notify the licensing office.",
+    key="unregistered-holders",
     about="CSP number",
     is_standing=True,
 )
@@ -100,6 +106,7 @@ async def unregistered_holders(context: DigestContext) -> list[DigestEntry]:
     "Name changes to confirm",
     "Open each account, check the new name against the user’s photo ID, and confirm or correct it. Until then, "
     "prescriptions are matched against the registered name.",
+    key="unconfirmed-names",
     page="admin_account",
     stays_done=True,
 )
@@ -121,6 +128,7 @@ async def unconfirmed_names(context: DigestContext) -> list[DigestEntry]:
     43,
     "Profile changes made by users",
     "These changes need review only if they affect access.",
+    key="profile-changes-made-by-users",
     page="admin_account",
     needs_you=False,
 )
@@ -186,6 +194,7 @@ async def _add_delegates(context: DigestContext, entry: DigestEntry) -> DigestEn
     f"These supervisors ignored the reminders to confirm their delegates, and have not used the system for {ABSENT_DAYS} "
     "days. Contact each one. If a supervisor has left, deactivate the account, which stops the delegates' searches on "
     "their behalf. Otherwise, mark the task as done.",
+    key="absent-supervisors",
     page="admin_account",
     follow_up=_ABSENT_SUPERVISORS,
     add_details=_add_delegates,
@@ -205,6 +214,7 @@ async def absent_supervisors(context: DigestContext) -> SectionRows:
     47,
     "Supervisors who have not confirmed their delegates",
     "These supervisors no longer get reminders. Their delegates keep their access.",
+    key="supervisors-who-have-not-confirmed-their-delegates",
     page="admin_account",
     is_standing=True,
     add_details=_add_delegates,

@@ -54,6 +54,7 @@ _CONTACT_PROBLEMS = {
     "Submissions waiting for a pharmacy’s registration",
     "These submissions cannot be processed until their pharmacy is in the pharmacy registry. Add each pharmacy and its data "
     "submitter. If the number is wrong, ask the submitter to correct it.",
+    key="submissions-waiting-for-a-pharmacy-s-registration",
     page="admin_new_pharmacy",
 )
 async def _submissions_awaiting_registration(context: DigestContext) -> SectionRows:
@@ -67,6 +68,7 @@ async def _submissions_awaiting_registration(context: DigestContext) -> SectionR
     "Possible opioid treatment programs",
     "Law enforcement cannot see any fills of these dispensers. Find out whether each one is an opioid treatment program, and "
     "record the answer under “Edit details” on its page.",
+    key="possible-opioid-treatment-programs",
     page="admin_pharmacy",
 )
 async def _possible_programs(context: DigestContext) -> SectionRows:
@@ -85,6 +87,7 @@ async def _possible_programs(context: DigestContext) -> SectionRows:
     "Possible opioid treatment programs that are not registered",
     "Law enforcement cannot see the fills under these numbers, because they seem to be a treatment program's. Add each "
     "dispenser to the pharmacy registry, or add the number to its existing entry.",
+    key="possible-opioid-treatment-programs-that-are-not-registered",
     page="admin_new_pharmacy",
 )
 async def _unregistered_programs(context: DigestContext) -> SectionRows:
@@ -103,6 +106,7 @@ async def _unregistered_programs(context: DigestContext) -> SectionRows:
     "Records rejected from unregistered pharmacies",
     "These prescriptions do not appear in any patient report. Add each pharmacy and its data submitter to the pharmacy "
     "registry, and then ask the submitter to resubmit the same files.",
+    key="records-rejected-from-unregistered-pharmacies",
     page="admin_pharmacy",
 )
 async def _records_kept_out(context: DigestContext) -> SectionRows:
@@ -121,6 +125,7 @@ async def _records_kept_out(context: DigestContext) -> SectionRows:
     "Overdue submissions",
     "These dispensers still have unreported days after email reminders. Please call them, starting at the top, where the most "
     "prescriptions may be missing. On a dispenser's page, you can enter a zero report, an exemption or a closure.",
+    key="overdue-submissions",
     page="admin_pharmacy",
 )
 async def dispensers_overdue(context: DigestContext) -> SectionRows:
@@ -145,6 +150,7 @@ def _has_low_volume(overdue: Overdue) -> bool:
     23,
     "Submissions with uncorrected errors",
     "These errors were not corrected after daily email reminders. Please call the pharmacy or its data submitter.",
+    key="submissions-with-uncorrected-errors",
     page="admin_file",
 )
 async def errors_uncorrected(context: DigestContext) -> SectionRows:
@@ -217,6 +223,7 @@ async def _uncorrected_entries(
     "File status reports with no recipient",
     "We could not send these data submitters their file status reports because we have no email address for "
     "them. Please add a contact email address for each submitter that is authorized to report.",
+    key="file-status-reports-with-no-recipient",
     page="admin_sender",
 )
 async def reports_to_nobody(context: DigestContext) -> SectionRows:
@@ -231,6 +238,7 @@ async def reports_to_nobody(context: DigestContext) -> SectionRows:
     "Prescriptions with unrecognized drug codes",
     "These prescriptions cannot be included in MME totals because their NDCs are not in the drug table. Please ask your "
     "system administrator to update the table.",
+    key="prescriptions-with-unrecognized-drug-codes",
     needs_you=False,  # The section is only for information, so the email's subject does not count it.
 )
 async def drugs_unknown(context: DigestContext) -> SectionRows:
@@ -249,6 +257,7 @@ async def drugs_unknown(context: DigestContext) -> SectionRows:
     "Pharmacies with a sharp drop in volume",
     "Last week, these pharmacies reported less than a third of their usual number of prescriptions. Please ask them whether "
     "their submissions are complete. We have not contacted them, and patient reports show no warning.",
+    key="volume-falls",
     page="admin_pharmacy",
 )
 async def volume_falls(context: DigestContext) -> list[DigestEntry]:
@@ -267,6 +276,7 @@ async def volume_falls(context: DigestContext) -> list[DigestEntry]:
     "Overdue submissions from low-volume dispensers",
     "These dispensers usually report very few prescriptions, so they may only have skipped their zero reports. They get the "
     "usual reminders. On a dispenser's page, you can enter a zero report or record that it has nothing to report in this state.",
+    key="overdue-submissions-from-low-volume-dispensers",
     page="admin_pharmacy",
     is_standing=True,
 )
@@ -281,6 +291,7 @@ async def _low_volume_dispensers(context: DigestContext) -> SectionRows:
     "Pharmacies whose contact has lost access or changed address",
     "These contacts still get the pharmacy’s emails, but may have left or be unable to submit data. Please call each pharmacy. "
     "Then replace or confirm the contact under “Edit details” on its page.",
+    key="pharmacies-whose-contact-has-lost-access-or-changed-address",
     page="admin_pharmacy",
 )
 async def _contacts_in_question(context: DigestContext) -> SectionRows:
@@ -301,6 +312,7 @@ async def _contacts_in_question(context: DigestContext) -> SectionRows:
     "Submissions rejected from unauthorized submitters",
     "These prescriptions do not appear in any patient report. Ask each pharmacy whether it uses this data submitter. If it "
     "does, authorize the submitter under “Manage submitters” and ask it to resubmit. If not, tell the submitter.",
+    key="unauthorized-submitters",
     page="admin_pharmacy",
 )
 async def unauthorized_submitters(context: DigestContext) -> list[DigestEntry]:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import get_args
+from functools import partial
+from typing import NamedTuple, get_args
 
 from handlers.digest import DigestContext, DigestEntry, SectionRows, digest_section, first_rows, format_on_demand
 from handlers.program.dates import format_long_date
@@ -10,19 +11,28 @@ from handlers.rights.conduct_cases import is_case_about
 from messages.ticket import Category
 from store.help_desk import conduct, ticket_targets, tickets
 from store.help_desk.ticket_targets import MissedTarget
+from store.help_desk.tickets import UnansweredStep
 
 _STEP_TEXTS = {"opened": "opened", "reopened": "reopened", "reply_received": "the requester replied"}
+_PRIORITIES = get_args(Category)
+_URGENT_PRIORITIES = _PRIORITIES[:2]
 
 
-@digest_section(
-    1,
-    "Tickets awaiting the help desk",
-    "Respond to each ticket, and resolve those that are past their resolution deadline.",
-    page="admin_ticket",
-    is_for_support_staff=True,
-)
-async def _tickets_awaiting(context: DigestContext) -> SectionRows:
-    """Return the tickets that await a response or are overdue, by priority, and then the overdue and oldest first (rule 74)."""
+class _AwaitingTicket(NamedTuple):
+    """A ticket that awaits a response, has missed a deadline, or both."""
+
+    number: str
+    category: str
+    step: UnansweredStep | None
+    missed_target: MissedTarget | None
+
+    @property
+    def is_urgent(self) -> bool:
+        return self.category in _URGENT_PRIORITIES
+
+
+async def _list_awaiting_tickets(context: DigestContext) -> list[_AwaitingTicket]:
+    """Return the tickets by priority, and then the overdue and oldest first."""
     steps = {step.number: step for step in await tickets.list_unanswered_steps(context.tx)}
     missed_targets: dict[str, MissedTarget] = {}
     async for page in ticket_targets.iter_missed(context.tx, context.now):
@@ -31,23 +41,61 @@ async def _tickets_awaiting(context: DigestContext) -> SectionRows:
     categories = {number: target.category for number, target in missed_targets.items()}
     for step in sorted(steps.values(), key=lambda step: (step.acted_at, step.number)):
         categories.setdefault(step.number, step.category)
+    awaiting = [
+        _AwaitingTicket(number, category, steps.get(number), missed_targets.get(number))
+        for number, category in categories.items()
+    ]
+    return sorted(awaiting, key=lambda ticket: _PRIORITIES.index(ticket.category))
 
-    def describe(number: str) -> DigestEntry:
-        phrases = [f"{categories[number]} priority"]
-        if step := steps.get(number):
-            phrases.append(f"{_STEP_TEXTS[step.act]} {context.ago(step.acted_at)}")
-        if target := missed_targets.get(number):
-            phrases.append(f"{target.what} was due on {format_long_date(context.policy.local_date(target.due_at))}")
-        return DigestEntry(", ".join(phrases), reference=number)
 
-    priorities = get_args(Category)
-    return format_on_demand(sorted(categories, key=lambda number: priorities.index(categories[number])), describe)
+def _describe_ticket(context: DigestContext, ticket: _AwaitingTicket) -> DigestEntry:
+    phrases = [f"{ticket.category} priority"]
+    if step := ticket.step:
+        phrases.append(f"{_STEP_TEXTS[step.act]} {context.ago(step.acted_at)}")
+    if target := ticket.missed_target:
+        phrases.append(f"{target.what} was due on {format_long_date(context.policy.local_date(target.due_at))}")
+    return DigestEntry(", ".join(phrases), reference=ticket.number)
+
+
+_TICKET_INSTRUCTIONS = "Respond to each ticket, and resolve those that are past their resolution deadline."
+_ticket_section = partial(digest_section, to_do=_TICKET_INSTRUCTIONS, page="admin_ticket")
+
+
+@_ticket_section(1, "Tickets awaiting the help desk", key="tickets-awaiting-the-help-desk", is_for_support_staff=True)
+async def _tickets_awaiting(context: DigestContext) -> SectionRows:
+    """Return the tickets that await a response or are overdue (rule 74)."""
+    return format_on_demand(await _list_awaiting_tickets(context), partial(_describe_ticket, context))
+
+
+@_ticket_section(2, "Unanswered critical and high tickets", key="unanswered-critical-and-high-tickets", is_retired=True)
+async def _urgent_tickets(context: DigestContext) -> SectionRows:
+    urgent = [ticket for ticket in await _list_awaiting_tickets(context) if ticket.is_urgent and ticket.step]
+    return format_on_demand(urgent, partial(_describe_ticket, context))
+
+
+@_ticket_section(70, "Overdue tickets", key="overdue-tickets", is_retired=True)
+async def _overdue_tickets(context: DigestContext) -> SectionRows:
+    overdue = [ticket for ticket in await _list_awaiting_tickets(context) if ticket.missed_target]
+    return format_on_demand(overdue, partial(_describe_ticket, context))
+
+
+@_ticket_section(71, "New tickets", key="new-tickets", needs_you=False, is_retired=True)
+async def _new_tickets(context: DigestContext) -> SectionRows:
+    """Return the medium and low tickets that were opened since the last digest, and have no response."""
+    since, _until = context.since_last
+    opened = [
+        ticket
+        for ticket in await _list_awaiting_tickets(context)
+        if not ticket.is_urgent and ticket.step and ticket.step.act == "opened" and ticket.step.acted_at >= since
+    ]
+    return format_on_demand(opened, partial(_describe_ticket, context))
 
 
 @digest_section(
     9,
     "Open complaints",
     "Review each open complaint. A referred complaint remains on this list until its outcome is recorded.",
+    key="open-complaints",
     page="admin_conduct",
     depends_on_reader=True,
 )
@@ -64,6 +112,7 @@ async def conduct_open(context: DigestContext) -> SectionRows:
     72,
     "Closed complaints",
     "Verify that no administrator closed a complaint about their own conduct.",
+    key="closed-complaints",
     page="admin_conduct",
     needs_you=False,
     depends_on_reader=True,

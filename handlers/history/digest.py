@@ -54,7 +54,13 @@ class _Usage:
     """For each patient ID, the users who got the report without treating the patient, and when."""
 
 
-@digest_section(45, "Pending law enforcement requests", "Approve or deny each request.", page="admin_requests")
+@digest_section(
+    45,
+    "Pending law enforcement requests",
+    "Approve or deny each request.",
+    key="pending-law-enforcement-requests",
+    page="admin_requests",
+)
 async def requests_waiting(context: DigestContext) -> SectionRows:
     """Return the investigators' requests that wait for a decision (rule 96)."""
     return await collect_rows(
@@ -73,6 +79,7 @@ async def requests_waiting(context: DigestContext) -> SectionRows:
     "Possible patient mix-ups",
     "A user or an automatic check found a patient report that may combine two different patients. Compare the records. "
     "Select “Separate records” if they belong to different patients, or “Keep as one patient” if they do not.",
+    key="possible-patient-mix-ups",
     page="admin_proposal",
     about="Possible mix-up",
 )
@@ -90,6 +97,7 @@ async def mixes_reported(context: DigestContext) -> SectionRows:
     53,
     "Possible patient matches",
     "Compare each pair of records, and merge them only if they belong to the same patient.",
+    key="possible-patient-matches",
     page="admin_patients",
 )
 async def duplicates_found(context: DigestContext) -> SectionRows:
@@ -110,6 +118,7 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
     52,
     "Unusual search activity",
     "Contact these users to confirm the purpose of their searches, and then mark each item as done.",
+    key="unusual-use",
     page="admin_account",
     is_slow=has_many_looks,  # With too many requests to scan, the task list shows the rows of the last email.
     code_descriptions=UNUSUAL_USE_DESCRIPTIONS,  # The email shows these in place of the names of the patterns.

@@ -23,6 +23,7 @@ from handlers.digest import (
     first_rows,
     load_section_rows,
     sections,
+    sections_by_key,
 )
 from handlers.lists import owners
 from handlers.lists.reading import computed_list
@@ -89,11 +90,17 @@ async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
     )
     is_summary = request.only is None and await _has_many_accounts(context.tx)
     items = []
-    for section in sections():
-        is_requested = section.is_listed and request.only in (None, section.key)
-        if is_requested and (item := await _describe_section(digest, section, request, is_summary=is_summary)):
+    for section in _select_sections(request.only):
+        if section.is_listed and (item := await _describe_section(digest, section, request, is_summary=is_summary)):
             items.append(item)
     return items
+
+
+def _select_sections(key: str | None) -> Sequence[Section]:
+    if key is None:
+        return sections()
+    section = sections_by_key().get(key)
+    return [section] if section else []
 
 
 def _read_request(context: Context) -> _Request:

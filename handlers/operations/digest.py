@@ -41,6 +41,7 @@ _ENDED_SANCTION_LISTED_FOR = timedelta(days=30)
     "Sanctions that a license list has ended",
     "A license list shows these registrations as active again, so they no longer block the accounts. Confirm each one with "
     "the licensing office. If the sanction still applies, suspend the account.",
+    key="ended-sanctions",
     page="admin_account",
     stays_done=True,
 )
@@ -79,6 +80,7 @@ async def _load_unverified(context: DigestContext, among: Sequence[DigestEntry] 
     "CSP registrations to verify",
     "These accounts are still active, but the license lists do not confirm their registrations. Check each one with the "
     "licensing office. Then correct the CSP number, suspend the account, or mark the task as done.",
+    key="unverified-registrations",
     page="admin_account",
     follow_up=unverified_registrations.FOLLOW_UP,
     recheck=_load_unverified,
@@ -88,7 +90,12 @@ async def registrations_to_verify(context: DigestContext) -> SectionRows:
     return await _load_unverified(context)
 
 
-@follow_up_section(38, "License list", "Please ask your system administrator to load the state’s current license list.")
+@follow_up_section(
+    38,
+    "License list",
+    "Please ask your system administrator to load the state’s current license list.",
+    key="license-list-needed",
+)
 async def license_list_needed(context: DigestContext) -> list[DigestEntry]:
     """Return why a new license list is needed (rule 21). If the task was marked as done, a new reason brings it back."""
     alert = await license_lists.find_alert(context.tx, context.policy, context.programme.roles, context.today)
@@ -100,6 +107,7 @@ async def license_list_needed(context: DigestContext) -> list[DigestEntry]:
     "Expired registrations that no license list has confirmed",
     "These accounts are still active. If a new list does not settle them, check each registration with the licensing "
     "office. Then record the renewal, or suspend the account.",
+    key="expired-registrations-that-no-license-list-has-confirmed",
     page="admin_account",
 )
 async def unconfirmed_expirations(context: DigestContext) -> SectionRows:
@@ -119,7 +127,7 @@ async def unconfirmed_expirations(context: DigestContext) -> SectionRows:
     return await query_rows(await count_awaiting(context.tx, overdue, limit=sys.maxsize), load_entries)
 
 
-@follow_up_section(80, "Messages that could not be processed", _FORWARD)
+@follow_up_section(80, "Messages that could not be processed", _FORWARD, key="dead-letters")
 async def dead_letters(context: DigestContext) -> list[DigestEntry]:
     """Return the open dead letters by cause."""
     _, period_end = context.since_last
@@ -127,7 +135,7 @@ async def dead_letters(context: DigestContext) -> list[DigestEntry]:
     return [_describe_cause(cause, context) for cause in causes]
 
 
-@follow_up_section(81, "Emails that were not sent", _FORWARD)
+@follow_up_section(81, "Emails that were not sent", _FORWARD, key="mails-not-left")
 async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
     """Return how many emails are held, and how many were refused since the last digest."""
     period_start, period_end = context.since_last
@@ -140,6 +148,7 @@ async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
     "Undeliverable email addresses",
     "Call these users to get a working email address, or deactivate the account if the user has left. We try each "
     "address again from time to time, and remove it from this list when it works. Your system administrator has the full list.",
+    key="addresses-marked",
     # Each row links to this portal page, for the account in its ``reference``.
     page="admin_account",
     stays_done=True,
@@ -187,7 +196,7 @@ def _format_age(group: FailureGroup | OutboxCount, context: DigestContext) -> st
     return context.ago(group.oldest_at) if group.oldest_at else "today"
 
 
-@follow_up_section(79, "Failing system components", _FORWARD)
+@follow_up_section(79, "Failing system components", _FORWARD, key="failing")
 async def failing(context: DigestContext) -> list[DigestEntry]:
     """Return the components that are failing now."""
     since, _ = context.since_last
@@ -210,6 +219,7 @@ def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
     "Audit trail checkpoint",
     "Please keep this email. Your system administrator can use the code below to verify that no earlier audit trail entry "
     "has been changed or deleted.",
+    key="audit-trail-checkpoint",
     needs_you=False,  # The email's subject does not count this section as a task.
     is_listed=False,  # The section appears only in the email, and not in the portal's task list.
 )

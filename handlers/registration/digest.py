@@ -70,12 +70,24 @@ _DECISION_INSTRUCTIONS = (
     "If one awaits the program manager's authorization, ask the manager for it."
 )
 _registration_section = partial(digest_section, to_do=_DECISION_INSTRUCTIONS, page="admin_registration")
-_registration_section(10, "Registrations overdue for review")(partial(_list_waiting_registrations, "overdue"))
-_registration_section(11, "Registrations past the target review date")(partial(_list_waiting_registrations, "late"))
-_registration_section(12, "Pending registrations")(partial(_list_waiting_registrations, "in_time"))
+_registration_section(10, "Registrations overdue for review", key="registrations-overdue-for-review")(
+    partial(_list_waiting_registrations, "overdue")
+)
+_registration_section(11, "Registrations past the target review date", key="registrations-past-the-target-review-date")(
+    partial(_list_waiting_registrations, "late")
+)
+_registration_section(12, "Pending registrations", key="pending-registrations")(
+    partial(_list_waiting_registrations, "in_time")
+)
 
 
-@digest_section(13, "Pending account changes", "Approve or reject each change request.", page="admin_change")
+@digest_section(
+    13,
+    "Pending account changes",
+    "Approve or reject each change request.",
+    key="pending-account-changes",
+    page="admin_change",
+)
 async def waiting_changes(context: DigestContext) -> SectionRows:
     """Return the requests that wait for nobody but an administrator, longest first (rule 125)."""
     rows = []
@@ -103,6 +115,7 @@ async def _describe_waiting_change(context: DigestContext, request: ChangeReques
     "Users awaiting training",
     "These users have limited access until their in-person training. Contact each one to schedule it, and mark the task as "
     "done. After the training, record it on the user's account.",
+    key="untrained-users",
     page="admin_account",
 )
 async def untrained_users(context: DigestContext) -> list[DigestEntry]:
@@ -128,6 +141,7 @@ async def untrained_users(context: DigestContext) -> list[DigestEntry]:
     30,
     "Users no longer on their agency's roster",
     "Check with the agency, and then decide whether to keep or deactivate each account.",
+    key="users-no-longer-on-their-agencys-roster",
     page="admin_account",
 )
 async def delisted_accounts(context: DigestContext) -> SectionRows:
@@ -153,6 +167,7 @@ async def _recheck_shared_numbers(context: DigestContext, entries: Sequence[Dige
     "Accounts that share an NPI or DEA number",
     "Verify who the number belongs to. Then correct or confirm the number, or deactivate the other account. "
     "Until this is resolved, EHR systems cannot request patient reports using this number.",
+    key="accounts-that-share-an-npi-or-dea-number",
     page="admin_account",
     recheck=_recheck_shared_numbers,
 )

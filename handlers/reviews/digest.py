@@ -22,6 +22,7 @@ _MISSED_DAYS = 30
     50,
     "New patient alerts",
     "Review each alert. Withdraw it if it is inappropriate, and otherwise mark it as done.",
+    key="alerts-posted",
     about="Alert",
     stays_done=True,
 )
@@ -39,6 +40,7 @@ async def alerts_posted(context: DigestContext) -> list[DigestEntry]:
     51,
     "Denied patient searches",
     "Follow up with users who have many denied searches. File a complaint if you suspect misuse.",
+    key="queries-refused",
     page="admin_account",
     # The email shows these descriptions in place of the error code with which an entry's text begins.
     code_descriptions={code.replace("_", " "): text for code, text in REFUSAL_DESCRIPTIONS.items()},
@@ -78,6 +80,7 @@ async def _add_total(context: DigestContext, entry: DigestEntry) -> DigestEntry:
     "does not count if the patient report was not opened, or if its name and date of birth differ from the pharmacy's "
     "by more than one typo or nickname. "
     "Prescribers cannot see this list, but their activity reports mark the same prescriptions.",
+    key="reviews-missed",
     about="Prescriber",
     is_standing=True,
     add_details=_add_total,

@@ -19,6 +19,7 @@ from prometheus_client.metrics import MetricWrapperBase
 from pydantic import BaseModel
 from starlette.routing import Mount
 
+from handlers.digest import sections_by_key
 from handlers.operations.alert_help import HELP
 from handlers.program.policy import Policy
 from handlers.sweeps import sweeps
@@ -54,7 +55,7 @@ def public_surface():
     """Return the lines of today's code."""
     parts = (
         _commands("command pmp", _app()), _settings("PMP_", Settings), _settings("PMP_PROGRAMME__", Policy), _web(),
-        _metrics(), _messages(), _notices(), _client(), _stored_names(), _in_handlers(),
+        _metrics(), _messages(), _notices(), _client(), _stored_names(), _in_handlers(), _sections(),
     )  # fmt: skip
     return {line for part in parts for line in part}
 
@@ -127,6 +128,13 @@ def _messages():
     yield from (f"queue {one.name}" for one in plan_topology().queues)
     with resources.files("messages.asap").joinpath("checks.csv").open(encoding="utf-8") as checks:
         yield from (f"check {row['id']}" for row in csv.DictReader(checks))
+
+
+def _sections():
+    for key, section in sections_by_key().items():
+        yield f"section {key}"
+        if section.follow_up:
+            yield f"section {key} follow-up {section.follow_up}"
 
 
 def _notices():
