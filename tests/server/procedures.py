@@ -202,8 +202,7 @@ class Operator:
         run(*steps.step(5).lines(), steps.step(6).inline("systemctl"))
         assert self.version in run(steps.step(6).inline("pmp status"))
         self.back_up()
-        changelog = Passage((self._bundle / "CHANGELOG.md").read_text())
-        run(changelog.section(f"Upgrading from {self.previous_version}").inline("pmp prove"))
+        run(self.page("upgrade-notes").section(f"Upgrading from {self.previous_version}").inline("pmp prove"))
 
     def roll_back(self) -> None:
         """Go back from a stopped site, as after an upgrade that failed."""
