@@ -29,7 +29,7 @@ from messages.files.gunzip import gunzip
 from messages.message import Message, field_names, kinds
 from messages.values.field_hints import list_field_hints
 
-__all__ = ["Limits", "decode", "encode", "fault_of", "safe_field_name", "unpacked_size"]
+__all__ = ["Limits", "decode", "encode", "fault_of", "list_client_bodies", "safe_field_name", "unpacked_size"]
 
 # For each error of pydantic: our own code, which never changes, and the text for the sender.
 _ERROR_TEXTS: Mapping[str, tuple[str, str]] = MappingProxyType(
