@@ -10,11 +10,16 @@ import re
 import sys
 import tomllib
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
+from types import ModuleType
 
 from cyclopts import App
+from prometheus_client.metrics import MetricWrapperBase
 
 from docs.commands import commands, description, has_dry_run, options, publishes_change_record
+from docs.message_fields import FAMILIES, describe_family
+from docs.tables import format_table
 from handlers.lists.owners import READERS
 from handlers.lists.reading import REGISTERED_LISTS
 from handlers.operations.alert_help import HELP
@@ -30,7 +35,9 @@ from messages.values.date_display import format_time
 from notifier.catalog import load_catalog
 from notifier.pages import PAGES, SECRET_PAGES
 from workers.cli.commands import COMMANDS, EXITS
+from workers.infrastructure import metrics
 from workers.settings.descriptions import fields, format_value
+from workers.web import health
 from workers.web.specifications import asyncapi, openapi
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -85,11 +92,6 @@ def _api_files() -> dict[Path, str]:
     return files
 
 
-def _table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    lines = [columns, ["---"] * len(columns), *([cell.replace("|", "\\|") for cell in row] for row in rows)]
-    return "".join(f"| {' | '.join(line)} |\n" for line in lines)
-
-
 def _first_paragraph(text: str | None) -> str:
     return " ".join((text or "").split("\n\n")[0].replace("``", "`").split())
 
@@ -99,7 +101,7 @@ def _kinds() -> str:
         (f"`{kind}`", _first_paragraph(model.__doc__), _who(model), f"`{model.builds_on}`" if model.builds_on else "")
         for kind, model in kinds().items()
     ]
-    return _table(["message type", "description", "allowed for", "depends on"], rows)
+    return format_table(["message type", "description", "allowed for", "depends on"], rows)
 
 
 def _who(model: type[Message]) -> str:
@@ -118,7 +120,7 @@ def _lists() -> str:
         )
         for name, one in REGISTERED_LISTS.items()
     ]  # fmt: skip
-    return _table(["list", "content", "available to", "item type"], rows)
+    return format_table(["list", "content", "available to", "item type"], rows)
 
 
 def _settings() -> str:
@@ -130,7 +132,9 @@ def _settings() -> str:
         topic = next(topic for topic, start in _SETTING_TOPICS.items() if re.match(start, variable))
         topics[topic].append((f"`PMP_{variable}`", _default(name, field), field.description or ""))
     return "\n".join(
-        f"## {topic}\n{_table(['setting', 'default', 'description'], rows)}" for topic, rows in topics.items() if rows
+        f"## {topic}\n{format_table(['setting', 'default', 'description'], rows)}"
+        for topic, rows in topics.items()
+        if rows
     )
 
 
@@ -141,14 +145,14 @@ def _default(name: str, field: object) -> str:
 
 
 def _commands() -> str:
-    return _table(["command", "description"], [(f"`pmp {name}`", told) for name, (_, told) in COMMANDS.items()])
+    return format_table(["command", "description"], [(f"`pmp {name}`", told) for name, (_, told) in COMMANDS.items()])
 
 
 def _options() -> str:
     sections = []
     for name, command in commands():
         rows = options(command)
-        table = f"\n{_table(['argument', 'default', 'description'], rows)}" if rows else ""
+        table = f"\n{format_table(['argument', 'default', 'description'], rows)}" if rows else ""
         sections.append(f"### `{name}`\n{description(command)}\n{table}")
     return "\n".join(sections)
 
@@ -158,13 +162,13 @@ def _commands_that(fits: Callable[[App], bool]) -> str:
 
 
 def _exit_codes() -> str:
-    return _table(
+    return format_table(
         ["exit code", "meaning", "what to do"], [(str(code), meaning, todo) for code, (meaning, todo) in EXITS.items()]
     )
 
 
 def _sweeps() -> str:
-    return _table(
+    return format_table(
         ["scheduled job", "schedule", "description"],
         [(f"`{one.name}`", *_when_and_what(one)) for one in sweeps().values()],
     )
@@ -182,7 +186,7 @@ def _when_and_what(sweep: Sweep | IntervalSweep | ChoreSweep) -> tuple[str, str]
 
 
 def _emails() -> str:
-    return _table(
+    return format_table(
         ["template", "recipients", "when it is sent", "rule"],
         [(f"`{one.name}`", one.audience, one.purpose, str(one.rule)) for one in load_catalog()],
     )
@@ -194,7 +198,7 @@ def _pages() -> str:
     for name, path in PAGES.items():
         address = f"`{path}#secret`, for `{SECRET_PAGES[name]}`" if name in SECRET_PAGES else f"`{path}`"
         rows.append((f"`{name}`", address, ", ".join(f"`{one}`" for one, pages in linked.items() if name in pages)))
-    return _table(["page", "path", "linked from"], rows)
+    return format_table(["page", "path", "linked from"], rows)
 
 
 def _linked_pages(notice: str, sample_link: str) -> set[str]:
@@ -204,7 +208,7 @@ def _linked_pages(notice: str, sample_link: str) -> set[str]:
 
 
 def _refusals() -> str:
-    return _table(
+    return format_table(
         ["code", "cause", "what to do"], [(f"`{one.code}`", one.cause, one.remedy) for one in problems().values()]
     )
 
@@ -215,7 +219,7 @@ def _checks() -> str:
     for check_id, check in CHECKS.items():
         texts = [re.sub(r"\{(\w+)\}", r"*\1*", text) for text in (check.problem, check.what_to_do)]
         rows.append((check_id, check.severity, *texts))
-    return _table(["check", "severity", "problem", "what to do"], rows)
+    return format_table(["check", "severity", "problem", "what to do"], rows)
 
 
 def _needs() -> str:
@@ -225,6 +229,18 @@ def _needs() -> str:
         steps = "\n".join(f"{place}. {step}" for place, step in enumerate(one.steps, 1))
         entries.append(f"### `{name}`\n**{one.title}. Act {one.urgency}.** {one.when}\n\n{steps}\n")
     return "\n".join(entries)
+
+
+def _metrics(module: ModuleType) -> str:
+    """Return the metrics that a module defines, under the names that Prometheus shows."""
+    rows = []
+    for metric in vars(module).values():
+        if isinstance(metric, MetricWrapperBase):
+            (family,) = metric.describe()
+            name = f"{family.name}_total" if family.type == "counter" else family.name
+            labels = ", ".join(f"`{label}`" for label in metric._labelnames)  # The library has no public way to ask.
+            rows.append((f"`{name}`", family.type, labels, family.documentation))
+    return format_table(["metric", "type", "labels", "description"], rows)
 
 
 TABLES: dict[str, Callable[[], str]] = {
@@ -242,6 +258,9 @@ TABLES: dict[str, Callable[[], str]] = {
     "pages": _pages,
     "refusals": _refusals,
     "checks": _checks,
+    "process-metrics": partial(_metrics, metrics),
+    "site-metrics": partial(_metrics, health),
+    **{f"{family}-fields": partial(describe_family, family) for family in FAMILIES},
 }
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import json
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,7 +12,10 @@ import pytest
 
 from docs.commands import commands, has_dry_run, options, publishes_change_record
 from docs.generate import TABLES, outdated
+from docs.message_fields import FAMILIES
 from handlers.operations.alert_help import HELP
+from messages.envelope import JSON
+from messages.message import kinds
 from messages.problems import problems
 from tests.house.test_tree import ROOT, committed
 from workers.cli.commands import COMMANDS
@@ -104,9 +108,13 @@ async def test_b(): "Rules 5 and 6."
     assert list(rules_tested(source)) == [4, 5, 6]
 
 
-def test_the_quickstart_shows_the_example_as_it_is() -> None:
-    code = (ROOT / "examples/open_ticket.py").read_text("utf-8").partition('"""\n\n')[2]
-    assert code in (ROOT / "docs/quickstart.md").read_text("utf-8")
+@pytest.mark.parametrize(
+    ("example", "page"), [("open_ticket.py", "quickstart.md"), ("open_ticket_with_pika.py", "publishing/amqp.md")]
+)
+def test_a_page_shows_its_example_as_it_is(example: str, page: str) -> None:
+    code = (ROOT / "examples" / example).read_text("utf-8").partition('"""\n\n')[2]
+    assert code
+    assert code in (ROOT / "docs" / page).read_text("utf-8")
 
 
 def test_every_link_arrives_at_its_file_and_anchor() -> None:
@@ -160,6 +168,28 @@ def test_every_code_with_a_page_is_in_the_reference() -> None:
     """The `type` of an HTTP error links to /problems/CODE."""
     listed = re.findall(r"^\| `(\w+)` \|", (ROOT / "docs/reference/errors.md").read_text("utf-8"), re.MULTILINE)
     assert set(listed) == problems().keys()
+
+
+@pytest.mark.parametrize("family", FAMILIES)
+def test_the_reference_has_the_required_fields_and_a_sample_of_each_message(family: str) -> None:
+    page = (ROOT / f"docs/reference/fields/{family}.md").read_text("utf-8")
+    sections = dict(re.findall(r"^## `(\S+)`\n(.*?)(?=^## |\Z)", page, re.DOTALL | re.MULTILINE))
+    models = {kind: model for kind, model in kinds().items() if model.family == family}
+    assert sections.keys() == models.keys()
+    for kind, model in models.items():
+        if model.content_type == JSON:
+            required = set(model.model_json_schema().get("required", ()))
+            assert set(re.findall(r"^\| `(\w+)` \| Required", sections[kind], re.MULTILINE)) == required
+            (sample,) = re.findall(r"```json\n(.*?)```", sections[kind], re.DOTALL)
+            assert required <= json.loads(sample).keys()
+
+
+def test_every_metric_is_in_the_reference() -> None:
+    source = "".join(path.read_text("utf-8") for path in committed("workers/*.py"))
+    defined = re.findall(r'(?:Counter|Gauge|Histogram)\(\s*"(pmp_\w+)"', source)
+    page = (ROOT / "docs/reference/metrics.md").read_text("utf-8")
+    assert defined
+    assert sorted(re.findall(r"^\| `(pmp_\w+?)(?:_total)?` \|", page, re.MULTILINE)) == sorted(defined)
 
 
 def test_documents_name_only_commands_and_settings_that_exist() -> None:

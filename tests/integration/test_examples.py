@@ -25,6 +25,7 @@ HISTORY = (  # This site has no drug table.
 )
 EXAMPLES = [
     ([sys.executable, "examples/open_ticket.py"], "accepted {'number': 'T20"),
+    ([sys.executable, "examples/open_ticket_with_pika.py"], "accepted {'number': 'T20"),
     (["python3", "examples/send_file.py", FILE], "accepted"),
     (["node", "examples/register.mjs"], "accepted"),
     (["java", "examples/SendFile.java", FILE], '200 {"status":"accepted"'),

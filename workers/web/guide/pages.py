@@ -62,7 +62,7 @@ async def _show_kind(render: _Render, request: Request) -> Response:
         "kind.html",
         kind=model.kind,
         meaning=summarize_kind(model),
-        usage_notes=_list_usage_notes(model),
+        usage_notes=list_usage_notes(model),
         has_secrets=bool(sealed_fields(model)),
         has_encrypted_reply=has_encrypted_reply(model.kind),
         waits_for=model.builds_on,  # The field that names a prerequisite, such as an account.
@@ -104,7 +104,7 @@ def _render_page(programme_name: str, template: str, **values: object) -> Respon
     return HTMLResponse(_TEMPLATES.get_template(template).render(values), headers=HEADERS)
 
 
-def _list_usage_notes(model: type[Message]) -> Sequence[str]:
+def list_usage_notes(model: type[Message]) -> Sequence[str]:
     """Return the paragraphs of a message model's docstring after the first, with code in single backticks."""
     paragraphs = inspect.cleandoc(model.__doc__ or "").split("\n\n")[1:]
     return [" ".join(paragraph.replace("``", "`").split()) for paragraph in paragraphs]
