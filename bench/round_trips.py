@@ -55,7 +55,7 @@ async def round_trips(stage: Stage, size: Size) -> list[Row]:
     bodies = record_bodies(size.round_trips)
     installed = stage.as_installed()
     other = installed.other or _unpack_baseline(installed)
-    other_name = "pmp, the other version" if stage.other else "pmp 0.8.0"
+    other_name = "pmp, the other version" if stage.other else "pmp, previous release"
     template = await _prepare_empty_store(installed)
     programs = {
         _THIS_VERSION: partial(_measure_version, template),
@@ -81,13 +81,13 @@ async def round_trips(stage: Stage, size: Size) -> list[Row]:
 
 
 def _unpack_baseline(stage: Stage) -> Stage | None:
-    """Return a stage that runs release 0.8.0 on the same broker, or None if Git does not have that release."""
+    """Return a stage that runs the previous release on the same broker, or None if Git does not have that release."""
     archive, checkout = stage.folder / "baseline.tar", stage.folder / "baseline"
     checkout.mkdir(exist_ok=True)
     try:
         subprocess.run(["git", "archive", f"--output={archive}", _BASELINE_COMMIT], cwd=stage.checkout, check=True)
     except (OSError, subprocess.CalledProcessError):
-        print(f"The comparison with release 0.8.0 is left out, because Git cannot provide commit {_BASELINE_COMMIT}.")
+        print(f"The previous release is left out, because Git cannot provide commit {_BASELINE_COMMIT}.")
         return None
     subprocess.run(["tar", "--extract", f"--file={archive}"], cwd=checkout, check=True)
     return replace(stage, checkout=checkout)

@@ -1,1 +1,1 @@
-"""Measure how often warnings are false, and how often they are missing. See docs/warnings.md."""
+"""Measure how often warnings are false, and how often they are missing. See docs/evaluation.md."""

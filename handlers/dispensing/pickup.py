@@ -17,7 +17,12 @@ from store.dispensing import reported_days
 from store.dispensing.reported_days import DayVolume
 
 BUSY_FILLS_MIN: Final = 10
-"""Below this many fills on a usual weekday, a day can have no sale by chance. docs/warnings.md compares other numbers."""
+"""Below this many fills on a usual weekday, a day can have no sale by chance, and would wrongly count as missing.
+
+With 5, a pharmacy that has five fills a day gets such a false gap about once a year. With 10, no pharmacy gets one on a weekday
+more than about once in a century. With 15, a pharmacy that has twelve fills a day would have almost none of its lost files
+noticed. ``python -m bench.warnings.pickup`` prints the comparison.
+"""
 _SAME_DAY_SALES_MIN: Final = 4
 """Even a busy pharmacy may sell little or nothing on one day of the week, such as Sunday."""
 _WEEKDAYS_MIN: Final = 4

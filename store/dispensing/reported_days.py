@@ -12,7 +12,12 @@ from typing import Final, NamedTuple
 from store.contract import Row, Transaction
 
 WEEKS_COMPARED: Final = 8
-"""Whether a Saturday or Sunday is owed depends on this many earlier ones. docs/warnings.md compares other numbers."""
+"""Whether a Saturday or Sunday is owed depends on this many earlier ones.
+
+The number matters only to a quiet pharmacy, where noticing more lost files also causes more needless reminders. At two fills a
+Saturday, 4 weeks notice 53% of the losses for 3.7 needless reminders a year, 8 weeks 32% for 2.2, and 13 weeks 16% for 1.1.
+``python -m bench.warnings.weekends`` prints the comparison.
+"""
 _FILLS_AVERAGED_MAX: Final = 1000
 """This is several days of a large pharmacy. More would slow the Dashboard while a whole state has yet to connect."""
 

@@ -1,1 +1,1 @@
-"""Measure what the product concludes about prescribers and pharmacies, and whom it notifies. See docs/warnings.md."""
+"""Measure what the product concludes about prescribers and pharmacies, and whom it notifies. See docs/evaluation.md."""
