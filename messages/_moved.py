@@ -1081,6 +1081,7 @@ MOVED = {
     "store.patients.proposals:counts": "store.patients.proposals:count_pending",
     "store.patients.proposals:end_for": "store.patients.proposals:end_key_proposals",
     "store.patients.proposals:listed": "store.patients.proposals:load_page most=limit",
+    "store.patients.proposals:load_unchecked": "store._legacy",
     "store.patients.proposals:merges_of": "store.patients.proposals:load_merge_numbers",
     "store.patients.proposals:mixes": "store.patients.proposals:page_mix_ups",
     "store.patients.proposals:naming": "store.patients.proposals:load_by_keys",

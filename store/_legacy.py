@@ -35,7 +35,7 @@ from store.messaging import bounces, mail_failures
 from store.operations.audit import Operator, record_operator_action
 from store.paging import SortColumn, paged
 from store.patients.blocking_keys import load_span_records
-from store.patients.proposals import load_shared_prescriptions
+from store.patients.proposals import Proposal, _read_proposal, load_shared_prescriptions
 from store.patients.rekeying import _record
 from store.patients.rekeying import load_rekeying_records as rekeying_records_in
 from store.recovery.changes import Table, parse_lines
@@ -589,3 +589,8 @@ def parse_written_row(table: Table, line: str) -> dict[str, Any] | None:
     """Return the row that a captured line inserts or updates in this table, or None if it does something else."""
     written = [row for row in parse_lines({table.name: table}, [line]) if not row.is_deleted]
     return dict(written[0].values) if written else None
+
+
+async def load_unchecked(tx: Transaction, *, limit: int) -> Sequence[Proposal]:
+    """Return the oldest pending matches that must still be checked for an automatic merge."""
+    return [_read_proposal(row) for row in await tx.rows("proposals.unchecked", most=limit)]

@@ -43,11 +43,11 @@ class MergeCheck(NamedTuple):
 
 
 async def check_next_match(tx: Transaction) -> MergeCheck | None:
-    """Check the oldest unchecked match, or return None if there is none. This writes nothing."""
-    unchecked = await proposals.load_unchecked(tx, limit=1)
-    if not unchecked:
+    """Check the newest unchecked match, or return None if there is none. This writes nothing."""
+    # An upgrade or a changed setting may leave years of matches to check, and today's must not wait for them.
+    match = await proposals.find_newest_unchecked(tx)
+    if match is None:
         return None
-    (match,) = unchecked
     pair = set((await patients.find_patient_ids(tx, [match.patient_id, match.other_id])).values())
     group = await _find_group(tx, pair)
     if not group:

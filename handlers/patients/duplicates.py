@@ -39,8 +39,8 @@ from store.history import fills
 from store.patients import blocking_keys, identities, proposals, value_counts
 from store.patients.identities import Identity
 from store.patients.proposals import Proposal
-from store.reviews import projection_progress, spans, treatments
-from store.reviews.spans import Position, Span
+from store.reviews import catch_up, projection_progress, spans, treatments
+from store.reviews.spans import Job, Position, Span
 
 _IDENTITIES_MAX: Final = 20
 """The number of new index entries per batch. With 20 million people, each has about 700 candidates at 10 microseconds each."""
@@ -86,15 +86,13 @@ class Comparison:
     """The pending matches whose records have changed, so that they may now satisfy the merge rule."""
     former_keys: Sequence[FormerKey] = ()
     """The keys from which pharmacies have moved prescriptions to another spelling."""
+    job: Job = "proposals"
+    """The cursor that the batch advances."""
 
 
 async def compare_new(tx: Transaction) -> Comparison:
     """Search the next batch of new index entries and records for duplicates. This writes nothing."""
-    # This caches how common names and addresses are, because rare ones weigh more in a comparison.
-    counts = ValueFrequencies()
     new_identities = await identities.load_uncompared(tx, limit=_IDENTITIES_MAX)
-    compared, new_pairs = await _pair_new_identities(tx, new_identities, counts)
-
     # This is the stored cursor of the search for duplicates.
     start = await spans.position(tx, "proposals")
     progress = await projection_progress.progress(tx)
@@ -102,7 +100,23 @@ async def compare_new(tx: Transaction) -> Comparison:
     # Patients seem to have no records until a rebuild has read them.
     last_seq = progress.passed_seq if progress.rebuild_to is None else 0
     span = await spans.next_span(tx, start, upto=last_seq, limit=_RECORDS_MAX)
-    has_records = span.end != start
+    return await _compare(tx, new_identities, span, "proposals")
+
+
+async def compare_earlier(tx: Transaction, *, limit: int) -> Comparison | None:
+    """Search the next ``limit`` records that the catch-up must read again. Return None if none is left."""
+    last_seq = await catch_up.find_search_end(tx)
+    if last_seq is None:
+        return None
+    span = await spans.next_span(tx, await spans.position(tx, "earlier_proposals"), upto=last_seq, limit=limit)
+    return await _compare(tx, (), span, "earlier_proposals")
+
+
+async def _compare(tx: Transaction, new_identities: Sequence[Identity], span: Span, job: Job) -> Comparison:
+    # This caches how common names and addresses are, because rare ones weigh more in a comparison.
+    counts = ValueFrequencies()
+    compared, new_pairs = await _pair_new_identities(tx, new_identities, counts)
+    has_records = span.end != span.start
     shared_prescriptions = await _find_shared_prescriptions(tx, span) if has_records else {}
     scan = await scan_for_blocking_keys(tx, span) if has_records else BlockingKeyScan()
     new_pairs |= scan.pairs
@@ -121,6 +135,7 @@ async def compare_new(tx: Transaction) -> Comparison:
         outdated=await find_outdated_matches(tx, span, scan.people) if has_records else (),
         changed=await find_changed_matches(tx, span, scan.people) if has_records else (),
         former_keys=await find_former_keys(tx, span, {key for key, _zip in scan.people}) if has_records else (),
+        job=job,
     )
 
 
@@ -211,7 +226,7 @@ async def _store_progress(tx: Transaction, result: Comparison) -> None:
     await proposals.request_recheck(tx, result.noticed.number_holders)
     await proposals.mark_unchecked(tx, result.changed)
     await identities.mark_compared(tx, result.sounds)
-    await spans.save_position(tx, "proposals", result.end or Position(result.upto + 1))
+    await spans.save_position(tx, result.job, result.end or Position(result.upto + 1))
 
 
 async def _find_by_sound(tx: Transaction, identity: Identity, batch_sounds: Mapping[Identity, str]) -> set[Identity]:

@@ -191,9 +191,10 @@ async def load_ranked_page(tx: Transaction, state: State, *, before: int, limit:
     return [_read_proposal(row) for row in rows]
 
 
-async def load_unchecked(tx: Transaction, *, limit: int) -> Sequence[Proposal]:
-    """Return the oldest pending matches that must still be checked for an automatic merge."""
-    return [_read_proposal(row) for row in await tx.rows("proposals.unchecked", most=limit)]
+async def find_newest_unchecked(tx: Transaction) -> Proposal | None:
+    """Return the newest pending match that must still be checked for an automatic merge, or None."""
+    row = await tx.row("proposals.newest_unchecked")
+    return None if row is None else _read_proposal(row)
 
 
 async def mark_checked(tx: Transaction, no: int) -> None:

@@ -23,8 +23,9 @@ from datetime import datetime
 from store.contract import Row, Transaction, format_db_timestamp
 from store.engines.server import identify_server
 from store.fill_rows import RecordKey
+from store.reviews import catch_up
 from store.reviews.reviews import Review, review_from_row
-from store.reviews.spans import Position, Span, save_position
+from store.reviews.spans import Span
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,11 +145,12 @@ async def start_rebuild(tx: Transaction) -> None:
     """Start a rebuild, which reads all records again. The projection first deletes its old copies of them.
 
     Treatments, missed reviews and alerts stay until their patients are recalculated. The search for duplicate patients
-    follows the projection's cursor, so it has missed whatever the projection has missed, and begins again too.
+    follows the projection's cursor, so it has missed whatever the projection has missed, and the catch-up repeats it.
     """
     await tx.run("stream.forget_every_late")
     await tx.run("stream.begin_again")
-    await save_position(tx, "proposals", Position(1))
+    (newest,) = await tx.rows("stream.newest")
+    await catch_up.repeat_search(tx, newest_seq=newest["seq"])
 
 
 async def finish_rebuild(tx: Transaction) -> None:

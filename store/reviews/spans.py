@@ -11,8 +11,8 @@ from typing import Literal, NamedTuple
 
 from store.contract import Transaction, Value
 
-_Job = Literal["proposals", "patient_keys"]
-"""The search for duplicate patients, and the job that updates the patient keys of stored records."""
+Job = Literal["proposals", "earlier_proposals", "patient_keys"]
+"""The search for duplicate patients, its part in the catch-up, and the job that updates the patient keys of stored records."""
 
 
 class Position(NamedTuple):
@@ -63,7 +63,7 @@ async def next_span(tx: Transaction, start: Position, *, upto: int, limit: int) 
     return Span(start, Position(seq, born_on + "0"))  # This sorts between the birth date and the next one.
 
 
-async def position(tx: Transaction, job: _Job) -> Position:
+async def position(tx: Transaction, job: Job) -> Position:
     """Return the position at which a job resumes."""
     (row,) = await tx.rows("spans.position", job=job)  # The migration creates the row.
     stored = Position(*json.loads(row["resumes_at"]))
@@ -72,6 +72,6 @@ async def position(tx: Transaction, job: _Job) -> Position:
     return stored if stored.seq == next_seq else Position(next_seq)
 
 
-async def save_position(tx: Transaction, job: _Job, end: Position) -> None:
+async def save_position(tx: Transaction, job: Job, end: Position) -> None:
     """Store that a job has done everything before this position."""
     await tx.run("spans.move_to", job=job, passed_seq=end.seq - 1, resumes_at=json.dumps(end))

@@ -111,6 +111,10 @@ FROM patient_proposals WHERE state = :state AND no < :before ORDER BY no DESC LI
 SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
 FROM patient_proposals WHERE state = 'open' AND is_checked = 0 AND other_id <> '' ORDER BY no LIMIT :most
 
+-- name: newest_unchecked
+SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
+FROM patient_proposals WHERE state = 'open' AND is_checked = 0 AND other_id <> '' ORDER BY no DESC LIMIT 1
+
 -- name: set_checked
 UPDATE patient_proposals SET is_checked = :is_checked WHERE no = :no
 

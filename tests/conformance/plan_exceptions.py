@@ -163,6 +163,7 @@ BOUNDED = {
     "retention.empty_mails:outbox retention.forget_events:outbox retention.forget_messages:inbox "
     "snapshots.imported:dispensations snapshots.older:dispensations stream.changed:dispensation_versions "
     "stream.changed:dispensations stream.reviews:reviews stream.without_effect:inbox unread.inner_rows:unread_persons",
+    "some days of one pharmacy, whose number the job limits": "catch_up.dispenser_patients:dispensations",
     "a range of one month's patients, whose size the job limits": "measures.records:patient_records "
     "treatments.drop_page:patient_records",
     "what the projection has not reached or has just passed": "measures.unread:dispensations stream.late:inbox "
@@ -187,6 +188,7 @@ BOUNDED = {
 """Reads of an index, as `statement:table`, whose plan does not show their bound. Jobs have the same time limit as requests."""
 
 WHOLE_TABLES = {
+    "`pmp status` counts the patients who wait now": "catch_up.count_patients:stale_patients",
     "the messages that wait now": "clocks.waiting_ahead:deferred deferred.causes:deferred "
     "held_messages.all:deferred inbox.claim:deferred overview.deferred:deferred overview.messages_about:deferred",
     "one row for each account or pharmacy": "dispensers.reported:dispensers dispensers.reporting:dispensers "

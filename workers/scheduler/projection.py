@@ -7,6 +7,7 @@ next, and ``handlers/reviews/projection.py`` has the business rules. The handler
 * A late message took effect after the cursor had passed it, because it was deferred or replayed. It is read separately.
 * A stale patient is one who is flagged to be recomputed, for example because a record was revised.
 * A rebuild deletes the projection's copy of the records and reads all messages again.
+* The catch-up is the work on the history, such as recomputing every patient. It runs in short steps between today's work.
 
 Reading and computing use a snapshot that no writer waits for. Then a short transaction writes the result. The process can stop
 at any moment, because a repeated step gives the same result.
@@ -16,7 +17,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from functools import partial
@@ -24,10 +25,11 @@ from typing import NamedTuple
 
 from handlers.context import Programme
 from handlers.patients.automatic_merges import apply_check, check_next_match
-from handlers.patients.duplicates import compare_new, plan_writes
+from handlers.patients.duplicates import compare_earlier, compare_new, plan_writes
 from handlers.patients.merge_rechecks import apply_recheck, recheck_next_merge
 from handlers.patients.rekeying import next_moves, write_moves
 from handlers.reviews.backlog import Backlog
+from handlers.reviews.catch_up import plan_listing_step
 from handlers.reviews.counting import build_current_fingerprint, count_new_records, recount_patients
 from handlers.reviews.projection import write, write_changed, write_new
 from handlers.reviews.similar_names import add_name_variants, link_searched_names
@@ -36,16 +38,20 @@ from store.contract import Conflict, Store, Transaction
 from store.dispensing import unprojected_patients
 from store.engines.server import require_server
 from store.patients import proposals, rekeying, similar_names
-from store.reviews import projection_progress, spans, treatments
+from store.reviews import catch_up, projection_progress, spans, treatments
 from store.reviews.projection_progress import Horizon, Progress
 from store.reviews.reviews import Review
 from store.reviews.spans import Position
-from store.reviews.treatments import PatientRecord
+from store.reviews.treatments import PatientRecord, RecountMark
 
 _PAGE_RECORDS = 2000  # Rows that are read or deleted at once.
 _BACKLOG_MAX = 70_000  # Records and reviews that are sorted together. This limits memory.
 _PATIENTS_RECOMPUTED_AT_ONCE = 200
-_PATIENTS_FLAGGED_AT_ONCE = 2000
+# A new fill may have to wait for one step of the catch-up, so each takes about as long as projecting a few fills.
+_PATIENTS_FLAGGED_AT_ONCE = 500
+_PATIENTS_CAUGHT_UP_AT_ONCE = 20
+_RECORDS_SEARCHED_AGAIN_AT_ONCE = 100
+_STEPS_BEFORE_CATCH_UP = 4  # The catch-up gets every fifth step even if today's work never ends.
 _LATE_MESSAGES_AT_ONCE = 50
 _SEARCHED_NAMES_AT_ONCE = 500  # Each is compared with everybody who has its birth date, while other writers wait.
 _NUMBER_PAIRS = 200
@@ -64,6 +70,7 @@ class _State(NamedTuple):
     """The newest message, and the transactions that may still commit an older one."""
     late_seqs: Sequence[int]
     has_stale_patients: bool
+    """Whether a patient must be recomputed as part of today's work."""
     rekeyed_seq: int | None
     """After an upgrade: the last message whose records have their current patient keys. None if all records have."""
 
@@ -87,6 +94,7 @@ class TreatmentsProjection:
     """The number of writes to the projection that this process knows of. It is the version for optimistic locking."""
     _compares_at: float = 0.0
     """The monotonic time at which the search for duplicate patients may continue."""
+    _steps_since_catch_up: int = 0
 
     async def run_once(self) -> int:
         """Do one step of the work. Return 0 if there is none, or if another process does it.
@@ -100,7 +108,7 @@ class TreatmentsProjection:
         try:
             if state.rekeyed_seq is not None:
                 return await self._update_patient_keys(after_seq=state.rekeyed_seq)
-            return await self._project(state)
+            return await self._take_step(state)
         except Conflict:  # Another process does the work.
             return 0
 
@@ -116,7 +124,34 @@ class TreatmentsProjection:
         is_migrating = progress.rebuild_to is not None or state.rekeyed_seq is not None
         if has_unread_messages or is_migrating or state.has_stale_patients:
             return False
-        return not self._has_policy_changed(progress)
+        return not self._has_policy_changed(progress) and not await self.store.read(_has_patients_to_catch_up)
+
+    async def _take_step(self, state: _State) -> int:
+        """Do today's work if there is any, and otherwise a step of the catch-up."""
+        if self._steps_since_catch_up >= _STEPS_BEFORE_CATCH_UP and await self._catch_up(state.progress):
+            return 1
+        self._steps_since_catch_up += 1
+        if self._has_changes_to_project(state):
+            return await self._project(state) if await self._acquire_lease() else 0
+        pause_seconds = self._compares_at - time.monotonic()
+        if pause_seconds <= 0 and await self._search_for_duplicate_patients(state):
+            return 1
+        if await self._catch_up(state.progress):
+            return 1
+        if pause_seconds > 0:
+            await asyncio.sleep(min(pause_seconds, _PAUSE_STEP_SECONDS))
+        return int(pause_seconds > 0)
+
+    def _has_changes_to_project(self, state: _State) -> bool:
+        has_new_messages = state.progress.passed_seq < self._safe_seq
+        is_everybody_stale = self._is_everybody_stale(state.progress)
+        return has_new_messages or is_everybody_stale or bool(state.late_seqs) or state.has_stale_patients
+
+    def _is_everybody_stale(self, progress: Progress) -> bool:
+        """Return whether a rebuild has just read its last message, or else whether the policy has changed."""
+        if progress.rebuild_to is not None:
+            return progress.passed_seq >= progress.rebuild_to
+        return self._has_policy_changed(progress)
 
     async def _project(self, state: _State) -> int:
         """Read new and late messages, and recompute stale patients. Return how much was done."""
@@ -126,33 +161,38 @@ class TreatmentsProjection:
         cursor = progress.passed_seq
         has_new_messages = cursor < self._safe_seq
         is_rebuilding = progress.rebuild_to is not None and cursor < progress.rebuild_to
-        has_rebuild_read_all = progress.rebuild_to is not None and not is_rebuilding
-        is_everybody_stale = has_rebuild_read_all or (not is_rebuilding and self._has_policy_changed(progress))
-        has_work = any((has_new_messages, is_everybody_stale, state.late_seqs, state.has_stale_patients))
-        if not has_work:
-            return await self._search_for_duplicate_patients(state)
-        if not await self._acquire_lease():
-            return 0
+        is_everybody_stale = self._is_everybody_stale(progress)
 
         # A rebuild resets the cursor to 0, so this is its first step.
         if is_rebuilding and cursor == 0:
             await self._delete_projected_records()
-        if has_rebuild_read_all:
-            await self._delete_orphaned_missed_reviews()
         if is_everybody_stale:
-            await self._rematch_prescribers()
-            await self._flag_all_patients()
+            await self._begin_flagging(progress)
         for seq in state.late_seqs:
             await self._project_late_message(seq)
         if has_new_messages:
             await self._project_new_messages(progress, is_rebuilding=is_rebuilding)
-        recomputed_patients = 0 if is_rebuilding else await self._recompute_stale_patients()
-        return int(has_new_messages) + len(state.late_seqs) + recomputed_patients
+        recomputed_patients = 0 if is_rebuilding else await self._recompute_todays_patients()
+        return int(has_new_messages or is_everybody_stale) + len(state.late_seqs) + recomputed_patients
+
+    async def _catch_up(self, progress: Progress) -> bool:
+        """Do one step of the work on the history. Return False if there is none, or if it must wait for a rebuild."""
+        self._steps_since_catch_up = 0
+        if progress.rebuild_to is not None or not await self.store.read(_has_catch_up):
+            return False
+        if not await self._acquire_lease():
+            return False
+        # A patient may be listed many times, so nobody is recomputed until the list is complete.
+        return (
+            await self._list_stale_patients()
+            or await self._recompute_queued_patients()
+            or await self._search_earlier_records()
+        )
 
     def _has_policy_changed(self, progress: Progress) -> bool:
         """Return whether the stored results were computed with other thresholds than those of today's policy."""
-        stored_fingerprint = progress.numbers
-        return stored_fingerprint != build_current_fingerprint(self.programme.policy, self._today())
+        fingerprint = build_current_fingerprint(self.programme.policy, self._today())
+        return not catch_up.is_flagged_for(progress.numbers, fingerprint)
 
     async def _update_patient_keys(self, *, after_seq: int) -> int:
         """Give some records of an earlier release the patient keys that this release computes."""
@@ -296,14 +336,6 @@ class TreatmentsProjection:
         for start in range(0, len(new_pairs), _NUMBER_PAIRS):
             await self._write(partial(prescriber_numbers.add_pairs, pairs=new_pairs[start : start + _NUMBER_PAIRS]))
 
-    async def _rematch_prescribers(self) -> None:
-        """Match all stored prescriber numbers with accounts again, before every patient is recomputed."""
-        # Paging begins before the first pair. A pair has a prescriber's number, such as a DEA number, and the NPI.
-        after = ("", "")
-        while pairs := await self.store.read(partial(prescriber_numbers.list_pairs, after=after, limit=_NUMBER_PAIRS)):
-            await self._write(partial(prescriber_numbers.rematch_page, after=after, limit=_NUMBER_PAIRS))
-            after = pairs[-1]
-
     async def _add_new_records(
         self, records: Sequence[PatientRecord], reviews: Sequence[Review], *, may_exist: bool
     ) -> None:
@@ -311,25 +343,31 @@ class TreatmentsProjection:
         results = await self.store.read(lambda tx: count_new_records(tx, records, reviews, policy, self._today()))
         await self._write(lambda tx: write_new(tx, records, reviews, results, today=self._today(), may_exist=may_exist))
 
-    async def _search_for_duplicate_patients(self, state: _State) -> int:
-        """Look for possible patient matches, when there is nothing else to do. Return 0 if everybody was compared."""
+    async def _search_for_duplicate_patients(self, state: _State) -> bool:
+        """Look for possible patient matches among the new records. Return False if everybody was compared."""
         started_at = time.monotonic()
-        if started_at < self._compares_at:
-            await asyncio.sleep(min(self._compares_at - started_at, _PAUSE_STEP_SECONDS))
-            return 1
         comparison = await self.store.read(compare_new)
         if comparison.is_any_new:
             for write_results in plan_writes(comparison, now=self.clock()):
                 await self._write(write_results)
         elif not await self._decide_next_merge(state.progress):
-            return 0
+            return False
 
         horizon = await self.store.read(projection_progress.horizon)
         are_messages_arriving = horizon.seq > state.horizon.seq
         if are_messages_arriving:
             ended_at = time.monotonic()
             self._compares_at = ended_at + (ended_at - started_at) * _PAUSE_FACTOR
-        return 1
+        return True
+
+    async def _search_earlier_records(self) -> bool:
+        """Search some records of the history for duplicates again. Return False if none is left."""
+        comparison = await self.store.read(partial(compare_earlier, limit=_RECORDS_SEARCHED_AGAIN_AT_ONCE))
+        if comparison is None:
+            return False
+        for write_results in plan_writes(comparison, now=self.clock()):
+            await self._write(write_results)
+        return True
 
     async def _decide_next_merge(self, progress: Progress) -> bool:
         """Undo or make one automatic merge, if one is due. Return False if there was nothing to check."""
@@ -357,35 +395,35 @@ class TreatmentsProjection:
         await self._write(partial(apply_check, check=check, audit_keys=self.programme.audit_keys, now=self.clock()))
         return True
 
-    async def _flag_all_patients(self) -> None:
-        """Flag all patients as stale. The policy's fingerprint is stored last, so that the work restarts after a crash."""
-        page_size = _PATIENTS_FLAGGED_AT_ONCE
-        after = ""
-        # Without a month, the query returns the patients who have treatments.
-        while keys := await self.store.read(
-            partial(treatments.load_next_patients, month=None, after=after, limit=page_size)
-        ):
-            await self._write(partial(treatments.mark_for_recount, patient_keys=keys))
-            after = keys[-1]
-        # The others are found through their records.
-        async for _month, has_treatments_by_patient in self._list_patients_by_month(page_size):
-            keys = [key for key, has_treatments in has_treatments_by_patient.items() if not has_treatments]
-            if keys:
-                await self._write(partial(treatments.mark_for_recount, patient_keys=keys))
-        policy_fingerprint = build_current_fingerprint(self.programme.policy, self._today())
-        await self._write(partial(_finish_flagging, policy_fingerprint=policy_fingerprint))
+    async def _begin_flagging(self, progress: Progress) -> None:
+        """Have the catch-up recompute every patient. A rebuild ends here."""
+        if progress.rebuild_to is not None:
+            await self._delete_orphaned_missed_reviews()
+        fingerprint = build_current_fingerprint(self.programme.policy, self._today())
+
+        async def begin(tx: Transaction) -> None:
+            await projection_progress.finish_rebuild(tx)
+            await catch_up.begin_flagging(tx, fingerprint)
+
+        await self._write(begin)
+        await self._list_stale_patients()  # A new site finishes at once, and so computes its first patients only once.
+
+    async def _list_stale_patients(self) -> bool:
+        """Queue some of the patients whom the catch-up must recompute. Return False if all are queued."""
+        write_page = await self.store.read(partial(plan_listing_step, limit=_PATIENTS_FLAGGED_AT_ONCE))
+        if write_page is None:
+            return False
+        await self._write(write_page)
+        return True
 
     async def _delete_projected_records(self) -> None:
         """Delete the projection's copy of the records, at the start of a rebuild."""
-        async for month, patients in self._list_patients_by_month(_PAGE_RECORDS):
-            await self._write(partial(treatments.drop_page, month=month, patient_keys=list(patients)))
-
-    async def _list_patients_by_month(self, limit: int) -> AsyncIterator[tuple[int, dict[str, bool]]]:
-        """Page through all projected records. Yield a month, and for each patient key whether the patient has treatments."""
         for month in await self.store.read(treatments.load_record_months):
             after = ""
-            while page := await self.store.read(partial(treatments.month_page, month=month, after=after, limit=limit)):
-                yield month, page
+            while page := await self.store.read(
+                partial(treatments.month_page, month=month, after=after, limit=_PAGE_RECORDS)
+            ):
+                await self._write(partial(treatments.drop_page, month=month, patient_keys=list(page)))
                 after = next(reversed(page))
 
     async def _delete_orphaned_missed_reviews(self) -> None:
@@ -398,11 +436,21 @@ class TreatmentsProjection:
                 await self._write(partial(treatments.drop_missed, missed=orphans))
             after = next(reversed(page))
 
-    async def _recompute_stale_patients(self) -> int:
-        """Recompute some stale patients, and return how many."""
-        flags = await self.store.read(partial(treatments.load_recount_marks, limit=_PATIENTS_RECOMPUTED_AT_ONCE))
+    async def _recompute_todays_patients(self) -> int:
+        """Recompute some patients whose own data has changed, and return how many."""
+        flags = await self.store.read(partial(catch_up.load_todays_marks, limit=_PATIENTS_RECOMPUTED_AT_ONCE))
+        await self._recompute(flags)
+        return len(flags)
+
+    async def _recompute_queued_patients(self) -> bool:
+        """Recompute some patients of the catch-up. Return False if none is left."""
+        flags = await self.store.read(partial(treatments.load_recount_marks, limit=_PATIENTS_CAUGHT_UP_AT_ONCE))
+        await self._recompute(flags)
+        return bool(flags)
+
+    async def _recompute(self, flags: Sequence[RecountMark]) -> None:
         if not flags:
-            return 0
+            return
         results = await self.store.read(lambda tx: recount_patients(tx, flags, self.programme.policy, self._today()))
 
         async def write_results(tx: Transaction) -> None:
@@ -411,12 +459,14 @@ class TreatmentsProjection:
             await write(tx, results, today=self._today())
 
         await self._write(write_results)
-        return len(flags)
 
 
-async def _finish_flagging(tx: Transaction, policy_fingerprint: str) -> None:
-    await projection_progress.finish_rebuild(tx)
-    await treatments.save_policy_fingerprint(tx, policy_fingerprint)
+async def _has_patients_to_catch_up(tx: Transaction) -> bool:
+    return await treatments.is_any_stale(tx) or await catch_up.is_listing_patients(tx)
+
+
+async def _has_catch_up(tx: Transaction) -> bool:
+    return await _has_patients_to_catch_up(tx) or await catch_up.find_search_end(tx) is not None
 
 
 async def _read_state(tx: Transaction) -> _State:
@@ -424,6 +474,6 @@ async def _read_state(tx: Transaction) -> _State:
         progress=await projection_progress.progress(tx),
         horizon=await projection_progress.horizon(tx),
         late_seqs=await projection_progress.load_settled_late(tx, limit=_LATE_MESSAGES_AT_ONCE),
-        has_stale_patients=await treatments.is_any_stale(tx),
+        has_stale_patients=bool(await catch_up.load_todays_marks(tx, limit=1)),
         rekeyed_seq=await rekeying.load_progress(tx),
     )

@@ -20,7 +20,7 @@ from store.operations import message_history, overview
 from store.operations.flow import sum_by_outcome
 from store.operations.message_attempts import OUTCOME_LABELS, PastAttempt
 from store.operations.overview import FailureGroup, MessageTotals, OutboxCount, Reconciliation, Status
-from store.reviews import projection_progress
+from store.reviews import catch_up, projection_progress
 from workers.broker import queue_depths
 from workers.broker.queue_depths import Depth
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, exit_code, load_site_settings, open_existing_store
@@ -78,6 +78,7 @@ async def status(
 
     async with open_existing_store(settings) as store:
         snapshot, rebuild_percent, message_totals = await store.read(read_status)
+        remaining = await store.read(catch_up.count_remaining)
         # A database that accepts no writes cannot store an alert about that, so the probe tries a write and adds one.
         snapshot = await WriteProbe(store).complete(snapshot)
     queues, error = await read_queue_depths(settings)
@@ -86,10 +87,11 @@ async def status(
     if message_totals is not None:
         document = _build_status_json(snapshot.status, alerts, queues)
         document["rebuild_percent"] = rebuild_percent
+        document["catch_up"] = remaining
         print_json(document | _build_totals_json(message_totals, snapshot.status.causes))
     else:
         _show_alerts(alerts, are_queues_checked=bool(queues))
-        _show_status(snapshot.status, queues, rebuild_percent, everything=everything)
+        _show_status(snapshot.status, queues, rebuild_percent, remaining, everything=everything)
     return EXIT_OK if error is None else exit_code(error)
 
 
@@ -144,7 +146,14 @@ def _show_alerts(alerts: Sequence[OperatorAlert], *, are_queues_checked: bool) -
     print_line()
 
 
-def _show_status(site: Status, queues: Sequence[Depth], rebuild_percent: int | None, *, everything: bool) -> None:
+def _show_status(
+    site: Status,
+    queues: Sequence[Depth],
+    rebuild_percent: int | None,
+    remaining: catch_up.Remaining,
+    *,
+    everything: bool,
+) -> None:
     if site.causes:
         _show_causes("Failed messages", site.causes, site.seen_at)
     if site.waiting:
@@ -153,10 +162,23 @@ def _show_status(site: Status, queues: Sequence[Depth], rebuild_percent: int | N
         _show_backlog(site)
     if rebuild_percent is not None:
         print_line(f"Patient data is being rebuilt: {rebuild_percent}% of the records have been processed.")
+    _show_catch_up(remaining)
     _show_traffic(site)
     _show_queues(queues, include_empty=everything)
     if everything:
         _show_sweeps_and_processes(site)
+
+
+def _show_catch_up(remaining: catch_up.Remaining) -> None:
+    parts = []
+    if remaining.is_listing_patients:
+        parts.append(f"the patients to recompute are being listed ({remaining.patients:,} so far)")
+    elif remaining.patients:
+        parts.append(f"{format_count(remaining.patients, 'patient')} to recompute")
+    if remaining.messages:
+        parts.append(f"{format_count(remaining.messages, 'message')} to search for duplicate patients again")
+    if parts:
+        print_wrapped(f"Catching up on the history, after today's work: {'; '.join(parts)}.")
 
 
 def _show_backlog(site: Status) -> None:

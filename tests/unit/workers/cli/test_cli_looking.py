@@ -27,7 +27,7 @@ def test_status_as_json(store: Path, pmp: Pmp) -> None:
     assert code == 0
     assert list(shown) == [
         "needs", "queues", "last_day", "outbox", "waiting", "failures", "sweeps", "troubles", "processes",
-        "backlog", "rebuild_percent", "inbox", "deferred", "dead_letters",
+        "backlog", "rebuild_percent", "catch_up", "inbox", "deferred", "dead_letters",
     ]  # fmt: skip
     assert shown["inbox"]["waiting"]["count"] == shown["deferred"]["count"] == 1
     assert shown["deferred"]["next_due_at"] > shown["deferred"]["oldest_at"]
@@ -111,6 +111,15 @@ def test_status_shows_how_far_a_rebuild_is(store: Path, pmp: Pmp) -> None:
     change(store, "UPDATE projections SET passed_seq = 21, rebuild_to = 50")
     assert "Patient data is being rebuilt: 42%" in pmp("status")[1]
     assert json.loads(pmp("status", "--json")[1])["rebuild_percent"] == 42
+
+
+def test_status_shows_what_remains_of_a_catch_up(store: Path, pmp: Pmp) -> None:
+    assert "Catching up" not in pmp("status")[1]
+    change(store, "INSERT INTO stale_patients VALUES ('a', 0, ''), ('b', 0, ''), ('changed today', 1, '')")
+    change(store, "UPDATE projections SET passed_seq = 21, rebuild_to = 50 WHERE name = 'earlier_proposals'")
+    assert "2 patients to recompute; 29 messages" in " ".join(pmp("status")[1].split())
+    remaining = json.loads(pmp("status", "--json")[1])["catch_up"]
+    assert remaining == {"patients": 2, "is_listing_patients": False, "messages": 29}
 
 
 @pytest.mark.parametrize("command", ["status", "reconcile"])
