@@ -12,7 +12,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, timedelta
 from functools import cache, wraps
 from typing import TypeVar
@@ -23,12 +23,14 @@ from messages.earlier_digest import parse_digest_row
 from store.operations import digest_sections, follow_ups
 
 ROWS_MAX = 50
-"""The number of rows of a section that the email shows. It only counts the others."""
+"""The number of rows that a section formats at once, and that the support staff's list shows."""
 
 TASK_DAYS = 30
 """For how many days an event that needs a follow-up stays listed, if nobody marks it as done."""
 
 _DONE_FLAG_LIFETIME = timedelta(days=30)
+_STORED_FIELDS = ("text", "reference", "by", "separator", "task", "newest", "number", "name")
+"""After a rollback, earlier releases would reject a stored row with any other field."""
 
 T = TypeVar("T")
 
@@ -47,11 +49,24 @@ class DigestEntry:
     task: str = ""
     """The key of a follow-up within its section. If the task is about an account, the key begins with the account id."""
     newest: str = ""
-    """The ISO time or date of the latest event behind a follow-up, if more can come. A later one reopens a finished task."""
+    """The ISO time or date of the row's latest event, if more can come. A later one makes the row new, even if it was done."""
     number: int = 1
     """How many items the task stands for."""
     name: str = ""
     """The display name of ``reference`` in the task list, if it is not a person or a ticket."""
+    item: str = field(default="", compare=False)
+    """What identifies the row from one day to the next, if neither ``task`` nor ``reference`` does."""
+    since: date | None = field(default=None, compare=False)
+    """The day on which the item began to wait, if that is known."""
+    is_urgent: bool = field(default=False, compare=False)
+    """Whether every email shows the row, and not only the first."""
+    is_late: bool = field(default=False, compare=False)
+    """Whether the row's latest event is a missed deadline."""
+
+    @property
+    def identity(self) -> str:
+        """Return the name under which the daily email remembers the row."""
+        return self.item or self.task or self.reference or self.text
 
     def text_with(self, user: str) -> str:
         """Return the text, with this name or id for its user."""
@@ -80,6 +95,8 @@ class SectionRows:
     entries: tuple[DigestEntry, ...] = field(default=(), compare=False)
     load_entries: LoadEntries | None = field(default=None, compare=False, repr=False)
     """Loads the rows that did not fit. It can be called only within the transaction that found the section."""
+    is_paged_by_database: bool = field(default=False, compare=False)
+    """Whether ``load_entries`` runs a query, so that reading all rows is too slow for the Dashboard."""
 
     def __post_init__(self) -> None:
         if not self.entries:
@@ -187,6 +204,11 @@ class Section:
         """Return the name by which the section's complete list is requested."""
         # Only the sections of outside programs declare no key.
         return self.declared_key or self.follow_up or "-".join(re.findall(r"\w+", self.title.lower().replace("'", "")))
+
+    @property
+    def is_news(self) -> bool:
+        """Return whether the section has only what happened since the last email."""
+        return not self.needs_you and not self.is_standing
 
     def format_email_row(self, entry: DigestEntry) -> str:
         """Return a row as the email shows it."""
@@ -319,7 +341,7 @@ async def store_section_rows(context: Context, section: Section, section_rows: S
     # Only a standing list is summarized by its first rows. The other sections must count their open tasks exactly.
     entries = section_rows.entries if section.is_standing else await section_rows.read(0, section_rows.row_count)
     # The sentences are the keys, so that 0.4.0 reads them as its list after a rollback.
-    rows = {entry.sentence(): asdict(entry) for entry in entries}
+    rows = {entry.sentence(): {name: getattr(entry, name) for name in _STORED_FIELDS} for entry in entries}
     content = [rows, section_rows.number, section_rows.row_count - len(entries)]
     await digest_sections.save(context.tx, section.place, context.today, json.dumps(content))
 
@@ -349,7 +371,8 @@ async def collect_rows(pages: AsyncIterator[Sequence[T]], format_row: Callable[[
 async def query_rows(row_count: int, load_entries: LoadEntries) -> SectionRows:
     """Return a section that the database counts and pages, because it can have too many tasks to load them all."""
     entries = await load_entries(0, ROWS_MAX) if row_count else ()
-    return _build_rows(entries, row_count, max(row_count - len(entries), 0), load_entries)
+    rows = _build_rows(entries, row_count, max(row_count - len(entries), 0), load_entries)
+    return replace(rows, is_paged_by_database=rows.left_out > 0)
 
 
 def format_on_demand(

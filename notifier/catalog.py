@@ -2,8 +2,8 @@
 
 Each notice has a folder ``templates/<family>/<notice>/`` with ``subject.txt``, ``body.txt``, ``body.html`` and ``notice.toml``.
 The last one has the fields of ``Template``. Its ``[facts]`` declare the shape (type) of each variable, with ``?`` if it is
-optional. Its ``[attachments]`` name a CSV file, the list variable that fills it, and when it is attached: ``always``, or only
-``when_cut``, which means that the email itself does not show all rows.
+optional (a table has it after its name). Its ``[attachments]`` name a CSV file, the list variable that fills it, and when it is
+attached: ``always``, or only ``when_cut``, which means that the email itself does not show all rows.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ def _parse_variables(declared: Mapping[str, object]) -> tuple[Fact, ...]:
 
 def _parse_variable(name: str, shape: object) -> Fact:
     if isinstance(shape, Mapping):
-        return Fact(name, shape="rows", fields=_parse_variables(shape))
+        return Fact(name.removesuffix("?"), shape="rows", optional=name.endswith("?"), fields=_parse_variables(shape))
     if not isinstance(shape, str) or shape.removesuffix("?") not in SHAPES:
         raise ValueError(f"the variable {name} has an unknown type")
     return Fact(name, shape.removesuffix("?"), optional=shape.endswith("?"))

@@ -27,6 +27,7 @@ from notifier.styles import mail_styles
 from notifier.template_variables import (
     ROWS_SHOWN,
     brief,
+    format_highlights,
     is_quotable,
     joined,
     listed,
@@ -68,6 +69,7 @@ class Composer:
             # and ``listed`` formats a row of the daily digest.
             environment.filters.update(
                 brief=brief,
+                highlights=format_highlights,
                 joined=joined,
                 listed=listed,
                 short_id=short_id,

@@ -181,6 +181,12 @@ def short_id(reference: str) -> str:
     return _RANDOM_ID.sub(r"\1", reference)
 
 
+def format_highlights(counts: Sequence[int | None]) -> str:
+    """Format the numbers of urgent, newly late and new items, such as "1 urgent, 12 new". Zeros are left out."""
+    labeled = zip(counts, ("urgent", "newly late", "new"), strict=True)
+    return ", ".join(f"{count:,} {label}" for count, label in labeled if count)
+
+
 def listed(row: str, noun: str = "") -> str:
     """Format a row of the daily digest with short IDs and its noun. Only sites' copies of earlier templates use this."""
     row = short_id(row)

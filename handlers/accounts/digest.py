@@ -52,6 +52,8 @@ async def eligibility_reports(context: DigestContext) -> SectionRows:
         lambda report: _make_entry(
             f"{_ELIGIBILITY_TEXTS.get(report.why, report.why.replace('_', ' '))} (reported {context.ago(report.reported_at)})",
             reference=report.account_id,
+            item=f"{report.account_id} {format_db_timestamp(report.reported_at)}",
+            since=context.policy.local_date(report.reported_at),
         ),
     )
 
@@ -119,6 +121,7 @@ async def unconfirmed_names(context: DigestContext) -> list[DigestEntry]:
             reference=account_id,
             task=account_id,
             newest=format_db_timestamp(changed_at),
+            since=context.policy.local_date(changed_at),
         )
         for account_id, changed_at in changes.items()
     ]

@@ -341,14 +341,15 @@ async def _load_pharmacy_names(context: DigestContext, numbers: Collection[str])
 def _describe_unregistered(context: DigestContext, pharmacy: RegisterRejections, name: str | None) -> DigestEntry:
     state = "now registered" if pharmacy.is_registered else "not registered"
     records = f"{format_count(pharmacy.records, 'record')} rejected since {format_date(pharmacy.reported_on)}"
+    entry = partial(DigestEntry, item=f"{pharmacy.dispenser} {pharmacy.sender}", since=pharmacy.reported_on)
     if context.includes_today:
         name = name or f"Pharmacy ID {pharmacy.dispenser}"
-        return DigestEntry(
+        return entry(
             f"{records} (submitted by {pharmacy.sender}); the pharmacy is {state}",
             reference=pharmacy.dispenser,
             name=name,
         )
-    return DigestEntry(f"{pharmacy.dispenser} ({state}), submitted by {{by}}: {records}", by=pharmacy.sender)
+    return entry(f"{pharmacy.dispenser} ({state}), submitted by {{by}}: {records}", by=pharmacy.sender)
 
 
 def _describe_waiting(context: DigestContext, waiting: AwaitingRegistration) -> DigestEntry:
@@ -363,11 +364,12 @@ def _describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
     is_task = not _has_low_volume(overdue)
     if is_task and overdue.missing_fills:
         due += f" (about {overdue.missing_fills:,.0f} prescriptions)"
+    entry = partial(DigestEntry, item=overdue.dispenser, since=overdue.due_on, is_late=is_task)
     if context.includes_today:
-        return DigestEntry("; ".join(filter(None, (due, contact))), reference=overdue.number, name=overdue.name)
+        return entry("; ".join(filter(None, (due, contact))), reference=overdue.number, name=overdue.name)
     if not is_task:  # A large site's Dashboard shows the email's rows of a standing list, so they need their link.
-        return DigestEntry(", ".join(filter(None, (overdue.name, contact))) + f": {due}", reference=overdue.number)
-    return DigestEntry(f"{overdue.name} ({overdue.number}), {contact}: {due}")
+        return entry(", ".join(filter(None, (overdue.name, contact))) + f": {due}", reference=overdue.number)
+    return entry(f"{overdue.name} ({overdue.number}), {contact}: {due}")
 
 
 def _describe_volume_fall(context: DigestContext, fall: VolumeFall, monday: date) -> DigestEntry:
@@ -380,36 +382,37 @@ def _describe_call(
 ) -> DigestEntry:
     """Return a task for which an administrator calls a pharmacy."""
     contact = ", ".join(filter(None, (pharmacy.contact_phone, pharmacy.contact_email)))
-    entry = partial(DigestEntry, task=task, newest=newest)
+    entry = partial(DigestEntry, task=task, newest=newest, item=task or pharmacy.dispenser)
     if context.includes_today:
         return entry("; ".join(filter(None, (problem, contact))), reference=pharmacy.number, name=pharmacy.name)
     return entry(", ".join(filter(None, (f"{pharmacy.name} ({pharmacy.number})", contact))) + f": {problem}")
 
 
+def _build_error_entry(error: UncorrectedSubmission) -> partial[DigestEntry]:
+    return partial(DigestEntry, item=f"{error.seq} {error.dispenser}", since=error.reported_on)
+
+
 def _describe_uncorrected(context: DigestContext, file: UncorrectedSubmission, name: str | None) -> DigestEntry:
     file_label = file.file_name or file.transaction_control
     problem = f"{format_count(file.errors, 'record')} awaiting correction since {format_date(file.reported_on)}"
+    entry = _build_error_entry(file)
     if context.includes_today:
         unnamed = f"Pharmacy ID {file.dispenser}" if file.dispenser else f"File from {file.sender}"
-        return DigestEntry(
-            problem,
-            reference=str(file.seq),
-            name=name or unnamed,
-        )
+        return entry(problem, reference=str(file.seq), name=name or unnamed)
     pharmacy = file.dispenser or "Multiple pharmacies"
-    return DigestEntry(f"{pharmacy}, submitted by {{by}}, file {file_label}: {problem}", by=file.sender)
+    return entry(f"{pharmacy}, submitted by {{by}}, file {file_label}: {problem}", by=file.sender)
 
 
 def _describe_failed_file(context: DigestContext, error: UncorrectedSubmission, name: str | None) -> DigestEntry:
     problem = f"{name_file(error)} failed on {format_date(error.reported_on)} and has not been resubmitted"
+    entry = _build_error_entry(error)
     if context.includes_today:
-        return DigestEntry(problem, reference=str(error.seq), name=name or f"File from {error.sender}")
+        return entry(problem, reference=str(error.seq), name=name or f"File from {error.sender}")
     pharmacy = f"{name} ({error.dispenser})" if name else error.dispenser or "Unknown or multiple pharmacies"
-    return DigestEntry(f"{pharmacy}, submitted by {{by}}: {problem}", by=error.sender)
+    return entry(f"{pharmacy}, submitted by {{by}}: {problem}", by=error.sender)
 
 
 def _describe_unreachable_sender(context: DigestContext, sender: str, files: int) -> DigestEntry:
     text = f"{format_count(files, 'file status report')} not sent"
-    return (
-        DigestEntry(text, reference=sender, name=sender) if context.includes_today else DigestEntry(f"{sender}: {text}")
-    )
+    entry = partial(DigestEntry, item=sender, newest=context.today.isoformat())  # Each email has other files.
+    return entry(text, reference=sender, name=sender) if context.includes_today else entry(f"{sender}: {text}")

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
 from functools import partial
 from typing import NamedTuple, get_args
 
@@ -9,6 +13,7 @@ from handlers.digest import DigestContext, DigestEntry, SectionRows, digest_sect
 from handlers.program.dates import format_long_date
 from handlers.rights.conduct_cases import is_case_about
 from messages.ticket import Category
+from store.contract import format_db_timestamp
 from store.help_desk import conduct, ticket_targets, tickets
 from store.help_desk.ticket_targets import MissedTarget
 from store.help_desk.tickets import UnansweredStep
@@ -24,37 +29,56 @@ class _AwaitingTicket(NamedTuple):
     number: str
     category: str
     step: UnansweredStep | None
-    missed_target: MissedTarget | None
+    missed_targets: Sequence[MissedTarget]
+    """The earliest comes first."""
 
     @property
     def is_urgent(self) -> bool:
         return self.category in _URGENT_PRIORITIES
 
+    @property
+    def position(self) -> tuple[bool, int, datetime]:
+        """Return the sort key. A medium or low ticket may stay overdue until a later release, so unanswered ones precede it."""
+        can_wait = not self.is_urgent and self.step is None
+        return can_wait, _PRIORITIES.index(self.category), min(self.event_times)
+
+    @property
+    def event_times(self) -> list[datetime]:
+        step_times = [self.step.acted_at] if self.step else []
+        return step_times + [target.due_at for target in self.missed_targets]
+
 
 async def _list_awaiting_tickets(context: DigestContext) -> list[_AwaitingTicket]:
-    """Return the tickets by priority, and then the overdue and oldest first."""
     steps = {step.number: step for step in await tickets.list_unanswered_steps(context.tx)}
-    missed_targets: dict[str, MissedTarget] = {}
+    categories = {number: step.category for number, step in steps.items()}
+    missed_targets: dict[str, list[MissedTarget]] = defaultdict(list)
     async for page in ticket_targets.iter_missed(context.tx, context.now):
         for target in page:
-            missed_targets.setdefault(target.number, target)  # A ticket's earliest deadline comes first.
-    categories = {number: target.category for number, target in missed_targets.items()}
-    for step in sorted(steps.values(), key=lambda step: (step.acted_at, step.number)):
-        categories.setdefault(step.number, step.category)
+            missed_targets[target.number].append(target)
+            categories.setdefault(target.number, target.category)
     awaiting = [
-        _AwaitingTicket(number, category, steps.get(number), missed_targets.get(number))
+        _AwaitingTicket(number, category, steps.get(number), missed_targets[number])
         for number, category in categories.items()
     ]
-    return sorted(awaiting, key=lambda ticket: _PRIORITIES.index(ticket.category))
+    return sorted(awaiting, key=lambda ticket: (ticket.position, ticket.number))
 
 
 def _describe_ticket(context: DigestContext, ticket: _AwaitingTicket) -> DigestEntry:
     phrases = [f"{ticket.category} priority"]
     if step := ticket.step:
         phrases.append(f"{_STEP_TEXTS[step.act]} {context.ago(step.acted_at)}")
-    if target := ticket.missed_target:
+    if ticket.missed_targets:
+        target = ticket.missed_targets[0]
         phrases.append(f"{target.what} was due on {format_long_date(context.policy.local_date(target.due_at))}")
-    return DigestEntry(", ".join(phrases), reference=ticket.number)
+    newest_at = max(ticket.event_times)
+    return DigestEntry(
+        ", ".join(phrases),
+        reference=ticket.number,
+        newest=format_db_timestamp(newest_at),
+        since=context.policy.local_date(min(ticket.event_times)),
+        is_urgent=ticket.is_urgent,
+        is_late=step is None or step.acted_at < newest_at,
+    )
 
 
 _TICKET_INSTRUCTIONS = "Respond to each ticket, and resolve those that are past their resolution deadline."
@@ -75,7 +99,7 @@ async def _urgent_tickets(context: DigestContext) -> SectionRows:
 
 @_ticket_section(70, "Overdue tickets", key="overdue-tickets", is_retired=True)
 async def _overdue_tickets(context: DigestContext) -> SectionRows:
-    overdue = [ticket for ticket in await _list_awaiting_tickets(context) if ticket.missed_target]
+    overdue = [ticket for ticket in await _list_awaiting_tickets(context) if ticket.missed_targets]
     return format_on_demand(overdue, partial(_describe_ticket, context))
 
 
@@ -103,9 +127,15 @@ async def conduct_open(context: DigestContext) -> SectionRows:
     """Return the misconduct cases without an outcome, oldest first (rule 25)."""
     cases = [case async for page in conduct.open_cases(context.tx) for case in page]
     cases.sort(key=lambda case: case.state == "referred")  # These wait for another agency, often for months.
-    return await _build_case_rows(
-        context, [(case.reference, f"filed {context.ago(case.reported_at)} (status: {case.state})") for case in cases]
-    )
+    entries = [
+        DigestEntry(
+            f"filed {context.ago(case.reported_at)} (status: {case.state})",
+            reference=case.reference,
+            since=context.policy.local_date(case.reported_at),
+        )
+        for case in cases
+    ]
+    return await _build_case_rows(context, entries)
 
 
 @digest_section(
@@ -123,13 +153,14 @@ async def conduct_closed(context: DigestContext) -> SectionRows:
     They need a second look, because an administrator who is named only in the text of a complaint can close it.
     """
     cases = await conduct.closed_between(context.tx, *context.since_last)
-    return await _build_case_rows(context, [(reference, f"closed as {outcome}") for reference, outcome in cases])
+    entries = [DigestEntry(f"closed as {outcome}", reference=reference) for reference, outcome in cases]
+    return await _build_case_rows(context, entries)
 
 
-async def _build_case_rows(context: DigestContext, cases: list[tuple[str, str]]) -> SectionRows:
-    """Return a row for each case reference and text, except for cases about the reader, who may not see them (rule 25)."""
+async def _build_case_rows(context: DigestContext, entries: Sequence[DigestEntry]) -> SectionRows:
+    """Return the rows about cases, except for cases about the reader, who may not see them (rule 25)."""
     rows = []
-    for reference, text in cases:
-        if context.reader is None or not await is_case_about(context, reference, context.reader):
-            rows.append(DigestEntry(text, reference=reference, name=f"Complaint {reference}"))
+    for entry in entries:
+        if context.reader is None or not await is_case_about(context, entry.reference, context.reader):
+            rows.append(replace(entry, name=f"Complaint {entry.reference}"))
     return first_rows(rows)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import date, datetime
 from typing import Final
 
 from handlers.digest import (
@@ -70,6 +70,7 @@ async def requests_waiting(context: DigestContext) -> SectionRows:
             reference=request.request_id,
             by=request.requester_id,
             name="Request",
+            since=context.policy.local_date(request.asked_at),
         ),
     )
 
@@ -88,7 +89,10 @@ async def mixes_reported(context: DigestContext) -> SectionRows:
     return await collect_rows(
         proposals.page_mix_ups(context.tx),
         lambda mix_up: DigestEntry(
-            f"reported {context.ago(mix_up.found_at)}", reference=str(mix_up.no), name=f"Possible mix-up {mix_up.no}"
+            f"reported {context.ago(mix_up.found_at)}",
+            reference=str(mix_up.no),
+            name=f"Possible mix-up {mix_up.no}",
+            since=context.policy.local_date(mix_up.found_at),
         ),
     )
 
@@ -111,7 +115,8 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
     text = f"Review {format_count(waiting, 'possible patient match', 'possible patient matches')}"
     if new:
         text += f" ({new:,} new)"
-    return first_rows([DigestEntry(text)] if number else [], number)
+    entry = DigestEntry(text, item="matches", newest=(context.today if new else date.min).isoformat(), number=number)
+    return first_rows([entry] if number else [], number)
 
 
 @follow_up_section(
@@ -124,9 +129,9 @@ async def duplicates_found(context: DigestContext) -> SectionRows:
     code_descriptions=UNUSUAL_USE_DESCRIPTIONS,  # The email shows these in place of the names of the patterns.
 )
 async def unusual_use(context: DigestContext) -> list[DigestEntry]:
-    """Return each user with an unusual pattern in the last 30 days, the most frequent first (rule 115)."""
+    """Return each user with an unusual pattern in the last 30 days, the most serious first (rule 115)."""
     findings = await add_open_findings(context, await _find_new_patterns(context))
-    findings.sort(key=lambda finding: (-finding.occurrences, finding.user_id, finding.pattern))
+    findings.sort(key=_rank_finding)
     return [
         DigestEntry(
             _describe_finding(context, finding),
@@ -137,6 +142,11 @@ async def unusual_use(context: DigestContext) -> list[DigestEntry]:
         )
         for finding in findings
     ]
+
+
+def _rank_finding(finding: Finding) -> tuple[bool, bool, int, str]:
+    """Return the sort key. A search for one's own record is certain, whereas a shared last name is mostly chance."""
+    return finding.pattern != "own record", finding.pattern == "same last name", -finding.occurrences, finding.task
 
 
 async def _find_new_patterns(context: DigestContext) -> list[Finding]:

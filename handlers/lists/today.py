@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from handlers.context import AnyContext, Context, HandlerContext
@@ -27,6 +28,7 @@ from handlers.digest import (
 )
 from handlers.lists import owners
 from handlers.lists.reading import computed_list
+from handlers.operations.highlights import HighlightedRows, highlight_rows, load_listings
 from handlers.program.dates import format_long_date
 from messages.lists.today import PAGE_ROWS, TOP_ROWS, TodayRow, TodaySection, TodayTask
 from store.accounts import accounts, numbers
@@ -89,11 +91,22 @@ async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
         reader=request.reader,
     )
     is_summary = request.only is None and await _has_many_accounts(context.tx)
-    items = []
+    ranked_items = []
     for section in _select_sections(request.only):
-        if section.is_listed and (item := await _describe_section(digest, section, request, is_summary=is_summary)):
-            items.append(item)
-    return items
+        if not section.is_listed:
+            continue
+        content, explanation = await _load_section(digest, section, is_summary=is_summary)
+        ordered = await _order_like_email(digest, section, content)
+        if item := await _describe_section(digest, section, ordered.rows, explanation, request):
+            ranked_items.append((ordered.rank, item))
+    return [item for _, item in sorted(ranked_items, key=itemgetter(0))]
+
+
+async def _order_like_email(digest: DigestContext, section: Section, content: SectionRows) -> HighlightedRows:
+    """Put the urgent and new tasks first. A list that only the database can page quickly keeps its own order."""
+    if not section.needs_you or not content.number or content.is_paged_by_database:
+        return HighlightedRows(content, entries=())
+    return await highlight_rows(digest, section, content, await load_listings(digest, section))
 
 
 def _select_sections(key: str | None) -> Sequence[Section]:
@@ -120,10 +133,9 @@ async def _has_many_accounts(tx: Transaction) -> bool:
 
 
 async def _describe_section(
-    digest: DigestContext, section: Section, request: _Request, *, is_summary: bool
+    digest: DigestContext, section: Section, content: SectionRows, explanation: _Explanation, request: _Request
 ) -> TodaySection | None:
     """Return a section with the requested page of its rows, or None if that page is empty."""
-    content, explanation = await _load_section(digest, section, is_summary=is_summary)
     entries = await content.read(request.offset, request.limit)
     if not entries:
         return None

@@ -183,7 +183,9 @@ async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
 def _describe_cause(cause: FailureGroup, context: DigestContext) -> DigestEntry:
     text = f"{format_count(cause.count, 'message')} of type {cause.kind} failed with error {cause.code}"
     text += f" (oldest: {_format_age(cause, context)})"
-    return DigestEntry(text, task=cause.cause, newest=format_db_timestamp(cause.newest_at), number=cause.count)
+    since = context.policy.local_date(cause.oldest_at) if cause.oldest_at else None
+    newest = format_db_timestamp(cause.newest_at)
+    return DigestEntry(text, task=cause.cause, newest=newest, number=cause.count, since=since)
 
 
 def _describe_unsent_emails(emails: OutboxCount, context: DigestContext) -> DigestEntry:
@@ -211,7 +213,7 @@ def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
     job = component.removeprefix("scheduled job ")
     subject = f"The component “{component}”" if job == component else f"The scheduled job “{job}”"
     text = f"{subject} has failed {format_times(failure.failures)} since {since} (error: {failure.error.removesuffix('.')})"
-    return DigestEntry(text, task=failure.part, newest=format_db_timestamp(failure.since_at))
+    return DigestEntry(text, task=failure.part, newest=format_db_timestamp(failure.since_at), is_urgent=True)
 
 
 @digest_section(

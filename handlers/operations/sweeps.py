@@ -11,9 +11,11 @@ from math import ceil
 from pydantic import JsonValue
 
 from handlers.context import Context
-from handlers.digest import DigestContext, Find, Section, SectionRows, sections, store_section_rows
+from handlers.digest import DigestContext, sections, store_section_rows
 from handlers.operations import operator_alerts, status_snapshot
+from handlers.operations._daily_email import EmailSection, build_daily_email, build_ticket_list
 from handlers.operations.alert_help import HELP
+from handlers.operations.highlights import HighlightedRows, Listings, highlight_rows, update_listings
 from handlers.operations.operator_alerts import OperatorAlert
 from handlers.program.dates import is_business_day
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
@@ -21,7 +23,6 @@ from handlers.rights.administrators import list_administrator_addresses
 from handlers.rights.conduct_cases import report_cases_without_reviewer
 from handlers.rights.staff import list_support_staff_addresses
 from handlers.sweeps import ChoreSweep, change, daily, every
-from messages.lists.today import TOP_ROWS
 from store.messaging import sealings
 from store.operations import alarms, retention, sweep_runs
 from store.operations.flow import Process
@@ -32,73 +33,47 @@ async def administrators_digest(context: Context) -> AsyncIterator[None]:
     """Send the administrators' daily email of tasks and failures, and the support staff's list of tickets (rules 11, 74)."""
     last_digest_on = await sweep_runs.find_previous_run_date(context.tx, "administrators_digest", context.today)
     digest = DigestContext(tx=context.tx, programme=context.programme, now=context.now, last_on=last_digest_on)
-    shared_rows: dict[Find, SectionRows] = {}
+    contents: dict[str, HighlightedRows] = {}
+    listings: dict[str, Listings] = {}
     for section in sections():
-        if section.depends_on_reader:
-            continue
-        section_rows = shared_rows[section.find] = await section.find(digest)
+        section_rows = await section.find(digest)
+        listings[section.key] = {} if section.is_news else await update_listings(digest, section, section_rows)
+        content = contents[section.key] = await highlight_rows(digest, section, section_rows, listings[section.key])
         # The portal shows the stored rows instead of repeating a slow query.
         if section.is_slow or section.is_standing or section.recheck:
-            await change(context, partial(store_section_rows, section=section, section_rows=section_rows))
+            await change(context, partial(store_section_rows, section=section, section_rows=content.rows))
         if section.is_for_support_staff:
-            await _email_support_staff(context, section_rows)
+            await _email_support_staff(context, content)
     for write in digest.writes:
         await change(context, write)
     for administrator in await list_administrator_addresses(context):
-        if payload := await _build_digest(replace(digest, reader=administrator), shared_rows):
+        own_digest = replace(digest, reader=administrator)
+        if payload := build_daily_email(digest, await _select_for_reader(own_digest, contents, listings)):
             context.notify("administrators.digest", administrator, payload)
     await report_cases_without_reviewer(context)
     yield
 
 
-async def _build_digest(digest: DigestContext, shared_rows: Mapping[Find, SectionRows]) -> dict[str, JsonValue] | None:
-    """Return the template variables of one administrator's email, or None if nothing is pending."""
-    email_sections: list[JsonValue] = []
-    item_count = 0
-    task_count = 0  # only the items that require an administrator to act
-    for section in sorted(sections(), key=lambda section: not section.needs_you):  # Tasks come first.
-        section_rows = await section.find(digest) if section.depends_on_reader else shared_rows[section.find]
-        item_count += section_rows.number
-        if section_rows.rows:
-            email_sections.append(_build_email_section(section, section_rows))
-            if section.needs_you:
-                task_count += section_rows.number
-    if not item_count:
-        return None
-    return {"date": digest.today.isoformat(), "to_do": task_count, "sections": email_sections}
+async def _select_for_reader(
+    digest: DigestContext, contents: Mapping[str, HighlightedRows], listings: Mapping[str, Listings]
+) -> list[EmailSection]:
+    """Return all sections, without the rows that this administrator may not see."""
+    selected = []
+    for section in sections():
+        content = contents[section.key]
+        if section.depends_on_reader:
+            content = await highlight_rows(digest, section, await section.find(digest), listings[section.key])
+        selected.append(EmailSection(section, content))
+    return selected
 
 
-async def _email_support_staff(context: Context, tickets: SectionRows) -> None:
+async def _email_support_staff(context: Context, tickets: HighlightedRows) -> None:
     """Send the support staff the tickets that await them, on the days when the help desk is open."""
     if not tickets.entries or not is_business_day(context.today, context.policy):
         return
-    payload: dict[str, JsonValue] = {
-        "date": context.today.isoformat(),
-        "count": tickets.number,
-        "tickets": [{"number": entry.reference, "status": entry.text} for entry in tickets.entries],
-    }
+    payload = build_ticket_list(context.today, tickets)
     for address in await list_support_staff_addresses(context):
         context.notify("ticket.awaiting", address, payload)
-
-
-def _build_email_section(section: Section, result: SectionRows) -> dict[str, JsonValue]:
-    """Return the template variables for one section of the digest."""
-    entries = result.entries[:TOP_ROWS] if section.is_standing else result.entries
-    rows: list[JsonValue] = [section.format_email_row(entry) for entry in entries]
-    if result.row_count > len(entries):
-        rows.append(f"and {result.row_count - len(entries)} more")
-    variables: dict[str, JsonValue] = {
-        "title": f"{section.title} ({result.number})" if result.number else section.title,
-        "to_do": section.to_do,
-        "page": section.page or None,
-        "rows": rows,
-        "ids": [[entry.reference, entry.by] for entry in entries],  # each row's subject and user, for links
-    }
-    if section.is_standing:
-        variables["standing_count"] = result.number
-    if section.about:
-        variables["about"] = section.about
-    return variables
 
 
 _ROWS_PER_STEP = 500

@@ -21,6 +21,7 @@ from messages.values.date_display import format_date
 from messages.values.role_titles import role_title
 from store.accounts import accounts, change_requests, numbers
 from store.accounts.change_requests import ChangeRequest
+from store.contract import format_db_timestamp
 from store.registration import agencies, registrations, trainings
 from store.registration.registrations import WaitingRegistration
 
@@ -45,6 +46,9 @@ async def _list_waiting_registrations(how_late: Lateness, context: DigestContext
         return DigestEntry(
             f"{role_title(registration.role)}, {waiting}{_WAITING_SUFFIXES[registration.state]}",
             reference=registration.registration_id,
+            newest=format_db_timestamp(registration.since),
+            since=context.policy.local_date(registration.since),
+            is_late=how_late != "in_time",
         )
 
     return await collect_rows(_filter_by_lateness(how_late, context), build_entry)
@@ -96,7 +100,8 @@ async def waiting_changes(context: DigestContext) -> SectionRows:
             if context.reader and not await may_approve(context, context.reader, request):
                 continue
             if text := await _describe_waiting_change(context, request):
-                rows.append(DigestEntry(text, reference=request.account_id, separator=":"))
+                since = context.policy.local_date(request.asked_at)
+                rows.append(DigestEntry(text, request.account_id, separator=":", item=request.change_id, since=since))
     return first_rows(rows[::-1])  # the query returns the newest first
 
 
@@ -131,6 +136,7 @@ async def untrained_users(context: DigestContext) -> list[DigestEntry]:
             reference=account.account_id,
             separator=":",
             task=account.account_id,
+            since=context.policy.local_date(account.approved_at),
         )
         for account in untrained
         if (context.today - context.policy.local_date(account.approved_at)).days >= _TRAINING_DAYS
@@ -150,6 +156,7 @@ async def delisted_accounts(context: DigestContext) -> SectionRows:
         agencies.delisted_accounts(context.tx, listed_roles=context.programme.roles.needing_agency_list()),
         lambda account: DigestEntry(
             f"not on the roster dated {format_date(account.dropped_on)} ({account.agency})",
+            since=account.dropped_on,
             reference=account.account_id,
             separator=":",
         ),

@@ -24,6 +24,7 @@ _PASSWORD_DAYS = 90
 _LAST_DAYS = 3
 _ROSTER_REMINDERS_MAX = 3
 _TOP_PRESCRIBERS = 5
+_DAILY_EMAIL_WORDS_MAX = 600
 
 _Log = Mapping[str, Any]
 
@@ -40,6 +41,7 @@ def measure(story: Story, transcript: Transcript) -> list[Measure]:
         _count("EHR users who need a password to accept new terms", "0", [not is_opened for is_opened in launches]),
         _measure_top_prescribers(story, seen["dashboard"]["sections"]),
         _measure_ticket_emails(log),
+        _measure_daily_emails(log),
         _measure_roster_reminders(log),
         *_measure_absent_supervisors(story, seen["absent supervisors"]),
         *_measure_unused_accounts(story, seen["unused"] or []),
@@ -135,6 +137,13 @@ def _measure_ticket_emails(log: _Log) -> Measure:
     ]
     is_routine = [category not in ("Critical", "High") for category in categories]
     return _count("ticket emails to one administrator that are about medium or low tickets", "0", is_routine)
+
+
+def _measure_daily_emails(log: _Log) -> Measure:
+    is_too_long = [words > _DAILY_EMAIL_WORDS_MAX for words in log["daily_email_words"]]
+    return _count(
+        f"daily emails to administrators that have more than {_DAILY_EMAIL_WORDS_MAX} words", "0", is_too_long
+    )
 
 
 def _measure_roster_reminders(log: _Log) -> Measure:

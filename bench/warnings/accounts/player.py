@@ -1,15 +1,18 @@
 """Run a script against one version of the product: ``python -P player.py SCRIPT.json RESULTS.json``.
 
 This file also runs on the code of 0.6.0, so it imports nothing from ``bench``. Its users act on the emails that reach them. The
-handlers, scheduled jobs and relay are real, but emails are not rendered, and the mail server is a list with a quota.
+handlers, scheduled jobs and relay are real, but only the daily email is rendered, and the mail server is a list with a quota.
 """
 
 from __future__ import annotations
 
 import asyncio
+import email
+import email.policy
 import json
 import math
 import os
+import re
 import sqlite3
 import sys
 import time
@@ -96,6 +99,11 @@ class _Bench(Bench):
 
 
 class _Renderer(Renderer):
+    def count_words(self, notice: Notice) -> int:
+        """Render an email, and count the words and links of its plain text."""
+        message = email.message_from_bytes(self.render(notice).content, policy=email.policy.default)
+        return len(re.findall(r"\S*\w\S*", message.get_body(("plain",)).get_content()))  # type: ignore[union-attr]
+
     def render_all(self, notices: Sequence[Notice]) -> Sequence[Notice]:  # type: ignore[override]
         return notices
 
@@ -134,6 +142,8 @@ class _Player:
         self.answer_key = public_part(make_key())
         self.reset_links: dict[str, str] = {}
         self.log: dict[str, list[Any]] = {"notices": [], "resets": [], "passwords": [], "confirmations": []}
+        self.daily_email_words: list[int] = []
+        self.renderer = _Renderer(bench._renderer._sender)
 
     @property
     def _today(self) -> str:
@@ -151,7 +161,7 @@ class _Player:
         self.scheduler = Scheduler(bench.store, programme, lambda: bench.now, "bench")
         self.relay = MailSender(
             bench.store,
-            _Renderer(bench._renderer._sender),
+            self.renderer,
             self.server,  # type: ignore[arg-type]
             lambda: bench.now,
             "bench",
@@ -250,7 +260,7 @@ class _Player:
 
     async def report(self) -> dict[str, Any]:
         """Return what users received and did, each with its date."""
-        return self.log | {"emails_by_day": self.server.emails_by_day}
+        return self.log | {"emails_by_day": self.server.emails_by_day, "daily_email_words": self.daily_email_words}
 
     async def _launch(self, npi: str, *, opens_report: bool) -> bool:
         request_id = f"launch-{self.bench.next_id}"
@@ -283,6 +293,8 @@ class _Player:
             self.log["notices"].append([self._today, notice.name, notice.recipient, notice.facts.get("category")])
             if notice.name == _RESET:
                 self.reset_links[notice.recipient] = str(notice.facts["link"])
+            elif notice.name == "administrators.digest":
+                self.daily_email_words.append(self.renderer.count_words(notice))
             elif self._will_act_on(notice):
                 self.unread[notice.recipient] = notice
         self.server.delivered.clear()

@@ -49,9 +49,9 @@ async def leave(site, name):
 async def test_a_ticket_is_listed_every_morning_until_staff_respond(site, steps, ending):
     await site.do(opened(category="medium"), *(ACTS[step] for step in steps))
     assert site.told_of(TICKET) == [REQUESTER] * len(site.emails)
-    for _ in range(2):
+    for is_new in (True, False):
         await site.next_morning()
-        assert site.told_of(TICKET) == HELP_DESK
+        assert site.told_of(TICKET if is_new else "awaiting the help desk") == HELP_DESK
         assert not site.told_of(SECRET)
         assert [card.needs_you for card in await list_cards(site)] == [True]
     await site.do(ACTS[ending])
@@ -160,15 +160,15 @@ async def test_only_the_other_administrators_hear_of_a_complaint_until_it_is_clo
     for step in ("noted", "referred", "outcome_recorded"):
         await site.do(conduct_acts()[step])
         await site.next_morning()
-        assert [email.to for email in site.emails] == site.told_of(COMPLAINT) == [ADMINISTRATOR]
+        assert [email.to for email in site.emails] == site.told_of("complaints (1)") == [ADMINISTRATOR]
     await site.next_morning()
-    assert site.told_of(COMPLAINT) == []
+    assert site.emails == []
 
 
 async def test_the_task_count_of_the_daily_email_leaves_out_a_complaint_about_its_reader(site):
     await site.do(complaint_about(OTHER_ADMINISTRATOR), opened(category="low"))
     await site.next_morning()
-    assert [site.to(address)[0].subject[:6] for address in ADMINISTRATORS] == ["2 item", "1 item"]
+    assert [site.to(address)[0].subject[:12] for address in ADMINISTRATORS] == ["Tasks: 2 new", "Tasks: 1 new"]
 
 
 async def test_a_complaint_about_the_only_administrator_is_reported_weekly_until_there_is_another(site):
@@ -181,7 +181,7 @@ async def test_a_complaint_about_the_only_administrator_is_reported_weekly_until
         assert site.told_of(COMPLAINT) == expected
     site.configure(administrators=tuple(ADMINISTRATORS))
     await site.next_morning(days=7)
-    assert site.told_of(COMPLAINT) == [OTHER_ADMINISTRATOR]
+    assert site.told_of("Open complaints (1)") == [OTHER_ADMINISTRATOR]
 
 
 async def test_the_manager_hears_when_the_last_administrator_who_may_read_a_complaint_leaves(site):

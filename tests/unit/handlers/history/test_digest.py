@@ -51,8 +51,8 @@ async def test_rule_115_unusual_use_is_listed_by_user_and_pattern(bench: Bench) 
         await office.ask("DR2", "Nobody", "Known", "1980-01-31")
     assert await rows(office) == (
         "DR0: own record (1 search)",
-        "DR1: same last name (1 search)",
         "DR2: guessing (1 occurrence)",
+        "DR1: same last name (1 search)",
     )
     await open_account(bench.store, "DR5", PRESCRIBER)
     await office.ask("DR5", "Robin", "Example", "1980-01-31")

@@ -99,9 +99,9 @@ async def test_a_long_section_is_shortened(bench: Bench) -> None:
     for number in range(ROWS_MAX + 7):
         await bench.change(DEAD.replace("invalid", f"invalid_{number}"))
     await bench.sweep(TODAY, "administrators_digest")
-    text = bench.written[-1].content.decode()
+    text = build_preview(bench.written[-1]).text
     assert f"Messages that could not be processed ({ROWS_MAX + 7})" in text
-    assert "and 7 more" in text
+    assert f"and {ROWS_MAX + 2} more" in text
 
 
 async def test_a_heading_counts_things_not_rows(bench: Bench) -> None:

@@ -77,12 +77,12 @@ async def test_a_text_that_looks_like_ids_stays_as_it_is(bench, monkeypatch):
     assert "/admin/accounts/" not in mail.html
 
 
-async def test_the_number_of_rows_left_out_is_no_link(bench, monkeypatch):
+async def test_the_number_of_rows_left_out_links_to_no_account(bench, monkeypatch):
     only_section(monkeypatch, first_rows([DigestEntry("waits", f"A{no}") for no in range(53)]))
     await bench.sweep(TODAY, "administrators_digest")
     mail = build_preview(bench.written[-1])
-    assert "  - Account A49, waits\n  - and 3 more\n" in mail.text
-    assert mail.html.count("/admin/accounts/") == 50
+    assert "  - Account A4, waits\n  - and 48 more: " in mail.text
+    assert mail.html.count("/admin/accounts/") == 5
 
 
 @pytest.mark.parametrize("make", [first_rows, lambda rows: SectionRows(tuple(rows), 1)])
