@@ -70,7 +70,7 @@ class Settings(WebSettings):
     )
     smtp_ca_file: Path | None = Field(
         None,
-        description="A PEM file with the certificates to trust for the mail server. It replaces those of the system.",
+        description="A PEM file with the certificates to trust for the mail and OAuth servers. It replaces those of the system.",
     )
     smtp_local_hostname: str = Field(
         "", description="The name that this machine sends to the mail server in EHLO. If empty, its host name is used."
