@@ -20,15 +20,13 @@ from tests.campaign.portal import Portal
 from tests.campaign.recovery import Recovery, ends_with_recovery
 from tests.campaign.site import CampaignSite
 from tests.fault.wire import through
+from tests.helpers import sequences
+from workers.factory import open_store
 
 LATE_SECONDS, LOST_SECONDS = 60.0, 600.0
 """After the faults, everything must have happened within the first time. What is missing after the second one counts as lost."""
 _STILL_SECONDS = 2.0
 """After this time without a change, a lease belongs to a process that has ended."""
-PHARMACY = {
-    "dea": "AB1234563", "npi": "1234567893", "ncpdp": "0700004", "name": "EXAMPLE PHARMACY",
-    "dispenser_kind": "pharmacy", "contact_email": "pharmacy@example.org", "contact_phone": "860-555-0123",
-}  # fmt: skip
 
 
 @dataclass(slots=True)
@@ -52,8 +50,10 @@ class Campaign:
     """The seeds whose recovered copy differs. ``pmp reconcile`` cannot see this."""
 
     async def prepare(self) -> None:
-        """Register the pharmacy whose records the rounds send."""
-        body = json.dumps(PHARMACY | {"submitters": [self.portal.user, *self.site.gateways]}).encode()
+        """Register the pharmacy whose records the rounds send, and the administrator who decides."""
+        async with open_store(self.site.base.settings()) as store:
+            await sequences.open_administrator(store)
+        body = sequences.register_pharmacy([self.portal.user, *self.site.gateways]).body
         first = Round(
             0, [Sending("0-1", "dispenser.registered", body, ("message 0-1 done", "answer accepted for 0-1"), 0.0)]
         )
@@ -64,6 +64,8 @@ class Campaign:
     async def run(self, seed: int, only: str = "") -> None:
         """Play the round of this seed, and wait until everything has happened once."""
         round_ = plan(seed, weights(self.site, only))
+        async with open_store(self.site.base.settings()) as store:
+            await sequences.open_accounts(store, round_.sequences)
         is_cut = any(fault.name == cut_journal.NAME for fault in round_.faults)
         recovery = self.recovery if is_cut or ends_with_recovery(seed) else None
         if recovery is not None:
@@ -141,7 +143,7 @@ class Campaign:
         self.say(f"Senders had {await self.checker.turns():,} turns in the backlog.")
         self.say(f"{self.recoveries:,} rounds ended with a recovery." if self.recovery else "The site had no journal.")
         seeds = sorted({*self.failed, *self.badly_recovered})
-        self.say(f"DIFFERENT: seeds {seeds}" if seeds else "Nothing was lost, and nothing happened twice.")
+        self.say(f"DIFFERENT: seeds {seeds}" if seeds else "Nothing was lost, happened twice or ended out of order.")
         return not seeds
 
     def _show_counts(self, title: str, counts: Counter[str]) -> None:
@@ -150,11 +152,14 @@ class Campaign:
             self.say(f"  {number:>6,}  {name}")
 
     async def _play(self, round_: Round) -> None:
-        async def publish(one: Sending) -> None:
-            await asyncio.sleep(one.at)
-            await (self.portal if one.gateway is None else self.gateways[one.gateway]).publish(one)
+        async def publish(sendings: Sequence[Sending]) -> None:
+            await asyncio.sleep(sendings[0].at)
+            for one in sendings:
+                await (self.portal if one.gateway is None else self.gateways[one.gateway]).publish(one)
 
-        await asyncio.gather(*(strike(self.site, one) for one in round_.faults), *map(publish, round_.sendings))
+        lines = [[one] for one in round_.sendings if not one.sequence]
+        lines += [[one for one in round_.sendings if one.sequence == steps.name] for steps in round_.sequences]
+        await asyncio.gather(*(strike(self.site, one) for one in round_.faults), *map(publish, lines))
 
     async def _settled(self, round_: Round) -> bool:
         """Wait until nothing differs. Release emails that are held, as an operator does.

@@ -19,17 +19,24 @@ import asyncpg
 from tests.campaign.plan import Round, Sending
 from tests.campaign.portal import Portal
 from tests.helpers.mail_sink import MailSink
+from tests.helpers.sequences import ENDINGS
 
 _OURS = "SELECT seq FROM inbox WHERE sender IN ({users}) AND message_id BETWEEN '{seed}-' AND '{seed}-~'"
+_RECORDS = f"SELECT * FROM dispensations WHERE seq IN ({_OURS}) AND prescription_number NOT LIKE 'order%'"
 _EFFECTS = f"""
 SELECT 'message ' || message_id || ' ' || state FROM inbox WHERE seq IN ({_OURS})
 UNION ALL SELECT 'ticket ' || t.ticket_id || ' ' || h.act FROM tickets t JOIN ticket_history h ON h.ticket_no = t.no
     WHERE t.ticket_id BETWEEN '{{seed}}-' AND '{{seed}}-~'
-UNION ALL SELECT 'record ' || prescription_number FROM dispensations WHERE seq IN ({_OURS})
+UNION ALL SELECT 'record ' || prescription_number FROM ({_RECORDS}) AS records
 UNION ALL SELECT 'record ' || prescription_number || CASE state WHEN 'voided' THEN ' voided' ELSE ' revised' END
-    FROM dispensations WHERE seq IN ({_OURS}) AND (state = 'voided' OR basis = 'revise')
+    FROM ({_RECORDS}) AS records WHERE state = 'voided' OR basis = 'revise'
 UNION ALL SELECT 'email ' || name || ' held for an operator' FROM outbox WHERE seq IN ({_OURS}) AND state = 'held'
+UNION ALL SELECT 'email ' || name || ' of a sequence is not sent yet' FROM outbox
+    WHERE seq IN ({_OURS} AND message_id LIKE '%-order%')
+    AND channel = 'mail' AND state IN ('due', 'claimed', 'handed_over', 'unknown')
+UNION ALL {ENDINGS.format(prefix="order{seed}-")}
 """
+_RETRIED = "SELECT message_id FROM attempt_log WHERE outcome = 'failed' AND message_id LIKE '{seed}-order%'"
 _WAITING = f"""
 SELECT due, is_leased FROM (
     SELECT CASE WHEN state = 'due' THEN due_at ELSE leased_until END AS due, state <> 'due' AS is_leased
@@ -70,7 +77,15 @@ class Checker:
                 if f" {round_.seed}-" in effect:
                     seen[effect] = len(ids)
         expected = _expected(round_.sendings, seen)
+        expected.update(sequence.ending for sequence in round_.sequences)
+        for name in await self._list_overtaken(round_):
+            _ignore_order(name, expected, seen)
         return Difference(expected - seen, seen - expected)
+
+    async def _list_overtaken(self, round_: Round) -> set[str]:
+        """Return the sequences with a step that failed. A failing message blocks no other, so later steps overtake it."""
+        retried = {message_id for (message_id,) in await self._rows(_RETRIED, round_.seed)}
+        return {one.sequence for one in round_.sendings if one.message_id in retried}
 
     def repeated_mails(self, round_: Round) -> int:
         """Return how many emails came again under their old Message-ID."""
@@ -121,3 +136,12 @@ def _expected(sendings: Iterable[Sending], seen: Counter[str]) -> Counter[str]:
         if len(rivals) > 1:
             expected.update([f"message {message_id} refused", f"answer refused for {message_id}"])
     return expected
+
+
+def _ignore_order(sequence: str, *counters: Counter[str]) -> None:
+    """Require only that each step of the sequence is settled and answered once."""
+    for counter in counters:
+        for effect in [effect for effect in counter if sequence in effect]:
+            number = counter.pop(effect)
+            if effect.startswith(("message", "answer")):
+                counter[re.sub(r"\b(done|accepted|refused)\b", "settled", effect)] += number

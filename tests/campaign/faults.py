@@ -15,7 +15,7 @@ from typing import NamedTuple, TypeVar
 import asyncpg
 from tenacity import stop_after_attempt
 
-from tests.campaign.plan import Fault
+from tests.campaign.plan import WRONG_CLOCK, Fault
 from tests.campaign.site import CampaignSite
 from tests.helpers.looking import is_server
 from tests.helpers.mail_sink import Action, HangUp, Say, Stage, Stall
@@ -110,7 +110,7 @@ async def bulk_frozen(site: CampaignSite, fault: Fault) -> AsyncIterator[None]:
     process.send_to_bulk(signal.SIGCONT)
 
 
-@fault("clock wrong, then corrected", 3)
+@fault(WRONG_CLOCK, 3)
 async def wrong_clock(site: CampaignSite, fault: Fault) -> AsyncIterator[None]:
     wrong = _one_of([-86_400, -3_600, -60, 60, 3_600, 86_400], fault)
     site.clock.value += wrong

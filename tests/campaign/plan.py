@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import Any
 
+from tests.helpers import sequences
 from tests.helpers.asap_writer import Dispensing, write_transaction
 
 JSON, ASAP = "application/json", "text/x-asap"
@@ -20,6 +21,7 @@ FILE = "dispensation.file_submitted"
 GATEWAYS = 3
 """How many further senders there are. They send files."""
 TWO_CONTENTS = "one id with two contents"
+WRONG_CLOCK = "clock wrong, then corrected"
 SECONDS = 2.0
 """How long the portal publishes. The faults begin in this time."""
 
@@ -37,6 +39,8 @@ class Sending:
     encoding: str | None = None
     gateway: int | None = None
     """The gateway that sends it instead of the portal."""
+    sequence: str = ""
+    """Its sequence, if it has one. It is then published as soon as RabbitMQ has confirmed the step before it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +63,7 @@ class Round:
     faults: list[Fault] = field(default_factory=list)
     odd_messages: Counter[str] = field(default_factory=Counter)
     """How many messages were faults themselves, by type."""
+    sequences: list[sequences.Steps] = field(default_factory=list)
 
 
 def plan(seed: int, weights: dict[str, float]) -> Round:
@@ -78,6 +83,7 @@ def plan(seed: int, weights: dict[str, float]) -> Round:
         made.faults.append(Fault(name, at, seconds, chance.random()))
     for gateway in range(GATEWAYS):
         write.files(gateway, chance.randint(8, 20) if gateway == 0 else chance.randint(1, 4))
+    write.sequences()
     made.sendings.sort(key=lambda one: one.at)
     return made
 
@@ -178,6 +184,20 @@ class _Writer:
             if self.chance.random() < 0.1:
                 self.round.odd_messages["the same message again"] += 1
                 self.round.sendings.append(replace(first, effects=(), at=self.chance.uniform(at, SECONDS)))
+
+    def sequences(self) -> None:
+        """Send steps whose order decides their ending."""
+        prefix = f"order{self.round.seed}-"
+        self.round.sequences += sequences.without_accounts(prefix)
+        # With a clock that jumps back, a redelivered reinstatement seems older than the suspension before it, and is rejected.
+        if not any(fault.name == WRONG_CLOCK for fault in self.round.faults):
+            self.round.sequences += sequences.with_accounts(prefix)
+        for sequence in self.round.sequences:
+            at = self.chance.uniform(0, SECONDS)
+            for place, (kind, body) in enumerate(sequence.steps):
+                name = f"{self.round.seed}-{sequence.name}.{place}"
+                effects = (f"message {name} done", f"answer accepted for {name}")
+                self.round.sendings.append(Sending(name, kind, body, effects, at, sequence=sequence.name))
 
     def repeated(self) -> None:
         """Send one of the messages again, once or more."""

@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from typing import Any
 
 import aio_pika
@@ -44,7 +45,7 @@ class Portal:
         message = aio_pika.Message(
             one.body, message_id=one.message_id, type=one.kind, content_type=ASAP if one.kind == FILE else JSON,
             content_encoding=one.encoding, user_id=self.user, reply_to=self.answers,
-            delivery_mode=aio_pika.DeliveryMode.PERSISTENT,
+            delivery_mode=aio_pika.DeliveryMode.PERSISTENT, timestamp=datetime.now(UTC) if one.sequence else None,
         )  # fmt: skip
 
         async def attempt() -> None:

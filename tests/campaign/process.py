@@ -22,7 +22,7 @@ from workers.startup.consumers import ConsumerBuilder
 handlers(), sweeps()
 _renderer = factory.build_renderer(load_settings())
 """All processes are copies of one that has loaded the modules and the templates. This takes seconds."""
-_QUEUES = frozenset({"pmp.ticket", "pmp.dispensation", "pmp.dispenser", UNROUTED, DEAD})
+_QUEUES = frozenset({"pmp.ticket", "pmp.dispensation", "pmp.dispenser", "pmp.account", "pmp.delegate", UNROUTED, DEAD})
 """The queues that the rounds use. The connections of all the others would need most of the time."""
 
 

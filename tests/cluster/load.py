@@ -1,4 +1,7 @@
-"""A portal that publishes tickets all the time, and a check that each had its effects once. It reads the tables itself."""
+"""A portal that publishes all the time, and a check that each message had its effects once and in order.
+
+The check reads the tables itself.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +17,11 @@ from typing import Any
 import asyncpg
 
 from messages.errors import BrokerAway, Misconfigured
+from messages.message import Message
 from messages.ticket import TicketOpened
 from tests.cluster.machines import HERE
 from tests.cluster.servers import primary
+from tests.helpers import sequences
 from tests.helpers.mail_sink import MailSink
 from workers.client import Publisher
 
@@ -56,11 +61,14 @@ class Load:
     published: dict[str, float] = field(default_factory=dict)
     """When each ticket was first published."""
     confirmed: set[str] = field(default_factory=set)
+    endings: dict[str, float] = field(default_factory=dict)
+    """What each sequence of steps must lead to, and when its first step was published."""
 
     async def run(self) -> None:
         """Publish until cancelled. Each ticket is published again with the same id until RabbitMQ confirms it."""
         publisher = Publisher(self.amqp_url, app_id="portal")
         async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._publish_sequences(publisher))
             while True:
                 tasks.create_task(self._publish(publisher, f"t{len(self.published):05}"))
                 await asyncio.sleep(1 / self.per_second)
@@ -71,9 +79,30 @@ class Load:
             ticket_id=name, category="low", requester_name="Bo Lee", requester_email=f"{name}@example.org",
             subject="A question", description="It does not open.",
         )  # fmt: skip
+        await self._until_confirmed(publisher, ticket, name)
+
+    async def _publish_sequences(self, publisher: Publisher) -> None:
+        """Publish each step as soon as RabbitMQ has confirmed the one before it."""
+        await self._until_confirmed(publisher, sequences.register_pharmacy(["pmp"]).message, "pharmacy")
+        while not self.mailbox.mails:  # The workers have begun, so the pharmacy is registered.
+            await asyncio.sleep(1)
+        for number in itertools.count():
+            for sequence in sequences.without_accounts(f"order{number}-"):
+                self.endings[sequence.ending] = time.time()
+                for place, step in enumerate(sequence.steps):
+                    await self._until_confirmed(publisher, step.message, f"{sequence.name}.{place}")
+                await asyncio.sleep(1)
+
+    async def wrong_endings(self, before: float) -> list[str]:
+        """Return the missing endings of the sequences that began before this moment."""
+        async with primary() as connection:
+            found = {row[0] for row in await connection.fetch(sequences.ENDINGS.format(prefix="order"), timeout=20)}
+        return [ending for ending, at in self.endings.items() if at < before and ending not in found]
+
+    async def _until_confirmed(self, publisher: Publisher, message: Message, name: str) -> None:
         while name not in self.confirmed:
             try:
-                await publisher.publish(ticket, message_id=name)
+                await publisher.publish(message, message_id=name)
                 self.confirmed.add(name)
             except (BrokerAway, Misconfigured):
                 await asyncio.sleep(0.5)

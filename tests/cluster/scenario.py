@@ -158,7 +158,7 @@ class Scenario:
             "nothing, for comparison": self.nothing,
             "RabbitMQ: the queue's leader cut off for 40 s": self.broker_cut_off,
             "RabbitMQ: the queue's leader lost its power, and came back after 6 min": self.broker_lost,
-            "app1 cut off from everything for 40 s": self.worker_cut_off,
+            "app1, then app2 cut off from everything for 40 s": self.worker_cut_off,
             "app2 with 100 ms more delay in each direction for 20 s": self.worker_slow,
             "PostgreSQL: the primary lost its power, and the standby was promoted after 5 s": self.database_lost,
             "PostgreSQL: the old primary came back as the standby": self.database_back,
@@ -180,12 +180,13 @@ class Scenario:
 
         async def is_settled() -> bool:
             missing[:] = self.load.faults(healed, await self.load.effects())
+            missing.extend(await self.load.wrong_endings(healed))
             return not missing and await self.cluster.is_whole()
 
         try:
             await until(is_settled, name)
         except TimeoutError:
-            raise SystemExit(f"{name}: {len(missing)} tickets differ: {missing[:5]}") from None
+            raise SystemExit(f"{name}: {len(missing)} tickets or endings differ: {missing[:5]}") from None
         end = time.time()
         effects = await self.load.effects()
         self.latest = max(self.latest, end - healed)
@@ -237,10 +238,12 @@ class Scenario:
         node.start()
 
     async def worker_cut_off(self) -> None:
-        """The processes of the other machine do everything."""
-        self.cluster.machines["app1"].cut()
-        await asyncio.sleep(40)
-        self.cluster.machines["app1"].heal()
+        """The processes of the other machine do everything. Each machine has its turn, because either may read a queue."""
+        for name in ("app1", "app2"):
+            self.cluster.machines[name].cut()
+            await asyncio.sleep(40)
+            self.cluster.machines[name].heal()
+            await until(self.load.is_calm, f"{name} is back")
 
     async def worker_slow(self) -> None:
         """A slow line."""
@@ -318,7 +321,7 @@ async def main(root: Path, words: Sequence[str]) -> None:
     say(f"pmp reconcile: clean: {found['clean']}, {found['taken']:,} messages")
     if not found["clean"] or twice or scenario.latest > 60:
         raise SystemExit(f"Wrong: {found['offences']} {twice}, done {scenario.latest:.0f} s after a fault")
-    say("Nothing was lost, nothing happened twice, and no alert stayed.")
+    say(f"Nothing was lost or happened twice, {len(load.endings)} sequences ended in order, and no alert stayed.")
 
 
 if __name__ == "__main__":
