@@ -45,6 +45,14 @@ def _read_receipt(row: Row) -> Receipt:
     )
 
 
+async def list_last_arrivals(tx: Transaction, sender: str, queue: str, kinds: Collection[str]) -> list[datetime]:
+    """Return when a sender's newest message in the queue's backlog arrived, and its newest processed one of each kind."""
+    rows = [*await tx.rows("receipts.last_in_backlog", queue=queue, sender=sender)]
+    for kind in kinds:
+        rows += await tx.rows("receipts.last_in_inbox", kind=kind, sender=sender)
+    return [parse_timestamp(row["arrived_at"]) for row in rows]
+
+
 async def store_header_time(tx: Transaction, seq: int, made_at: datetime | None, *, received_at: datetime) -> None:
     """Store the creation time in a submission's header if it is later than the time of receipt.
 

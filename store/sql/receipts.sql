@@ -26,3 +26,10 @@ FROM json_each(:seqs) AS asked CROSS JOIN inbox AS i WHERE i.seq = asked.value
 SELECT seq, after_seq, line_no, made_at, coalesce(taken_at, settled_at, received_at) AS taken_at,
     coalesce(arrived_at, received_at) AS arrived_at
 FROM inbox WHERE seq = ANY (ARRAY(SELECT CAST(jsonb_array_elements_text(CAST(:seqs AS jsonb)) AS BIGINT)))
+
+-- name: last_in_backlog
+SELECT coalesce(arrived_at, received_at) AS arrived_at FROM backlog WHERE queue = :queue AND sender = :sender ORDER BY no DESC LIMIT 1
+
+-- name: last_in_inbox
+SELECT coalesce(arrived_at, received_at) AS arrived_at FROM inbox WHERE kind = :kind AND state = 'done' AND sender = :sender
+ORDER BY received_at DESC, seq DESC LIMIT 1

@@ -12,7 +12,7 @@ The database calls a checkpoint a *watermark*.
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import cache
@@ -23,15 +23,17 @@ from messages.codec import unpacked_size
 from messages.envelope import Envelope, Key
 from messages.errors import NotAuthorised
 from messages.message import has_encrypted_reply, kinds, sealed_fields
-from store.messaging import backlog
+from store.contract import Transaction
+from store.messaging import backlog, receipts
 from store.messaging.backlog import Arrival
 from store.operations import unprocessed
-from workers.broker.topology import DEDICATED_QUEUES, FILES, GIB
+from workers.broker.topology import DEDICATED_QUEUES, FILES, GIB, find_queue
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery
 
 BULK_KINDS: Final = frozenset({*DEDICATED_QUEUES[FILES], "dispensation.records_submitted"})
 """The kinds that carry many records: files and lists."""
+_RECORD_KINDS: Final = BULK_KINDS | {"dispensation.record_submitted"}
 _AT_ONCE_BYTES = 768 * 1024  # A lone file of this size keeps the queue waiting for a fraction of a second.
 _CACHE_SECONDS = 1.0
 _CLOCK_SKEW_MAX = timedelta(minutes=5)
@@ -55,7 +57,6 @@ class Intake:
     """The backlog's limits. Beyond them, messages stay in the broker, whose own limit then rejects publishers."""
     read_to: datetime | None = field(default=None, init=False)
     """When this process last found the queue empty. The stored checkpoint is updated only once a minute."""
-    _last_arrival_by_sender: dict[str, datetime] = field(default_factory=dict, init=False)
     _backlog_senders: frozenset[str] = field(default=frozenset(), init=False)
     _senders_cached_until: float = field(default=0.0, init=False)
     _room_cached_until: float = field(default=0.0, init=False)
@@ -72,7 +73,7 @@ class Intake:
         is_bulk_slow = _would_block_queue(bulk)
         backlog_senders = set(await self._load_backlog_senders(is_exact=bool(bulk)))
         receipt_times = await self._compute_receipt_times(envelopes, now)
-        arrival_times = await self._compute_arrival_times(bulk, now)
+        arrival_times = await self._compute_arrival_times(envelopes, now)
         has_backdated = bool(arrival_times) or min(receipt_times) < now
         if not (is_bulk_slow or backlog_senders or has_backdated):  # This is the usual case.
             await self.process(deliveries)
@@ -150,7 +151,7 @@ class Intake:
         earliest_plausible = last_empty_at - _CLOCK_SKEW_MAX
         return [max(sent_at, last_empty_at) if sent_at >= earliest_plausible else now for sent_at in claimed_times]
 
-    async def _compute_arrival_times(self, bulk: Sequence[Envelope], now: datetime) -> dict[Key, datetime]:
+    async def _compute_arrival_times(self, envelopes: Sequence[Envelope], now: datetime) -> dict[Key, datetime]:
         """Return when each file or list reached the broker, for those that have waited there.
 
         This time caps the time by which versions of a record are ordered (rule 49). It is the message's timestamp, unless the
@@ -158,22 +159,37 @@ class Intake:
         """
         sent_times = {
             envelope.key: envelope.sent_at
-            for envelope in bulk
-            if envelope.sent_at is not None and envelope.sent_at < now - _TIMESTAMP_TOLERANCE
+            for envelope in envelopes
+            if envelope.kind in BULK_KINDS and envelope.sent_at and envelope.sent_at < now - _TIMESTAMP_TOLERANCE
         }
-        checkpoints = await self.processor.store.read(unprocessed.load_watermarks) if sent_times else {}
+        if not sent_times:
+            return {}
+        checkpoints = await self.processor.store.read(unprocessed.load_watermarks)
         last_empty_at = self._choose_checkpoint(checkpoints.get(self.queue), now)
+        last_arrivals = await self._load_last_arrivals({sender for sender, _ in sent_times}, now)
         arrival_times = {}
-        for envelope in bulk:
+        for envelope in envelopes:
             sent_at = sent_times.get(envelope.key, now)
             arrived_at = sent_at if sent_at >= last_empty_at - _TIMESTAMP_TOLERANCE else now
-            previous_arrival = self._last_arrival_by_sender.get(envelope.sender)
-            if previous_arrival is not None and previous_arrival <= now:
-                arrived_at = max(arrived_at, previous_arrival)
-            self._last_arrival_by_sender[envelope.sender] = arrived_at
+            arrived_at = max(arrived_at, last_arrivals.get(envelope.sender, arrived_at))
+            last_arrivals[envelope.sender] = arrived_at
             if arrived_at < now:
                 arrival_times[envelope.key] = arrived_at
         return arrival_times
+
+    async def _load_last_arrivals(self, senders: Collection[str], now: datetime) -> dict[str, datetime]:
+        """Return when each sender's last submission arrived, which another worker may have read. Future times are ignored."""
+        queue_kinds = [kind for kind in _RECORD_KINDS if find_queue(kind) == self.queue]
+
+        async def load(tx: Transaction) -> dict[str, datetime]:
+            last_arrivals = {}
+            for sender in senders:
+                arrivals = await receipts.list_last_arrivals(tx, sender, self.queue, queue_kinds)
+                if past_arrivals := [arrived_at for arrived_at in arrivals if arrived_at <= now]:
+                    last_arrivals[sender] = max(past_arrivals)
+            return last_arrivals
+
+        return await self.processor.store.read(load)
 
     def _choose_checkpoint(self, stored: datetime | None, now: datetime) -> datetime:
         """Return the later of the stored checkpoint and this process's own. One in the future is ignored."""

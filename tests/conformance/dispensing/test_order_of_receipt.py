@@ -153,6 +153,25 @@ async def test_a_change_that_waited_in_the_broker_follows_the_record_of_its_seco
     assert await site.record() == ("voided", 10)
 
 
+@pytest.mark.parametrize(("queue", "way"), [(QUEUE, "file"), ("pmp.dispensation", "list")])
+@pytest.mark.parametrize("void_waits", [False, True])
+async def test_a_record_sent_again_follows_its_void_although_another_worker_takes_over(site, queue, way, void_waits):
+    def take_over():
+        site.reception = Intake(site.quarantine.processor, queue, site.quarantine.process)
+
+    take_over()
+    await site.receive(site.message(way, "new"))
+    site.tick()
+    void, corrected = site.message(way, "void"), site.message(way, "new", days=20)
+    await site.receive(void, waits=void_waits)
+    take_over()
+    site.tick(5 * SECOND)
+    await site.receive(corrected)
+    while await SenderBatches(site.quarantine, queue, 1).run_once():
+        pass
+    assert await site.record() == ("active", 20)
+
+
 async def test_a_timestamp_from_before_the_queue_was_empty_caps_nothing(site):
     void = site.message("file", "void", made_at=NOON + 3 * MINUTE)
     site.tick()
