@@ -33,7 +33,8 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
     if request is None or investigator is None:
         raise _NOT_PENDING
     occasion = request.request_id
-    if message.takes_back:
+    # All workers read this queue, so a take-back can overtake its approval. It then denies the request, and the approval fails.
+    if message.takes_back and request.state != "received":
         await _take_back(context, request)
         occasion = f"{request.request_id}:taken back"
     else:
