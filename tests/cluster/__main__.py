@@ -17,8 +17,9 @@ UNPACK = Path(__file__).parents[2] / "deploy" / "unpack-debian"
 
 def main() -> None:
     """Unpack RabbitMQ 4. Then go on as the first process of new namespaces, which have no way out."""
+    suite = os.environ.get("PMP_PRIVATE_RABBITMQ", "sid")
     unpacked = subprocess.run(
-        [UNPACK, "rabbitmq-trixie", "rabbitmq-server", "", "trixie"], check=True, stdout=subprocess.PIPE, text=True
+        [UNPACK, f"rabbitmq-{suite}", "rabbitmq-server", "", suite], check=True, stdout=subprocess.PIPE, text=True
     )
     spaces = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
     inside = [sys.executable, "-m", "tests.cluster.scenario", unpacked.stdout.strip(), *sys.argv[1:]]
