@@ -136,6 +136,7 @@ async def refuse_bad_topology(settings: Settings) -> None:
             handler_budget_seconds=settings.handler_seconds,
             body_bytes_max=0,  # A large test message would cost 30 MiB of memory at each start.
             probe_permissions=False,
+            counts_readers=False,
         ),
     )
     refuse_to_start(findings)

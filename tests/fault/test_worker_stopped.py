@@ -21,22 +21,22 @@ HEARTBEAT_SECONDS = 600
 async def asleep_beside_another(
     site: Site, proxy: TcpProxy, load: Sequence[TicketOpened], point: str
 ) -> asyncio.subprocess.Process:
-    """Start two workers under load. One is stopped at its first commit."""
+    """Start two workers under load. The reader is stopped at its first commit."""
     site.more = {"PMP_PREFETCH": str(PREFETCH)}
-    await site.start("worker")
     url = through(proxy, site.amqp_url, heartbeat=HEARTBEAT_SECONDS)
     sleeper = await site.start("worker", amqp_url=url, struck=f"SIGSTOP:{point}:1")
+    await site.start("worker")
     await publish(site.amqp_url, load)
     await until(lambda: site.is_asleep(sleeper), "the worker sleeps")
     return sleeper
 
 
 async def test_a_sleeping_worker_keeps_what_the_broker_gave_it(site: Site) -> None:
-    """The other worker handles all other messages. The stopped worker continues where it was."""
+    """The other worker lets no later message overtake them. The stopped worker continues where it was."""
     load = tickets(500)
     async with proxy_to(site.amqp_url) as proxy:
         sleeper = await asleep_beside_another(site, proxy, load, "after_commit")
-        await until(lambda: settled(site.counted) >= len(load) - PREFETCH, "the other has done the rest")
+        assert settled(site.counted) <= PREFETCH
         sleeper.send_signal(signal.SIGCONT)
         await each_once(site, load)
         await accounted(site, len(load))

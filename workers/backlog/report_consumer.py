@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import random
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -20,8 +20,10 @@ from workers.backlog.sender_batches import SenderBatches
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
+from workers.broker.topology import FILES
 from workers.consumer.quarantine import to_deliveries
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.consumer.single_reader import count_queue
 from workers.infrastructure.service_loop import (
     FailureTracker,
     WakeSignal,
@@ -37,13 +39,7 @@ _GIVE_WAY_SECONDS = 1.0
 _GIVE_WAY_STEP_SECONDS = 0.01
 _GIVE_WAY_ALONE_SECONDS = 5.0
 """The same while the backlog has one sender, who then delays only itself."""
-_HELP_AFTER_SECONDS = 60.0
-"""A reader that has not emptied the queue for this long may be hung. Other workers then join it, at the cost of ordering."""
 _CHECKPOINT_INTERVAL = timedelta(minutes=1)
-
-
-class _RedundantReader(Exception):
-    """Ends this worker's reading, because one reader is enough."""
 
 
 class ReportConsumer(QueueConsumer):
@@ -55,8 +51,7 @@ class ReportConsumer(QueueConsumer):
         reception: processes each delivery immediately, or stores it in the backlog.
         turns: processes the backlog. If None, a ``BacklogWorker`` does that instead.
         failures: stores failures for operators.
-        reads_alone: stand by while another worker reads the queue. RabbitMQ distributes messages among all consumers, which would
-            lose their order. Its "single active consumer" would do the same job, but cannot be enabled on an existing queue.
+        reads_alone: stand by while another worker reads the queue, whatever ``settings.is_ordered`` says.
     """
 
     def __init__(
@@ -67,12 +62,12 @@ class ReportConsumer(QueueConsumer):
         turns: SenderBatches | None,
         failures: FailureTracker,
         *,
-        reads_alone: bool,
+        reads_alone: bool = False,
     ) -> None:
+        settings = replace(settings, is_ordered=settings.is_ordered or reads_alone)
         super().__init__(amqp_url, settings, self._receive, failures)
         self._intake = reception
         self._turns = turns
-        self._reads_alone = reads_alone
         self._has_work = WakeSignal()
         if turns is not None:
             # Both call ``wake`` when the backlog has new work.
@@ -141,7 +136,7 @@ class ReportConsumer(QueueConsumer):
         checked_at = processor.clock()
         try:
             with cancellation_as_broker_away():
-                message_count, _ = await self._query_counts(await self._paused_channel.open())
+                message_count = await self._count_messages(await self._paused_channel.open())
         except (AMQPError, Misconfigured, OSError, RuntimeError) as error:
             raise BrokerAway(
                 f"The number of messages in {self.queue} could not be read from RabbitMQ: {type(error).__name__}."
@@ -170,7 +165,7 @@ class ReportConsumer(QueueConsumer):
     def _is_storing_files(self) -> bool:
         buffer = self._buffer
         has_unacknowledged = buffer is not None and buffer.released < buffer.taken
-        return self._reads_alone and not self._waits_for_room and has_unacknowledged
+        return self.queue == FILES and not self._waits_for_room and has_unacknowledged
 
     async def _receive(self, batch: Sequence[Delivered]) -> None:
         while not self._halted.is_set() and await self._intake.is_full():
@@ -182,32 +177,10 @@ class ReportConsumer(QueueConsumer):
 
     async def _consume(self, connection: AbstractConnection, buffer: DeliveryBuffer) -> None:
         self._buffer = buffer
-        if self._reads_alone:
-            async with connection.channel(publisher_confirms=False) as channel:
-                await self._stand_by(channel)
         try:
-            if not self._halted.is_set():
-                await super()._consume(connection, buffer)
-        except _RedundantReader:
-            return
+            await super()._consume(connection, buffer)
         finally:
             self._buffer = None
-
-    async def _stand_by(self, channel: AbstractChannel) -> None:
-        """Return when nobody reads the queue, when its reader needs help, or when this consumer is halted."""
-        empty_at = time.monotonic()
-        while not self._halted.is_set():
-            message_count, consumer_count = await self._query_counts(channel)
-            if not message_count:
-                empty_at = time.monotonic()
-            if not consumer_count or time.monotonic() - empty_at > _HELP_AFTER_SECONDS:
-                self.other_readers = 0
-                return
-            self.other_readers = consumer_count
-            # Standing by is healthy, so it counts as progress for the stall check, and as being connected.
-            self.deliveries.advance()
-            self.consuming.set()
-            await wait_for_any(self._halted, seconds=_add_jitter(_LOOK_SECONDS))
 
     async def _watch(self, connection: AbstractConnection) -> None:
         await run_together(super()._watch(connection), self._track_checkpoint(connection))
@@ -216,24 +189,18 @@ class ReportConsumer(QueueConsumer):
         """Advance the checkpoint each time the queue is found empty, once the deliveries before that time are acknowledged.
 
         The buffer counts the deliveries that have arrived (``taken``) and those that are acknowledged (``released``).
-
-        Raises:
-            _RedundantReader: the queue has two readers and nothing for them to do.
         """
         buffer = self._buffer
         assert buffer is not None
         channel = await connection.channel(publisher_confirms=False)  # It ends with the connection.
         while not self._stopping.is_set():
             checked_at = self._intake.processor.clock()
-            message_count, consumer_count = await self._query_counts(channel)
+            message_count = await self._count_messages(channel)
             # In Python 3.11, a reply that arrives with a cancellation swallows it.
             task = asyncio.current_task()
             if task is not None and task.cancelling():
                 raise asyncio.CancelledError
-            is_idle = not message_count and buffer.taken == buffer.released  # Every delivery is acknowledged.
-            if is_idle and consumer_count > 1 and self._reads_alone:
-                raise _RedundantReader
-            await asyncio.sleep(_add_jitter(_LOOK_SECONDS))  # The last deliveries may still be on their way.
+            await asyncio.sleep(_LOOK_SECONDS)  # The last deliveries may still be on their way.
             if not message_count:
                 delivered_count = buffer.taken
                 while buffer.released < delivered_count:  # noqa: ASYNC110 - a signal would cost every batch something
@@ -241,12 +208,5 @@ class ReportConsumer(QueueConsumer):
                 self._checkpoint = checked_at
                 self._intake.read_to = checked_at  # The intake checks senders' timestamps against this time.
 
-    async def _query_counts(self, channel: AbstractChannel) -> tuple[int, int]:
-        """Return the number of ready (undelivered) messages and the number of consumers."""
-        queue = await channel.declare_queue(self.queue, passive=True, timeout=self._settings.watch_seconds)
-        return queue.declaration_result.message_count or 0, queue.declaration_result.consumer_count or 0
-
-
-def _add_jitter(seconds: float) -> float:
-    """Return a random duration near this one. Two workers that polled in lockstep would join and leave together."""
-    return seconds * random.uniform(0.5, 1.5)  # noqa: S311 - no secret
+    async def _count_messages(self, channel: AbstractChannel) -> int:
+        return (await count_queue(channel, self.queue, self._settings.watch_seconds)).messages

@@ -15,7 +15,7 @@ from workers.broker.comparison import compare
 from workers.broker.connection import connected
 from workers.broker.findings import Finding, finding, remedy, worst_first
 from workers.broker.management import Management
-from workers.broker.probe import find_missing, find_unreadable, send_canary
+from workers.broker.probe import find_competing_readers, find_missing, find_unreadable, send_canary
 from workers.broker.snapshot import is_current, with_current_policies
 from workers.broker.topology import EVENTS, INBOUND, Plan
 
@@ -34,6 +34,8 @@ class Examination:
     """The timeout of each AMQP request."""
     settle_seconds: float = 12.0
     """How long to wait until the management API shows present values. They can be five seconds old."""
+    counts_readers: bool = True
+    """Whether to check that each ordered queue has at most one consumer."""
 
 
 async def examine(
@@ -53,6 +55,8 @@ async def examine(
             findings += await find_missing(connection, plan, timeout_seconds)
         if examination.probe_permissions:
             findings += await find_unreadable(connection, plan, timeout_seconds)
+        if examination.counts_readers:
+            findings += await find_competing_readers(connection, plan, timeout_seconds)
         for exchange in (INBOUND, EVENTS):
             findings.append(await send_canary(connection, exchange, size=0, seconds=timeout_seconds))
         if examination.body_bytes_max:

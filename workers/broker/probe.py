@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 from collections.abc import Awaitable, Callable
+from functools import partial
 from operator import methodcaller
 
 from aio_pika import DeliveryMode, Message
@@ -25,7 +26,7 @@ from workers.broker.comparison import missing_exchange
 from workers.broker.definitions import CANARY_KEY_PREFIX, CANARY_PREFIX
 from workers.broker.findings import Finding, as_journal_only, finding
 from workers.broker.routing import is_queue_missing
-from workers.broker.topology import JOURNAL, MESSAGE_PRIORITY, Plan
+from workers.broker.topology import JOURNAL, MESSAGE_PRIORITY, SHARED_QUEUES, Plan
 
 Question = Callable[[AbstractChannel], Awaitable[object]]
 
@@ -77,6 +78,21 @@ async def find_unreadable(connection: AbstractConnection, plan: Plan, seconds: f
         error = await _try_request(connection, seconds, consume)
         if isinstance(error, ChannelAccessRefused):
             findings.append(finding("permission.read", queue.name, error=error))
+    return findings
+
+
+async def find_competing_readers(connection: AbstractConnection, plan: Plan, seconds: float) -> list[Finding]:
+    """Return the queues that need one reader for their order, but have several."""
+    findings = []
+
+    async def count_consumers(channel: AbstractChannel, name: str) -> None:
+        count = (await channel.declare_queue(name, passive=True)).declaration_result.consumer_count or 0
+        if count > 1:
+            findings.append(finding("order.unprotected", name, count=count))
+
+    for queue in plan.queues:
+        if queue.name not in SHARED_QUEUES:
+            await _try_request(connection, seconds, partial(count_consumers, name=queue.name))
     return findings
 
 

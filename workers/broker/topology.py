@@ -46,6 +46,10 @@ DEDICATED_QUEUES: Mapping[str, tuple[str, ...]] = MappingProxyType(
 """Kinds with their own queue. A file takes seconds, and an attacker can send thousands of logins. The other kinds of the family
 must not wait behind them."""
 
+SHARED_QUEUES = frozenset({LOGINS, "pmp.session", "pmp.list", "pmp.history"})
+"""All workers read these queues at once, because their messages are slow or many, and a user waits for each reply. Every other
+queue has one reader at a time, which keeps its order."""
+
 DELIVERY_LIMIT = 10
 """This many deliveries may end in a crash. Then RabbitMQ moves the message to pmp.dead. Normal retries do not count here."""
 

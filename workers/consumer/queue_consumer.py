@@ -25,6 +25,7 @@ from messages.codec import unpacked_size
 from messages.errors import BrokerAway, Misconfigured, StoreAway, StoreUnusable
 from workers.broker.connection import cancellation_as_broker_away, open_connection
 from workers.broker.delivery_buffer import BodyBytesMax, Delivered, DeliveryBuffer
+from workers.consumer.single_reader import QueueCounts, SingleReader, count_queue
 from workers.consumer.stalls import Progress
 from workers.infrastructure.retry import retrying
 from workers.infrastructure.service_loop import FailureTracker, wait_for_any
@@ -61,6 +62,8 @@ class ConsumerSettings:
     """The arguments of ``basic.consume``, such as the offset in a stream."""
     refusals_max: int | None = None
     """A CLI command gives up after this many consecutive connection failures. A service uses None and never gives up."""
+    is_ordered: bool = False
+    """Whether only one worker at a time reads the queue (``workers.consumer.single_reader``)."""
 
     @property
     def batch_max(self) -> int:
@@ -77,13 +80,15 @@ class Consumer(ABC):
         self._halted = asyncio.Event()
         """Set while this consumer must take nothing: the process stops, or an operator has paused the queue."""
         self.consuming = asyncio.Event()
-        """Set while the broker knows this consumer."""
+        """Set while the broker knows this consumer, or while it stands by for another worker."""
         self.deliveries = Progress()
         """The progress of the queue in the broker. The check for stalled queues reads it."""
         self.turns = Progress()
         """The progress of the queue's backlog in the store, if it has one."""
         self.other_readers = 0
-        """How many other consumers the queue had at the last check."""
+        """How many other consumers the queue had at the last check. A standby leaves out the reader, too."""
+        self.is_ordered = False
+        """Whether only one worker at a time reads the queue."""
 
     @property
     def queue(self) -> str:
@@ -130,8 +135,11 @@ class QueueConsumer(Consumer):
         self._failures = failures
         self._component = f"consumer {settings.queue} on {failures.machine}"
         """The name under which this consumer's failures are stored."""
+        self.is_ordered = settings.is_ordered
+        self._single_reader = SingleReader(settings.queue, failures.store, self._halted, settings.watch_seconds)
         self._idle = asyncio.Event()
         """Set while no message waits to be handled."""
+        self._current_batch: Sequence[Delivered] = ()
         self._uncommitted_batch: Sequence[Delivered] = ()
         """The batch that a store outage interrupted. It is kept even if its channel closes."""
 
@@ -184,11 +192,41 @@ class QueueConsumer(Consumer):
         connection = await open_connection(self._url, name=f"pmp {self._settings.queue}", intake=buffer)
         with cancellation_as_broker_away():
             try:
-                await self._consume(connection, buffer)
+                if not self.is_ordered:
+                    await self._consume(connection, buffer)
+                elif await self._single_reader.stand_by(connection, self._report_standby):
+                    await self._consume_alone(connection, buffer)
             finally:
                 buffer.close()
-                with suppress(*_CONNECTION_ERRORS):
-                    await asyncio.wait_for(connection.close(), _CLOSE_SECONDS)
+                await _close(connection)
+
+    def _report_standby(self, counts: QueueCounts) -> None:
+        """Count standing by as healthy, unless messages wait in a queue that nobody reads."""
+        self.other_readers = max(counts.consumers - 1, 0)
+        self.consuming.set()
+        if counts.messages and not counts.consumers:
+            self.deliveries.wait("No worker has taken over the queue.")
+        else:
+            self.deliveries.advance()
+
+    async def _consume_alone(self, connection: AbstractConnection, buffer: DeliveryBuffer) -> None:
+        """Consume as the queue's only reader, and give way to a standby if the database is lost."""
+
+        async def give_way() -> None:
+            await self._single_reader.until_store_is_lost(self._idle.is_set)
+            log.warning("reader_gives_way", queue=self.queue)
+            # This worker reads again only after it has committed the batch, so an outage costs a message one delivery.
+            self._uncommitted_batch = self._current_batch
+            self.deliveries.wait("The database is not responding.")
+            # Canceling the work would not free the queue, because a write runs to its end.
+            await _close(connection)
+
+        guard = asyncio.create_task(give_way())
+        try:
+            await self._consume(connection, buffer)
+        finally:
+            guard.cancel()
+            await asyncio.gather(guard, return_exceptions=True)
 
     async def _consume(self, connection: AbstractConnection, buffer: DeliveryBuffer) -> None:
         """Subscribe, and process batches until the consumer is halted, the channel closes or a task fails."""
@@ -248,7 +286,11 @@ class QueueConsumer(Consumer):
             self._idle.clear()
             self.deliveries.is_waiting = True
             _gather(batch, buffer, self._settings)
-            await self._process_with_retries(batch)
+            self._current_batch = batch
+            try:
+                await self._process_with_retries(batch)
+            finally:
+                self._current_batch = ()
             try:
                 await raw_channel.basic_ack(batch[-1].tag, multiple=True)
             except _CONNECTION_ERRORS as error:
@@ -310,20 +352,24 @@ class QueueConsumer(Consumer):
             async with asyncio.timeout(self._settings.watch_seconds):
                 if channel is None:
                     channel = await connection.channel(publisher_confirms=False)
-                queue = await channel.declare_queue(self._settings.queue, passive=True)
-                state = queue.declaration_result
-            self.other_readers = max((state.consumer_count or 0) - 1, 0)
-            if self._idle.is_set() and state.message_count:
+                counts = await count_queue(channel, self.queue, self._settings.watch_seconds)
+            self.other_readers = max(counts.consumers - 1, 0)
+            if self._idle.is_set() and counts.messages:
                 self.deliveries.wait("RabbitMQ is not delivering the messages.")
             elif self._idle.is_set():  # The queue is empty, so no batch will come that could clear an earlier failure.
                 self.deliveries.advance()
                 with suppress(StoreAway):
                     await self._failures.clear(self._component)
-            is_starved = state.message_count and self._idle.is_set()
+            is_starved = counts.messages and self._idle.is_set()
             silent_checks = silent_checks + 1 if is_starved else 0
-            if not state.consumer_count or silent_checks >= _SILENT_CHECKS_MAX:
+            if not counts.consumers or silent_checks >= _SILENT_CHECKS_MAX:
                 log.error("consumer_gets_nothing", queue=self._settings.queue)
                 raise BrokerAway("RabbitMQ is not delivering messages to this consumer.")
+
+
+async def _close(connection: AbstractConnection) -> None:
+    with suppress(*_CONNECTION_ERRORS):
+        await asyncio.wait_for(connection.close(), _CLOSE_SECONDS)
 
 
 def _gather(batch: list[Delivered], buffer: asyncio.Queue[Delivered], limits: ConsumerSettings) -> None:

@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from importlib import metadata
 from typing import Final, Protocol
 
 from handlers.operations.alert_keys import AlertKey
@@ -64,6 +65,7 @@ class _WatchedConsumer(Protocol):
     """The progress of the queue's backlog in the store."""
     other_readers: int
     """How many other consumers the queue has."""
+    is_ordered: bool
 
     @property
     def queue(self) -> str: ...
@@ -143,7 +145,7 @@ class StallCheck:
         return None if stopped_nodes is None else bool(stopped_nodes)
 
     async def _find_queues_with_unknown_readers(self, readers: Mapping[str, int]) -> list[str]:
-        """Return the queues that had more consumers than the site had live workers, in each of the last checks.
+        """Return the queues that had more consumers than the live workers explain, in each of the last checks.
 
         The extra consumer may be a frozen worker or somebody's script. ``readers`` counts each queue's consumers without ours.
         """
@@ -152,17 +154,22 @@ class StallCheck:
         heartbeats = {process.machine: process.seen_at for process in processes if process.queues}
         self._samples.append(_Sample(readers, heartbeats))
         # A worker is live if its heartbeat has changed since the oldest sample. This count includes our own process.
-        live_workers = len(heartbeats.items() - self._samples[0].heartbeats.items())
+        live_workers = {machine for machine, _ in heartbeats.items() - self._samples[0].heartbeats.items()}
         if len(self._samples) < _CHECKS_WITH_CAUSE:
             return []
         if not live_workers:  # Not even this process could write its heartbeat, so the count means nothing.
             return []
-        return [
-            queue
-            for queue in readers
-            # ``other_readers`` leaves out our own consumer, so equal numbers already mean one consumer too many.
-            if all(sample.other_readers.get(queue, 0) >= live_workers for sample in self._samples)
-        ]
+        # An ordered queue has one reader, but during an upgrade the workers of the previous release may read it, too.
+        version = metadata.version("pmp")
+        other_workers = live_workers - {self.failures.machine}
+        other_releases = {process.machine for process in processes if process.version != version} & other_workers
+        ordered_queues = {consumer.queue for consumer in self.consumers if consumer.is_ordered}
+        unknown = []
+        for queue in readers:
+            expected_others = len(other_releases) if queue in ordered_queues else len(live_workers) - 1
+            if all(sample.other_readers.get(queue, 0) > expected_others for sample in self._samples):
+                unknown.append(queue)
+        return unknown
 
 
 def _describe_stall(queue: str, progress: Progress) -> str | None:

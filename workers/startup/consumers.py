@@ -19,7 +19,7 @@ from workers.backlog.report_consumer import ReportConsumer
 from workers.backlog.sender_batches import LEASE_SECONDS, SenderBatches
 from workers.broker.connection import get_kind, to_envelope
 from workers.broker.delivery_buffer import Delivered
-from workers.broker.topology import DEAD, FILES, LOGINS, UNROUTED, find_queue, map_family_queues
+from workers.broker.topology import DEAD, FILES, LOGINS, SHARED_QUEUES, UNROUTED, find_queue, map_family_queues
 from workers.consumer.attempt import Attempt, Dead
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine, to_deliveries
@@ -128,8 +128,6 @@ class ConsumerBuilder:
             ),
             turns=turns,
             failures=self._failures,
-            # Only one worker at a time consumes the queue of files, so that each sender's files keep their order.
-            reads_alone=is_files,
         )
 
     def _build_dead_letter_consumer(self, queue: str, explain: Callable[[Delivered], Dead]) -> QueueConsumer:
@@ -157,6 +155,7 @@ class ConsumerBuilder:
             queue,
             self.settings.prefetch,
             body_bytes_max=self._find_body_limit,
+            is_ordered=queue not in SHARED_QUEUES,
         )
         if queue in _SLOW_QUEUES:
             return replace(limits, prefetch=_SLOW_PREFETCH, held_bytes=_SLOW_BYTES)

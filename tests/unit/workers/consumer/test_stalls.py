@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import asynccontextmanager
 from dataclasses import replace
+from importlib import metadata
 
 import pytest
 
@@ -138,6 +139,18 @@ class Cluster:
         if isinstance(self.answer, Exception):
             raise self.answer
         return self.answer
+
+
+@pytest.mark.parametrize(("version", "is_expected"), [(metadata.version("pmp"), False), ("0.9.0", True)])
+async def test_only_a_worker_of_another_release_explains_a_second_reader_of_an_ordered_queue(
+    worker, version, is_expected
+):
+    worker.consumer.is_ordered = True
+    worker.consumer.other_readers = 1
+    for _ in range(6):
+        await worker.beat(replace(process(worker.clock(), "app2:1"), version=version))
+        alerts = await worker.alerts_after(1)
+    assert ("queue_stalled" not in alerts) == is_expected
 
 
 @pytest.mark.parametrize("answer", [("rabbit@mq2",), BrokerAway("The management API does not answer.")])
