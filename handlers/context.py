@@ -17,6 +17,7 @@ from handlers.secrets import Vault
 from messages.envelope import Envelope
 from messages.message import Message
 from store.contract import Transaction
+from store.messaging.decisions import JournalPlace
 from store.messaging.outbox import OutgoingMessage
 from store.operations.audit import AuditKeys
 
@@ -142,6 +143,8 @@ class HandlerContext(Context, Generic[M, P]):
     seq: int
     received_at: datetime
     """When the message first arrived. If it waited, or an operator replayed it, that was long before ``now``."""
+    journal_place: JournalPlace | None = None
+    """This is set only if `pmp recover` replays the message from the journal."""
 
     @property
     def received_on(self) -> date:

@@ -8,6 +8,7 @@ No text here contains personal data: there are only message kinds, codes, number
 from __future__ import annotations
 
 import re
+import textwrap
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date, datetime, time, timedelta
 from typing import Final
@@ -50,6 +51,9 @@ _INTEGRITY_CHECK_LATE = timedelta(hours=26)
 _UPLOAD_ALERTS: Final[Mapping[str, Urgency]] = {"uploads_wait": "now", "uploads_unfinished": "today"}
 """The alerts that SFTP servers report, with their urgency."""
 _INTAKE_ALERTS: Final = frozenset({"intake_blocked", "queues_unchecked"})
+_FINDING_CHARS_MAX: Final = 10_000
+"""A recovery's finding can list any number of message IDs. This keeps about 250 of them, so that the email can be sent."""
+_MORE: Final = " and more, which `pmp recover` has listed."
 _UNROUTED_ADVICE: Final = (
     "Confirmed messages have not reached the workers. Run `pmp topology declare`, and then bring the messages back: "
     "with a journal, stop all processes and run `pmp recover`, and without one, replay the dead letters."
@@ -454,7 +458,7 @@ def check_future_runs(last_on: date | None) -> Iterator[OperatorAlert]:
 def check_recovery(findings: Sequence[journal.RecoveryFinding]) -> Iterator[OperatorAlert]:
     """Alert if a recovery of the database has left problems that are not yet resolved."""
     if findings:
-        detail = " ".join(finding.text for finding in findings)
+        detail = " ".join(textwrap.shorten(finding.text, _FINDING_CHARS_MAX, placeholder=_MORE) for finding in findings)
         yield OperatorAlert("recovery_incomplete", "now", "Database recovery is incomplete", detail, "pmp status")
 
 

@@ -61,7 +61,7 @@ async def _follow_later_move(context: AnyContext, address: str) -> str:
     """
     for holder in await addresses.list_accounts(context.tx, address):
         move = _name_move(holder.account_id, address)
-        async for _ in decisions.iter_later(context.tx, move, context.seq, context.sent_by):
+        async for _ in decisions.iter_later(context.tx, move, context.seq, context.sent_by, context.journal_place):
             return await _load_address(context.tx, holder.account_id)
     return address
 

@@ -19,6 +19,7 @@ from handlers.registry import Handler
 from handlers.replays.batches import add_superseded_rows, list_rejected_rows, remove_rows
 from handlers.replays.declarations import Decision, declared
 from handlers.replays.former_addresses import follow_address_changes
+from messages.answer import Answer
 from store.contract import Conflict, Transaction
 from store.messaging import decisions
 from store.messaging.decisions import StoredDecision
@@ -44,8 +45,8 @@ async def handle_in_order_of_receipt(
     """Return the outcome of a message, and the later decisions that have superseded all or part of it.
 
     ``tx`` is the context's transaction without its recorder, because decisions do not belong in the audit trail.
-    ``is_recovered`` says that a failover had lost the message. Its new inbox number is higher than those of later messages,
-    so only its withdrawals count against others.
+    ``is_recovered`` says that a recovery has given the message a higher inbox number than those of later messages, so only
+    its withdrawals count against others.
 
     Raises:
         Conflict: another transaction has stored a later decision while the handler ran.
@@ -76,6 +77,26 @@ async def handle_in_order_of_receipt(
     return outcome, later
 
 
+async def store_past_decisions(context: AnyContext, reply: Answer | None) -> None:
+    """Store the decisions of a message that has already had its outcome, so that a recovery does not undo them.
+
+    They were left out if the database knew of no earlier message that could still run. ``reply`` is the stored one, if any.
+    """
+    kind = context.message.kind
+    own = [decision async for decision in declared[kind](await follow_address_changes(context))]
+    if reply is not None and reply.status != "accepted":
+        own = [decision for decision in own if decision.despite == reply.code]
+    severities = {
+        decision.subject: decision.severity
+        for decision in own
+        if decision.can_supersede and not await decisions.is_stored(context.tx, decision.subject, context.seq)
+    }
+    message_id = context.envelope.message_id
+    await decisions.put(
+        context.tx, severities, seq=context.seq, kind=kind, message_id=message_id, sent_by=context.sent_by
+    )
+
+
 async def _name_later_message(tx: Transaction, refusal: Refuse, seq: int) -> tuple[Refuse, list[StoredDecision]]:
     """Add to a handler's own rejection which message takes precedence, unless the inbox no longer has it."""
     row = await message_history.get(tx, seq)
@@ -101,7 +122,7 @@ async def _find_later(tx: Transaction, decision: Decision, context: AnyContext) 
     if decision.subject.item and not is_withdrawal:
         subjects.append(decision.subject._replace(item=""))
     for subject in subjects:
-        async for later in decisions.iter_later(tx, subject, context.seq, context.sent_by):
+        async for later in decisions.iter_later(tx, subject, context.seq, context.sent_by, context.journal_place):
             is_reversed = later.severity == 0
             is_stricter = later.severity > decision.severity and later.kind != decision.outlasts
             if is_reversed or is_stricter:

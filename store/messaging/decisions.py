@@ -50,6 +50,25 @@ class StoredDecision:
         return f"message number {self.seq} ({self.kind})" if self.message_id else f"command `{self.kind}`"
 
 
+@dataclass(frozen=True, slots=True)
+class JournalPlace:
+    """Where a message that `pmp recover` replays stands in the journal, which has the order of publishing."""
+
+    position: int
+    positions_by_seq: Mapping[int, int]
+    """The positions of the messages in the inbox."""
+    is_overtaken: bool
+    """Whether the inbox had a later message when the recovery began."""
+
+    def knows(self, seq: int) -> bool:
+        """Return whether the journal has the message with this inbox number."""
+        return seq in self.positions_by_seq
+
+    def precedes(self, seq: int) -> bool:
+        """Return whether the journal shows that the message with this inbox number was published later."""
+        return self.knows(seq) and self.position < self.positions_by_seq[seq]
+
+
 async def has_unfinished_messages(tx: Transaction) -> bool:
     """Return whether there is a deferred message or an open dead letter."""
     (row,) = await tx.rows("decisions.any_unfinished")
@@ -73,14 +92,32 @@ async def put_command(tx: Transaction, severities: Mapping[Subject, int], comman
         await put(tx, severities, seq=last["seq"], kind=command, message_id="", sent_by=now)
 
 
-async def iter_later(tx: Transaction, subject: Subject, seq: int, sent_by: datetime) -> AsyncIterator[StoredDecision]:
-    """Yield the decisions on a subject that were received after an unfinished message, and the withdrawals sent after it."""
+async def is_stored(tx: Transaction, subject: Subject, seq: int) -> bool:
+    """Return whether a decision on the subject is stored under this inbox number."""
+    row = await tx.row("decisions.since", after=seq - 1, most=1, **subject._asdict())
+    return row is not None and row["seq"] == seq
+
+
+async def iter_later(
+    tx: Transaction, subject: Subject, seq: int, sent_by: datetime, place: JournalPlace | None = None
+) -> AsyncIterator[StoredDecision]:
+    """Yield the decisions on a subject that were received after an unfinished message, and the withdrawals sent after it.
+
+    With a ``place``, the journal's order decides about the messages that it has.
+    """
     after = {"after": SortColumn("seq", starts_after=-1)}
     async for page in paged(tx, "decisions.since", page=_PAGE, after=after, **subject._asdict()):
         for row in page:
             decision = build_from_row(StoredDecision, row)
-            # The message has stored nothing yet, so a row with its own number is that of a command.
-            is_received_later = decision.seq >= seq
-            is_sent_later = decision.sent_by is not None and decision.sent_by > sent_by
-            if is_received_later or (is_sent_later and decision.severity > 0):
+            if _is_later(decision, seq, sent_by, place):
                 yield decision
+
+
+def _is_later(decision: StoredDecision, seq: int, sent_by: datetime, place: JournalPlace | None) -> bool:
+    is_command = not decision.message_id
+    if place and not is_command and place.knows(decision.seq):
+        return place.precedes(decision.seq)
+    # The message has stored nothing yet, so a row with its own number is that of a command.
+    is_received_later = decision.seq >= seq
+    is_sent_later = decision.sent_by is not None and decision.sent_by > sent_by
+    return is_received_later or (is_sent_later and decision.severity > 0)

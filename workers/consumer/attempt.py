@@ -20,9 +20,10 @@ from messages.values.date_display import format_datetime
 from store.contract import Conflict
 from store.messaging.backlog import SenderBatch
 from store.messaging.dead_letters import Origin, Reason
+from store.messaging.decisions import JournalPlace
 from store.messaging.deferred import CHECK_AGAIN, Deferred
 from store.operations.overview import RETRIED
-from workers.consumer.sources import BacklogTurn, DeferredRow, Recovery, Redelivery, Source
+from workers.consumer.sources import BacklogTurn, DeferredRow, JournalCopy, Recovery, Redelivery, Source
 from workers.infrastructure.logs import find_code_location
 
 OUTAGE_ERRORS = (Transient, StoreUnusable)
@@ -52,9 +53,11 @@ class Attempt:
     turn: SenderBatch | None = None
     """The leased batch, if the messages come from one sender's backlog."""
     recovered_at: datetime | None = None
-    """The present time, if the messages were lost in a database failover and are processed as of ``received_at``."""
+    """The present time, if `pmp recover` processes the messages as of ``received_at``."""
     accepted_for: Collection[str] = ()
     """The numbers of the dispensers for which a lost submission was accepted the first time."""
+    journal_place: JournalPlace | None = None
+    """The place of a recovered message of which no change record tells. Messages that share it are consecutive."""
     source: Source = field(init=False, compare=False, repr=False)
     """Where the messages come from. It is derived from the fields above."""
 
@@ -63,6 +66,8 @@ class Attempt:
             source: Source = DeferredRow(self.deferred)
         elif self.turn is not None:
             source = BacklogTurn(self.turn)
+        elif self.recovered_at is not None and self.journal_place is not None:
+            source = JournalCopy(self.received_at, self.recovered_at, self.journal_place, self.number - 1)
         elif self.recovered_at is not None:
             source = Recovery(self.received_at, self.recovered_at, self.accepted_for)
         elif self.is_counted:

@@ -139,6 +139,8 @@ class OutcomeWriter:
     async def _load_first_waiting(self, messages: Sequence[ClaimedMessage]) -> None:
         prerequisites = {item.message.prerequisite for _, item in messages if item.message is not None}
         self._first_waiting = await deferred.first_waiting(self.tx, set(filter(None, prerequisites)), lock=True)
+        if place := self.attempt.journal_place:  # A recovered message does not wait behind later ones.
+            self._first_waiting = {name: seq for name, seq in self._first_waiting.items() if not place.precedes(seq)}
 
     async def _authorize_duplicate(self, original: InboxEntry, item: PreparedMessage) -> bool:
         """Return whether the duplicate of an accepted message may get its reply again (rule 109).
@@ -209,7 +211,7 @@ class OutcomeWriter:
             contexts = [await follow_later_moves(context) for context in contexts]
         if not await needs_ordering(self.tx, handler.kind, contexts, is_late=is_late):
             return await handler.handle_all(contexts)
-        is_recovered = self.attempt.recovered_at is not None
+        is_recovered = self.attempt.source.is_overtaken
         outcomes = []
         for context in contexts:
             outcome, later_decisions = await handle_in_order_of_receipt(
@@ -229,6 +231,7 @@ class OutcomeWriter:
             now=self.now,
             received_at=self.attempt.received_at_of(item.envelope),
             programme=self.programme,
+            journal_place=self.attempt.journal_place,
         )
 
     async def _write_outcome(

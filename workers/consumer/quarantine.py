@@ -60,7 +60,7 @@ class Quarantine:
                 await self.run(Attempt(envelopes, received_at=self.processor.clock()))
                 continue
             for envelope in envelopes:
-                await self._process_alone(envelope)
+                await self.run_counted(Attempt([envelope], received_at=self.processor.clock()))
 
     async def run(self, attempt: Attempt) -> None:
         """Process the messages together. After a timeout each runs alone, and only a second timeout counts against it."""
@@ -73,12 +73,14 @@ class Quarantine:
                     # This stores another timeout as a failure of the message, instead of raising it.
                     await process_or_record_timeout(self.processor, replace(attempt, envelopes=[envelope]))
 
-    async def _process_alone(self, envelope: Envelope) -> None:
+    async def run_counted(self, attempt: Attempt) -> None:
+        """Process a single message that may have crashed a process, and count the attempt first."""
+        (envelope,) = attempt.envelopes
         with self.limit():
             inbox_row = await self.processor.store.read(lambda tx: inbox.find_message(tx, *envelope.key))
             is_duplicate = inbox_row is not None
             number = 1 if is_duplicate else await self._count_attempt(envelope)
-        await self.run(Attempt([envelope], received_at=self.processor.clock(), number=number, is_counted=True))
+        await self.run(replace(attempt, number=number, is_counted=True))
         self._numbers.pop(envelope.key, None)
 
     async def _count_attempt(self, envelope: Envelope) -> int:

@@ -1,4 +1,4 @@
-"""Where the messages of an attempt come from: the broker, the table of deferred messages, or the backlog table.
+"""Where the messages of an attempt come from: the broker, the table of deferred messages, the backlog table, or the journal.
 
 A source *claims* its messages by entering them in the inbox, the table that detects duplicates. It removes its own rows in the
 same transaction, so a message is never in both places or in neither.
@@ -16,6 +16,7 @@ from store.dispensing import dispensers, publishers
 from store.dispensing.early_changes import apply_early_changes
 from store.messaging import backlog, deferred, inbox, receipts
 from store.messaging.backlog import SenderBatch
+from store.messaging.decisions import JournalPlace
 from store.messaging.deferred import Deferred
 from store.messaging.inbox import Claimed
 from store.operations import attempt_log
@@ -38,7 +39,9 @@ class Source:
     is_ordered = False
     """Whether later messages with the same prerequisite must wait behind this one."""
     is_late = False
-    """Whether later decisions can supersede the message. A recovery compares its messages with later work by itself."""
+    """Whether later decisions can supersede the message. The recovery of lost commits checks that by itself."""
+    is_overtaken = False
+    """Whether later messages can have lower inbox numbers, because a recovery has brought this one back."""
 
     def received_at_of(self, _key: Key) -> datetime | None:
         """Return when a message arrived, or None if all messages of the attempt arrived together."""
@@ -70,6 +73,7 @@ class Recovery(Source):
     _claimed: Mapping[Key, int] = field(default_factory=dict, init=False)
     _allowed_again: Set[tuple[str, str]] = field(default=frozenset(), init=False)
     """Each sender and dispenser whose authorization has ended since. It holds again, but only within the transaction."""
+    is_overtaken = True
 
     async def claim(self, tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed:
         """Enter the messages in the inbox, with their original place in the order of receipt (rule 49)."""
@@ -111,6 +115,28 @@ class Redelivery(Source):
         """Delete the attempt counters."""
         for envelope in envelopes:
             await inbox.delete_attempts(tx, envelope)
+
+
+class JournalCopy(Recovery):
+    """A message from the journal of which no change record tells. Its decisions are checked like those of a redelivery."""
+
+    is_late = True
+
+    def __init__(self, arrived_at: datetime, recovered_at: datetime, place: JournalPlace, lost_attempts: int) -> None:
+        super().__init__(arrived_at, recovered_at)
+        self.is_overtaken = place.is_overtaken
+        self.lost_attempts = lost_attempts
+        self._redelivery = Redelivery(lost_attempts)
+
+    async def end_attempt(self, tx: Transaction, key: Key) -> None:
+        """Close the attempt, which is logged after an interrupted recovery."""
+        await self._redelivery.end_attempt(tx, key)
+
+    async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
+        """Apply any later changes to the recovered records, and delete the attempt counters."""
+        if self.is_overtaken:
+            await super().finish(tx, envelopes)
+        await self._redelivery.finish(tx, envelopes)
 
 
 class BacklogTurn(Redelivery):

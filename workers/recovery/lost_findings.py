@@ -22,7 +22,7 @@ from workers.recovery.lost_work import LostMessage, LostWork, count_rejected_rec
 from workers.recovery.subjects import classify
 
 _IDS_SHOWN = 20
-"""An alert must remain readable. The dead letters and the audit trail have all messages."""
+"""This applies only to requests for data, which need no review. The audit trail has them all."""
 _ACCOUNTS_SHOWN = 200
 """A minute of the busiest hour involves fewer accounts than this."""
 _MESSAGE_FINDINGS = {
@@ -60,7 +60,7 @@ def describe_rejected_restorations(descriptions: Collection[str]) -> list[Recove
         return []
     text = (
         "A lost withdrawal of access has taken effect, and a later message about the same account or dispenser had been "
-        f"rejected. If it was meant to restore the access, have it repeated: {_shorten(sorted({*descriptions}), _IDS_SHOWN)}."
+        f"rejected. If it was meant to restore the access, have it repeated: {', '.join(sorted({*descriptions}))}."
     )
     return [RecoveryFinding("not_restored", text)]
 
@@ -110,7 +110,9 @@ def _had_no_effect(lost: LostMessage) -> bool:
 async def _list_messages(tx: Transaction, work: LostWork, keys: Sequence[Key]) -> str:
     counts = Counter(sanitize_kind(work.messages[key].kind) for key in keys)
     message_ids = [message_id for _sender, message_id in keys]
-    text = f"{_format_counts(counts)} (message IDs: {shorten_ids(message_ids)})."
+    are_requests = all(has_encrypted_reply(work.messages[key].kind) for key in keys)
+    listed_ids = shorten_ids(message_ids) if are_requests else ", ".join(message_ids)
+    text = f"{_format_counts(counts)} (message IDs: {listed_ids})."
     account_ids = sorted(filter(None, {await _find_account(tx, work, key) for key in keys}))
     return f"{text} Accounts: {_shorten(account_ids, _ACCOUNTS_SHOWN)}." if account_ids else text
 

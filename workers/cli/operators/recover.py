@@ -241,7 +241,7 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
         await store.migrate()  # The backup may be older than the last upgrade.
         await _store_findings(store, findings)
         await store.write(lambda tx: comparison.restart(tx, next_offset=None))
-        if findings or await _was_interrupted(store):
+        if findings or await _find_interrupted_start(store):
             held_count = await _reprocess_messages(settings, processor, begins_at)
             queued_count = 0  # They have just been processed from the journal.
         else:
@@ -276,12 +276,12 @@ def _print_unrouted_recovery(recovery: _Recovery) -> None:
     if not recovery.findings:
         print_next_step("No message was missing. Start the processes, and release any held emails.")
         return
-    print_line("The missing messages were processed late, so a decision among them may have undone a later one.")
+    print_line("The missing messages were processed late, so a later message may have been rejected without them.")
     for finding in recovery.findings:
         print_wrapped(f"- {finding.text}")
     print_next_step(
-        "Look at each decision with `pmp trace MESSAGE_ID`, and have a later one repeated if it was undone. Then run "
-        "`pmp recover --checked REASON`, start the processes, and release the held emails."
+        "Look at each decision to review with `pmp trace MESSAGE_ID`, and have any later step repeated that is not in "
+        "effect. Then run `pmp recover --checked REASON`, start the processes, and release the held emails."
     )
 
 
@@ -312,10 +312,10 @@ def _print_recovery(recovery: _Recovery) -> None:
     print_next_step("Redo the missing changes. Then run `pmp recover --checked REASON` to clear the alert.")
 
 
-async def _was_interrupted(store: Store) -> bool:
-    """Return whether an earlier recovery paused the sending of emails and never resumed it."""
+async def _find_interrupted_start(store: Store) -> datetime | None:
+    """Return when an earlier recovery paused the sending of emails, if it never resumed it."""
     pauses = await store.read(paused.pauses)
-    return any(pause.part == "mail" and pause.why == _PAUSE_REASON for pause in pauses)
+    return next((pause.since_at for pause in pauses if pause.part == "mail" and pause.why == _PAUSE_REASON), None)
 
 
 async def _reprocess_messages(settings: Settings, processor: Processor, begins_at: datetime | None) -> int:
@@ -324,11 +324,11 @@ async def _reprocess_messages(settings: Settings, processor: Processor, begins_a
     operator = build_operator(settings)
     await use_patient_secret(store)  # This loads the secret with which patient keys are hashed.
     earlier_pauses = await store.read(paused.pauses)
-    was_interrupted = await _was_interrupted(store)
+    interrupted_at = await _find_interrupted_start(store)
     await store.write(lambda tx: paused.pause(tx, "mail", operator=operator, reason=_PAUSE_REASON, now=now()))
     await _finish_backlog(processor)
-    # ``is_careful`` processes each message alone, in case one of them crashed the interrupted run.
-    replay = Replay(processor, require_broker_url(settings), settings.machine, is_careful=was_interrupted)
+    url = require_broker_url(settings)
+    replay = Replay(processor, url, settings.machine, is_careful=bool(interrupted_at), resumes_from=interrupted_at)
     await replay.run(begins_at)
     deferred_processor = DeferredProcessor(processor, settings.lease_seconds)
     while await deferred_processor.run_once():  # The replayed messages may include what these were waiting for.
