@@ -159,8 +159,14 @@ async def _lock_owner(tx: Transaction, owner: Account | Registration | None) -> 
     """Read the owner again with a row lock, so that a new password or a suspension cannot miss a session that is starting."""
     if isinstance(owner, Registration):
         return await applicants.get_for_update(tx, owner.registration_id)
+    return await _lock_account(tx, owner)
+
+
+async def _lock_account(tx: Transaction, found: Account | None) -> Account | None:
+    """Lock the account that was found by its address. Return None if it has just left that address."""
     # The query also runs for an unknown address, so that the timing does not reveal who has an account (rule 36).
-    return await accounts.get_for_update(tx, owner.account_id if owner else "")
+    account = await accounts.get_for_update(tx, found.account_id if found else "")
+    return account if account and found and account.email == found.email else None
 
 
 def prepare_code(message: AccountLoginSucceeded | SessionCodeEntered, context: PrepareContext) -> str | None:
@@ -172,9 +178,7 @@ def prepare_code(message: AccountLoginSucceeded | SessionCodeEntered, context: P
 async def accept_portal_login(context: HandlerContext[AccountLoginSucceeded, str | None]) -> Done:
     """Accept a login that a portal has checked, unless the address is locked or the password expired (rules 34, 37)."""
     address = context.message.address
-    account = await accounts.find_by_address(context.tx, address)
-    if account is not None:
-        account = await accounts.get_for_update(context.tx, account.account_id)
+    account = await _lock_account(context.tx, await accounts.find_by_address(context.tx, address))
     await check_not_locked(context, address)
     if account is None:
         raise await count_login_failure(context, address, None, _WRONG_LOGIN)

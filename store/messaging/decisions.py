@@ -69,6 +69,11 @@ class JournalPlace:
         return self.knows(seq) and self.position < self.positions_by_seq[seq]
 
 
+async def lock(tx: Transaction) -> None:
+    """Wait for other decisions, and make them wait until this transaction ends. Call this before reading what they decide."""
+    await tx.rows("decisions.lock")
+
+
 async def has_unfinished_messages(tx: Transaction) -> bool:
     """Return whether there is a deferred message or an open dead letter."""
     (row,) = await tx.rows("decisions.any_unfinished")

@@ -25,3 +25,15 @@ SELECT coalesce(max(seq), 0) AS seq FROM inbox
 -- The decisions on one subject, page by page.
 SELECT seq, severity, kind, message_id, sent_by FROM decisions
 WHERE topic = :topic AND record = :record AND item = :item AND seq > :after ORDER BY seq LIMIT :most
+
+-- name: lock sqlite
+-- SQLite has one writer, so it needs no lock.
+SELECT 1 AS is_locked
+
+-- name: lock postgres
+-- All other decisions wait for this transaction. So once it has the lock, it may be idle or wait for a row for only 10 seconds,
+-- unless the session's limit is shorter. Its pauses normally take milliseconds, and it runs again if it is ended.
+SELECT set_config(name, CAST(CAST(1000 * extract(epoch FROM
+    least(nullif(CAST(current_setting(name) AS interval), interval '0'), interval '10 seconds')) AS integer) AS text), true) AS time_limit
+FROM pg_advisory_xact_lock(hashtext(current_schema() || '.decisions')),
+    unnest(ARRAY['idle_in_transaction_session_timeout', 'lock_timeout']) AS name

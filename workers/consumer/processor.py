@@ -10,7 +10,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import NamedTuple, TypeVar, TypeVarTuple
 
@@ -26,6 +26,7 @@ from messages.errors import Permanent
 from messages.message import Message, sealed_fields
 from store.contract import Store, Transaction
 from store.dispensing import publishers
+from store.messaging import decisions
 from store.messaging.inbox import Claimed
 from workers.consumer.attempt import (
     OUTAGE_ERRORS,
@@ -37,6 +38,7 @@ from workers.consumer.attempt import (
     check_poison_message,
     decide_after_failure,
 )
+from workers.consumer.decision_lock import DecisionGate, needs_lock, would_hold_lock_long
 from workers.consumer.journaling import EncryptedChangeRecords, Journal
 from workers.consumer.outcome_writer import OutcomeWriter, encrypt_dead_letter
 from workers.consumer.replies import Summary, log_outcomes, send_replies
@@ -84,6 +86,7 @@ class Processor:
     """The journal. It gets each commit before the messages are answered and acknowledged."""
     count: Callable[[metrics.Commit], None] = metrics.count_commit
     """Records the metrics of a commit."""
+    _gate: DecisionGate = field(default_factory=DecisionGate, kw_only=True)
 
     async def process(self, attempt: Attempt) -> None:
         """Bring each message of the attempt to a committed outcome. The caller acknowledges them when this returns.
@@ -95,12 +98,19 @@ class Processor:
         if dead_letter := check_poison_message(attempt):  # The message has crashed the process too often.
             await self.store_decision(attempt, dead_letter)
             return
+        if would_hold_lock_long(attempt.envelopes):
+            await self._process_each(attempt)
+            return
         try:
             await self._run_steps(attempt)
         except OUTAGE_ERRORS:  # An outage is not the fault of any message.
             raise
         except Exception as error:  # noqa: BLE001 - a bug in one message must not block the others
             await self._isolate_failure(attempt, error)
+
+    async def _process_each(self, attempt: Attempt) -> None:
+        for envelope in attempt.envelopes:
+            await self.process(replace(attempt, envelopes=[envelope]))
 
     async def store_decision(self, attempt: Attempt, decision: Wait | Dead) -> None:
         """Defer the messages or make them dead letters, without running a handler."""
@@ -129,6 +139,8 @@ class Processor:
         self, tx: Transaction, attempt: Attempt, messages: Sequence[PreparedMessage], now: datetime
     ) -> _Claim | None:
         """Step 2: enter the messages in the inbox. Return None if another process has taken them over."""
+        if needs_lock(attempt.envelopes):
+            await decisions.lock(tx)
         recorded, unrecorded = split_unrecorded(messages, attempt.source)
         envelopes = [message.envelope for message in recorded]
         inbox_numbers = await attempt.source.claim(tx, envelopes, now)
@@ -156,7 +168,8 @@ class Processor:
             change_records = await self._journal.seal_within(tx)  # This encrypts and stores the changed rows.
             return summary, change_records
 
-        summary, change_records = await self.store.write(transaction)
+        async with self._gate.admit(attempt.envelopes):
+            summary, change_records = await self.store.write(transaction)
         seconds = time.monotonic() - started
         self.count(metrics.Commit(summary.outcomes, seconds, attempt.sent_times, self.clock()))
         log_outcomes(summary)
@@ -173,8 +186,7 @@ class Processor:
         """Process each message of a failed batch alone. If a message failed alone, store it for a retry or as a dead letter."""
         if len(attempt.envelopes) > 1:
             log.warning("batch_split", messages=len(attempt.envelopes), error=type(error).__name__)
-            for envelope in attempt.envelopes:
-                await self.process(replace(attempt, envelopes=[envelope]))
+            await self._process_each(attempt)
             return
         envelope = attempt.envelopes[0]
         log.error(

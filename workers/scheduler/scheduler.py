@@ -31,7 +31,7 @@ from handlers.sweeps import AnySweep, Chore, ChoreSweep, IntervalSweep, Sweep, r
 from messages.errors import StoreTooSlow, StoreUnusable, Transient
 from store.contract import Store, Transaction, format_db_timestamp
 from store.engines.long_reads import long_reads
-from store.messaging import outbox
+from store.messaging import decisions, outbox
 from store.operations import audit, failures, sweep_progress, sweep_runs, unprocessed
 from store.operations.audit import AuditEntry
 from store.operations.recording import Recording, email_changes
@@ -47,6 +47,10 @@ _CLOCK_SKEW_MAX = timedelta(minutes=10)
 _POLL_SECONDS = 20.0
 _OUTAGE_AFTER = timedelta(minutes=3)
 """Workers store every minute that they have emptied a queue, so this much silence is an outage."""
+_DECIDING_JOBS = frozenset(
+    {"credential_expiry", "delegate_roster", "invitations", "license_lists", "registration_ageing", "suspensions_ended"}
+)
+"""The changes of these jobs take the same lock as messages about people (``workers.consumer.decision_lock``)."""
 
 
 class _DryRunEnded(Exception):
@@ -368,6 +372,8 @@ class Scheduler:
 
     async def _write_step(self, tx: Transaction, sweep: Sweep | IntervalSweep, on: date, step: Step) -> int:
         """Write a step, and add it to the audit trail. Return the number of new notifications."""
+        if step.changes and sweep.name in _DECIDING_JOBS:
+            await decisions.lock(tx)
         now = self.clock()
         audit_key = self.programme.audit_keys.first
         recording_tx = Recording(tx, audit_key)  # It collects each write for the audit trail.
