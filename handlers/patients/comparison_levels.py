@@ -102,6 +102,11 @@ def _load_nicknames() -> NickNamer:
     return NickNamer()
 
 
+def is_listed_first_name(word: str) -> bool:
+    """Return whether the list of nicknames has a word, as a full name or as a nickname."""
+    return bool(_load_nicknames().nicknames_of(word) or _load_nicknames().canonicals_of(word))
+
+
 def are_nicknames(name: str, other: str) -> bool:
     """Return whether two words are the same name, a name and its nickname, or two nicknames for one name."""
     names = {name, *prepare_name((name,)).full_names}

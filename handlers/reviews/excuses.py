@@ -13,15 +13,20 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence, Set
 from itertools import product
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
-from handlers.patients.comparison_levels import differ_by_typo
+from handlers.patients.comparison_levels import differ_by_typo, is_listed_first_name
 from handlers.patients.model import ComparisonResult, ValueFrequencies, compare
 from handlers.patients.persons import LoadedPatient, load_patients
 from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Transaction
 from store.patients import patients, proposals, similar_names
 from store.patients.similar_names import Link, SearchReview
+
+_NAME_PATIENTS_MIN: Final = 3
+"""A first name that fewer patients have may be a typo, which two pharmacies can make independently."""
+_TYPO_SHARE_MAX: Final = 0.05
+"""Even a frequent typo is far rarer than the name that was meant, whereas Kayden is not far rarer than Jayden."""
 
 
 class _Candidate(NamedTuple):
@@ -105,7 +110,7 @@ async def _may_be_confused(tx: Transaction, candidate: _Candidate) -> bool:
         other_variants = other.forms
         await load_value_frequencies(tx, own_variants | other_variants, counts)
         verdicts = [compare(own, variant, counts) for own, variant in product(own_variants, other_variants)]
-        if any(map(_shows_two_people, verdicts)) or not any(map(_shows_one_person, verdicts)):
+        if any(map(_shows_two_people, verdicts)) or not any(_shows_one_person(one, counts) for one in verdicts):
             return True
     declined = await proposals.load_matches(tx, [candidate.patient.decided_id], "declined")
     declined_ids = {patient_id for match in declined for patient_id in (match.patient_id, match.other_id)}
@@ -118,9 +123,22 @@ def _shows_two_people(verdict: ComparisonResult) -> bool:
     return verdict.is_contradicted or sex == "other"
 
 
-def _shows_one_person(verdict: ComparisonResult) -> bool:
-    """Return whether two records probably describe one person. Twins share a home, so names like theirs need an ID number."""
-    _last, first, *_, number = verdict.levels
-    name, other_name = ("".join(variant.first) for variant in verdict.forms)
-    may_be_twins = first != "equal" and (first != "nickname" or differ_by_typo(name, other_name))
-    return verdict.counts_together and (number == "equal" or not may_be_twins)
+def _shows_one_person(verdict: ComparisonResult, counts: ValueFrequencies) -> bool:
+    """Return whether alerts count two records together, unless they have twins' names and no common ID number."""
+    *_, number = verdict.levels
+    return verdict.counts_together and (number == "equal" or not _has_names_of_twins(verdict, counts))
+
+
+def _has_names_of_twins(verdict: ComparisonResult, counts: ValueFrequencies) -> bool:
+    """Return whether the first names are two names in their own right, like Maria and Marie but unlike Cheryl and Cheryyl."""
+    _last, level, *_ = verdict.levels
+    names = ["".join(variant.first) for variant in verdict.forms]
+    if level == "equal" or (level == "nickname" and not differ_by_typo(*names)):
+        return False
+    are_listed = [all(map(is_listed_first_name, variant.first)) for variant in verdict.forms]
+    # Twins' names often rhyme, and a typo is rarely in the first letter.
+    do_rhyme = names[0][1:] == names[1][1:]
+    if all(are_listed) or (do_rhyme and not any(are_listed)):
+        return True
+    rarer, more_common = sorted(counts.keys_with.get(("first", name), 0) for name in names)
+    return rarer >= _NAME_PATIENTS_MIN and rarer > more_common * _TYPO_SHARE_MAX

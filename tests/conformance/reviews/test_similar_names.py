@@ -109,8 +109,11 @@ async def test_a_list_that_offered_the_patient_excuses_nothing(office):
     [
         (ELIZABETH, {}, BETH, {}, 0),
         (ELIZABETH, {}, MISTYPED, {}, 0),
-        (DANIELA, LICENSE, DANIELE, LICENSE, 0),
-        (DANIELA, {}, DANIELE, {}, 1),
+        (("Cheryl", "Tansy", BORN_ON), {}, ("Cheryyl", "Tansy", BORN_ON), {}, 0),
+        (("Cheryl", "Tansy", BORN_ON), {}, ("Xheryl", "Tansy", BORN_ON), {}, 0),
+        (DANIELA, {}, DANIELE, {}, 0),
+        (("Maria", "Tansy", BORN_ON), LICENSE, ("Marie", "Tansy", BORN_ON), LICENSE, 0),
+        (("Jayden", "Tansy", BORN_ON), {}, ("Kayden", "Tansy", BORN_ON), {}, 1),
         (("Maria", "Tansy", BORN_ON), {}, ("Marie", "Tansy", BORN_ON), {}, 1),
         (("Mary Ann", "Tansy", BORN_ON), {}, ("Mary Beth", "Tansy", BORN_ON), {}, 1),
         (("Daniel", "Marchbanks", BORN_ON), {"gender": "M"}, DANIELA, {}, 1),
@@ -128,7 +131,9 @@ async def test_a_report_excuses_only_if_its_records_show_the_same_person(
     assert await count_missed_reviews(office, "SAM") == missed
 
 
-@pytest.mark.parametrize(("twin", "sex"), [(DANIELE, "F"), (("Daniel", "Marchbanks", BORN_ON), "M")])
+@pytest.mark.parametrize(
+    ("twin", "sex"), [(("Taniela", "Marchbanks", BORN_ON), "F"), (("Daniel", "Marchbanks", BORN_ON), "M")]
+)
 async def test_the_first_fill_of_the_twin_who_was_searched_ends_the_excuse(office, twin, sex):
     await office.ask("SAM", *twin)
     await prescribe(office, DANIELA)
@@ -137,10 +142,25 @@ async def test_the_first_fill_of_the_twin_who_was_searched_ends_the_excuse(offic
     assert await count_missed_reviews(office, "SAM") == 1
 
 
-async def test_an_administrators_refusal_of_the_match_ends_the_excuse(office):
-    await add_history(office, ELIZABETH)
-    await office.ask("SAM", *ELIZABETH)
-    await prescribe(office, BETH)
+async def test_a_spelling_that_other_patients_have_may_be_a_twin_s_name(office):
+    for last_name in ("Ashgrove", "Quillon", "Vantreese"):
+        await office.fills("Daniela", last_name, "1971-02-03")
+        await office.fills("Daniele", last_name, "1958-11-24")
+    projection = TreatmentsProjection(office.store, office.programme, lambda: NOW, "one")
+    while await projection.run_once():
+        pass
+    missed_before = await count_missed_reviews(office, "SAM")
+    await add_history(office, DANIELA)
+    await office.ask("SAM", *DANIELA)
+    await prescribe(office, DANIELE)
+    assert await count_missed_reviews(office, "SAM") == missed_before + 1
+
+
+@pytest.mark.parametrize(("searched", "reported"), [(ELIZABETH, BETH), (DANIELA, DANIELE)])
+async def test_an_administrators_refusal_of_the_match_ends_the_excuse(office, searched, reported):
+    await add_history(office, searched)
+    await office.ask("SAM", *searched)
+    await prescribe(office, reported)
     projection = TreatmentsProjection(office.store, office.programme, lambda: NOW, "one")
     while await projection.run_once():
         pass
