@@ -441,8 +441,9 @@ class ListedRequest(Shown):
     * ``advice``: the ``text`` of the last reply, if it contained a warning.
     * ``subject_name``, ``subject_numbers``: for administrators, whom an investigator's approval covers or would cover. The name
       is absent if nobody has registered the number.
-    * ``subject_warning``: for administrators, that several prescribers share the number, or that a pharmacy's number was
-      entered as a prescriber's or the reverse.
+    * ``subject_warning``: for administrators, that several prescribers share the number, that a pharmacy's number was
+      entered as a prescriber's or the reverse, or that a pending request's patient probably has another record.
+    * ``possible_matches``: with that last warning, the numbers of the possible patient matches to decide.
     """
 
     no: int
@@ -476,6 +477,7 @@ class ListedRequest(Shown):
     collect_until: Day | None = None
     is_case_closed: bool | None = None
     decided_at: Moment | None = None
+    possible_matches: tuple[int, ...] | None = None
 
 
 AuditedAct = Literal[
@@ -634,3 +636,6 @@ class HistoryAnswer(Shown):
     """The result of ``card.checked``."""
     audit: SearchAudit | None = None
     """The result of ``history.user_audited`` and ``history.patient_audited``."""
+    possible_matches: tuple[int, ...] | None = None
+    """With a patient's copy that probably lacks fills: the possible patient matches to decide. Like ``text``, it is for the
+    administrator, and not for the patient."""

@@ -19,6 +19,7 @@ from handlers.history.answers import (
 from handlers.history.approved_activity import find_reopened_patients
 from handlers.history.release import record_release
 from handlers.history.requests import extract_warning, persons_to_choose, record_foreign_request
+from handlers.history.split_histories import check_approval
 from handlers.history.subject_warnings import write_subject_warning
 from handlers.history.subjects import Subject, find_subject_name, identify_visible_subject
 from handlers.outcomes import Done, Refuse
@@ -99,6 +100,11 @@ async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed
     (description,) = await _describe_requests(context, [request])
     if request.audience == "investigator" and role.is_admin and request.subject:
         description = description.model_copy(update=await _describe_subject(context.tx, request))
+    elif request.audience == "investigator" and role.is_admin and request.state == "received" and description.patient:
+        warning = await check_approval(context, request)
+        description = description.model_copy(
+            update={"subject_warning": warning.text, "possible_matches": warning.matches}
+        )
     try:
         await check_earlier_request(context, account_id, request_id)
     except Refuse:  # The user's access has ended. What the user typed stays readable, but the search results do not.

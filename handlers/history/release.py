@@ -38,6 +38,8 @@ async def release(
     animal: Animal | None = None,
     records: Sequence[Row] | None = None,
     review: ReportReview | None = None,
+    split_warning: str | None = None,
+    possible_matches: tuple[int, ...] | None = None,
 ) -> Done:
     """Reply with the report of these patients. For prescribers, it counts as a review (rules 85, 88, 105).
 
@@ -52,6 +54,8 @@ async def release(
         animal: The animal that the report is about, if any.
         records: All of the patients' records, if the caller has already read them.
         review: What the report means for the prescriber's duty to review.
+        split_warning: A text for the administrator who makes a patient's copy. It must not become part of the report.
+        possible_matches: The numbers of the possible patient matches that this text is about.
     """
     review = review or ReportReview()
     similar = tuple(similar)
@@ -94,7 +98,8 @@ async def release(
         request,
         report,
         patient_ids,
-        warning,
+        split_warning or warning,
+        possible_matches=possible_matches,
         listed=listed,
         similar=similar_in_reply,
         animal=animal,
@@ -145,6 +150,7 @@ async def send_report(
     animal: Animal | None = None,
     review: ReviewStatus | None = None,
     included_ids: Collection[str] = (),
+    possible_matches: tuple[int, ...] | None = None,
 ) -> Done:
     """Store that the user got these patients' fills, and answer with the report (rules 104, 109).
 
@@ -173,6 +179,7 @@ async def send_report(
         persons=similar,
         animal=animal,
         review=review,
+        possible_matches=possible_matches,
     )
 
 

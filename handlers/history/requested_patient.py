@@ -38,7 +38,7 @@ async def find_patient(context: HandlerContext[Any], asker: Asker, request: Requ
     names = read_searched_names(request)
     animal = read_requested_animal(request, asker)
     if asker.sees == "investigator":
-        matches = await _find_approved_patient(search, names[0], animal)
+        matches = await find_approved_patient(search, names[0], animal)
     else:
         matches = await search.find_by_names(names, animal)
     exact = [match for match in matches if match.is_exact]
@@ -47,7 +47,7 @@ async def find_patient(context: HandlerContext[Any], asker: Asker, request: Requ
     return SearchResult(search, matches, certain=exact if is_one_patient else ())
 
 
-async def _find_approved_patient(search: Search, criteria: Criteria, animal: Animal | None) -> list[Match]:
+async def find_approved_patient(search: Search, criteria: Criteria, animal: Animal | None) -> list[Match]:
     """Return the matches that an investigator may be offered: no stranger, and nothing from hidden records (rules 97, 98)."""
     matches = await search.find_by_names([criteria], animal)
     keys_with_records = {entry.key for patient in search.known.values() for entry in patient.entries}
@@ -93,7 +93,7 @@ async def find_animals_named_alike(search: Search, criteria: Criteria, asker: As
     """Return the animals whose name is the first name that was searched."""
     animal = Animal(name=criteria.first_name)
     if asker.sees == "investigator":
-        matches = await _find_approved_patient(search, criteria, animal)
+        matches = await find_approved_patient(search, criteria, animal)
     else:
         matches = await search.animals(criteria, animal)
     return [replace(match, is_exact=False) for match in matches if match.is_exact]

@@ -28,6 +28,7 @@ from handlers.history.requested_patient import (
 )
 from handlers.history.review_status import assess_report, assess_search_without_report
 from handlers.history.searched_names import count_searched_names, find_names_without_fills, remember_searched_names
+from handlers.history.split_histories import SplitWarning, check_copy
 from handlers.outcomes import Done, Refuse
 from handlers.patients.candidates import LISTED_MAX
 from handlers.patients.keys import split_patient_id
@@ -307,6 +308,9 @@ async def _answer_with_report(
             candidates[match.patient_id] = person
             similar_persons.append(person)
 
+    split = (
+        await check_copy(context, search, patient_ids, birth_dates) if asker.audience == "patient" else SplitWarning()
+    )
     animal = _identify_animal(patient_ids, candidates, search)
     # This builds the report, records who got it, and stores the reply.
     outcome = await release(
@@ -320,6 +324,8 @@ async def _answer_with_report(
         animal=animal,
         records=search.get_loaded_records(patient_ids),
         review=None if animal else await assess_report(context, asker, search, patient_ids),
+        split_warning=split.text,
+        possible_matches=split.matches,
     )
     # ``request`` still has the patient IDs from before this report.
     is_first_report = not request.patient_ids

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import date
+from datetime import date, timedelta
 from functools import partial
 from itertools import count
 from typing import Any, Self
@@ -22,12 +22,16 @@ from messages.import_ import ImportDispensers, ImportedDispenser, ImportFills
 from messages.list import ListPage, ListRequested
 from messages.review import ReviewCaseOpened
 from store.contract import Store, Transaction
+from store.dispensing import drugs
 from store.registration import agencies
+from store.statements import migrations, split_script
 from tests.conformance.measures import quarter
+from tests.helpers.databases import change
 from tests.helpers.histories import Office, a_key
 from tests.helpers.people import OFFICER, PRESCRIBER, open_account
 from tests.helpers.pharmacy_files import dispensing, file, json_record
 from tests.helpers.records import NOW
+from tests.unit.handlers.bench import Bench
 
 PROGRAM = "treatment_programme"
 DOCTOR, DOCTORS_NPI = "AS1234563", "1245319599"
@@ -81,7 +85,7 @@ class Registry(Office):
     async def fill(
         self, dea: str, quantity: int, way: str = "file", *, npi: str = "", patient: str = "Robin", **fields: str
     ) -> Done | Refuse:
-        """Report methadone. ``fields`` may have the dispenser's NCPDP number (PHA02) and type (PHA14), DSP01 and DSP24."""
+        """Report methadone. A JSON record takes only PHA02, PHA14 and DSP24 from the ASAP ``fields``."""
         number, ncpdp, dispenser_type = f"RX{quantity}", fields.pop("PHA02", ""), fields.pop("PHA14", "")
         if way == "record":
             record = json_record(number, product_id=quarter.METHADONE, quantity=str(quantity))
@@ -91,7 +95,7 @@ class Registry(Office):
             record["prescriber"] |= {"dea": DOCTOR, "npi": DOCTORS_NPI}
             record["treatment_type"] = fields.get("DSP24")
             return await self.send(DispensationRecordSubmitted.model_validate_json(json.dumps(record)))
-        fields |= {"PAT08": patient, "DSP08": quarter.METHADONE, "DSP09": str(quantity)}
+        fields = {"PAT08": patient, "DSP08": quarter.METHADONE, "DSP09": str(quantity)} | fields
         fill = dispensing(number, PRE01=DOCTORS_NPI, PRE02=DOCTOR, **fields)
         pharmacy = {"PHA01": npi, "PHA02": ncpdp, "PHA03": dea, "PHA14": dispenser_type}
         body = file(f"T{next(_NUMBERS)}", fill, version="5.0", **pharmacy)
@@ -100,6 +104,37 @@ class Registry(Office):
         segments = [segment.strip() for segment in body.decode().split("~")]
         row = "~".join(segment for segment in segments if segment[:3] in ("PHA", "PAT", "DSP", "PRE"))
         return await self.send(ImportFills(version="5.0", separator="*", terminator="~", rows=(row,)))
+
+    async def load_drug(self, drug: drugs.Drug) -> None:
+        """Add a product to the drug table."""
+        await self.store.write(partial(drugs.put_all, drugs=[drug], now=self.now))
+
+    async def update_marks(self) -> None:
+        """Run the job that updates the marks of stored records."""
+        await Bench(self.store, self.programme).sweep(self.programme.policy.local_date(self.now), "exemption_marks")
+
+    async def settle(self) -> None:
+        """Finish the background work that a change of the registry causes."""
+        await self.read_all()
+        await self.update_marks()
+        await self.read_all()
+
+    async def upgrade(self) -> None:
+        """Forget what release 0.9.0 did not store, and run the migrations that follow it."""
+        await change(self.store, "DROP TABLE program_numbers")
+        for name, script in migrations("postgres" if "Postgres" in type(self.store).__name__ else "sqlite"):
+            for statement in split_script(script) if name.startswith(("0530", "0531")) else ():
+                await change(self.store, statement)
+
+    async def count_alert_emails(self) -> int:
+        """Go on to the next morning, and return how many emails about clinical alerts are sent then."""
+        self.now += timedelta(days=1)
+        return len(await Bench(self.store, self.programme).sweep(self.now.date(), "clinical_alerts"))
+
+    async def read_doses(self, patient: str = "Robin") -> dict[int, float]:
+        """Return the daily MME of each fill in a clinician's report, by its quantity."""
+        report = await self.ask_as_clinician(patient)
+        return {int(fill.quantity): fill.mme_per_day or 0 for fill in (report.fills if report else ())}
 
     async def ask_as_clinician(self, patient: str = "Robin") -> HistoryReport | None:
         """Return a prescriber's report."""

@@ -372,6 +372,9 @@ def _print_answer(answer: HistoryAnswer, criteria: Criteria, options: _ReportOpt
         print_notice("To select a patient without being prompted, run the command again with --choose and the numbers.")
     elif answer.report and not options.add and list_similar_persons(answer.report, answer.persons):
         print_notice("To include a similar patient's fills, run the command again with --add and the patient's number.")
+    if answer.possible_matches is not None:  # A notice is not part of the output that the patient gets.
+        commands = "".join(f" See `pmp patients show {number}`." for number in answer.possible_matches)
+        print_notice(f"{answer.text}{commands}")
 
 
 def write_page(file: Path, page: str) -> None:
