@@ -16,6 +16,7 @@ from handlers.digest import DigestContext, DigestEntry, SectionRows, first_rows,
 from handlers.dispensing.coverage import ReportedDays
 from handlers.dispensing.deadlines import compute_next_deadline, due_on
 from handlers.dispensing.parsing import ParsedSubmission
+from handlers.dispensing.treatment_programs import follow_program
 from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
 from handlers.drugs.table import DrugFiles
 from handlers.history.indicators import build_indicators, rounded_mme
@@ -64,6 +65,7 @@ from messages.message import normalize_address
 from messages.ticket import Category
 from messages.values.identifiers import NDC_DIGITS
 from store._legacy import (
+    TYPED,
     Wave,
     has_permanent,
     list_wave_statuses,
@@ -81,6 +83,7 @@ from store.dispensing import failed_files
 from store.dispensing.dispensers import Dispenser, Period, Report
 from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
+from store.dispensing.treatment_statuses import PROGRAM
 from store.help_desk import ticket_targets
 from store.help_desk.ticket_targets import MissedTarget
 from store.messaging.bounces import Bounce
@@ -548,3 +551,13 @@ async def close_damaged_copies(context: AnyContext, read: ParsedSubmission, cont
     for failed_file in await load_open_under_number(context.tx, context.envelope.sender, read.control_number, contact):
         if read.control_number and "F11" not in failed_file.checks.split():
             await failed_files.close(context.tx, failed_file, now=context.now)
+
+
+def has_decided_type(dispenser: Dispenser, status: str | None) -> bool:
+    """Return whether the dispenser has a facility type that overruled its records in release 0.9.0."""
+    return status in TYPED and dispenser.facility not in ("", PROGRAM)
+
+
+async def follow_entry(tx: Transaction, before: Dispenser | None, after: Dispenser, *, is_imported: bool) -> None:  # noqa: ARG001
+    """Update the statuses of a dispenser and of its other sites after its entry has been stored."""
+    await follow_program(tx, after)

@@ -131,6 +131,7 @@ class _DispenserData(_RegistryChange):
     """If true, ``facility`` is stored, but does not end the protection of a possible treatment program (rule 98).
 
     If false, a type other than ``treatment_programme`` ends it even if the entry already has that type.
+    Nothing is decided while the dispenser shows no sign of being a program.
     """
     contact_email: Email
     further_contacts: Annotated[tuple[Email, ...], Items(FURTHER_CONTACTS_MAX)] | None = None
@@ -149,7 +150,7 @@ class DispenserRegistered(_DispenserData):
 
     If a dispenser with the same DEA, NPI or NCPDP number exists, all of its data is replaced, except that ``further_contacts``
     and ``closed_weekdays`` are kept if you omit them. Set ``is_new`` to true to return an error instead. ``facility`` determines
-    which reporting exemptions apply (rule 43), and affects the protection of a treatment program as in ``dispenser.changed``. If
+    which reporting exemptions apply (rule 43). It ends a treatment program's protection only if ``keeps_protection`` is false. If
     either site is a treatment program, a registration with another entry's NPI and a different DEA number is rejected.
 
     ``submitters`` lists the RabbitMQ users that are authorized to submit records for the dispenser. If the list is empty, only

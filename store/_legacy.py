@@ -23,6 +23,7 @@ from store.dispensing.dispensers import load_incomplete, load_submitter_contacts
 from store.dispensing.drugs import Drug, DrugEntry, _by_number, _values, resolve_drug
 from store.dispensing.failed_files import FailedFile, _read_failed_file
 from store.dispensing.order import MessageStamp
+from store.dispensing.program_numbers import request_check_of_programs
 from store.dispensing.reporting_gaps import Gap, load_for_dispensers
 from store.engines.long_reads import long_reads
 from store.fields import build_from_row, collect_parameters, full_name, read_count, run_with_attribute_parameters
@@ -436,6 +437,7 @@ async def put_all(tx: Transaction, drugs: Sequence[Drug], *, now: datetime) -> i
     loaded_at = format_db_timestamp(now)
     await tx.insert_all("drugs.put", [_values(DrugEntry(drug, "operator", loaded_at)) for drug in drugs])
     await request_recount(tx)
+    await request_check_of_programs(tx)
     return len(drugs)
 
 
@@ -594,3 +596,7 @@ def parse_written_row(table: Table, line: str) -> dict[str, Any] | None:
 async def load_unchecked(tx: Transaction, *, limit: int) -> Sequence[Proposal]:
     """Return the oldest pending matches that must still be checked for an automatic merge."""
     return [_read_proposal(row) for row in await tx.rows("proposals.unchecked", most=limit)]
+
+
+TYPED = frozenset({"typed", "overruled"})
+"""The statuses that release 0.9.0 gave a dispenser whose facility type overruled the signs of a treatment program."""

@@ -20,7 +20,7 @@ from handlers.dispensing.gaps import (
 from handlers.dispensing.revealed_fills import describe_revealed_fills, find_hidden_numbers
 from handlers.dispensing.treatment_programs import (
     apply_decision,
-    follow_entry,
+    follow_program,
     is_protected,
     is_undecided,
     protect_exempt_dispenser,
@@ -49,7 +49,7 @@ _UNDECIDED_WARNING = (
     "Set the facility type to opioid treatment program, to another type, or to none."
 )
 _SAME_TYPE_ADVICE = (
-    "Repeating the present type decides nothing, unless the message also sets keeps_protection to false."
+    "A registration, or a repeated type, decides nothing unless the message sets keeps_protection to false."
 )
 
 
@@ -152,7 +152,7 @@ async def _update_protection(
     """Apply what the message says about being a treatment program, and return a warning or an empty text (rule 98)."""
     message = context.message
     await apply_decision(context.tx, message, before, after, hidden_before)
-    await follow_entry(context.tx, before, after, is_imported=False)
+    await follow_program(context.tx, after)
     if await is_undecided(context.tx, after):
         is_repeated = message.facility is not None and message.keeps_protection is None
         return f"{_UNDECIDED_WARNING} {_SAME_TYPE_ADVICE}" if is_repeated else _UNDECIDED_WARNING

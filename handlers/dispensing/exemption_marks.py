@@ -10,17 +10,14 @@ from collections.abc import AsyncIterator
 from functools import partial
 
 from handlers.context import Context
-from handlers.dispensing.exemptions import FACILITY_OF_TYPE, find_exemption, is_reportable
-from handlers.dispensing.register_checks import EXEMPT, NOT_REPORTABLE
-from handlers.patients.keys import Person, is_animal, patient_key
-from handlers.patients.originals import read_ingredients, read_original
+from handlers.dispensing.exemptions import FACILITY_OF_TYPE
+from handlers.dispensing.register_checks import EXEMPT
+from handlers.dispensing.stored_marks import find_facility_exemption, find_registered_exemption, store_exemption
 from handlers.program.policy import Policy
 from handlers.sweeps import change
 from store.contract import Row
-from store.dispensing import dispensers, drugs, exempt_records
+from store.dispensing import dispensers, exempt_records, program_numbers
 from store.dispensing.dispensers import Dispenser
-from store.fill_rows import read_fill_patient
-from store.patients import rekeying
 from store.reviews import projection_progress, treatments
 
 
@@ -31,10 +28,14 @@ async def update_exemption_marks(context: Context) -> AsyncIterator[None]:
         dispenser = await dispensers.get(context.tx, exemption.number)
         if dispenser is None:
             continue
+        if exemption.reason == "treatment":
+            await change(context, partial(_leave_to_treatment_marks, exemption=exemption, dispenser=dispenser))
+            yield
+            continue
         is_complete = True
         async for page in exempt_records.page_marked(context.tx, dispenser, EXEMPT + exemption.reason):
             for row in page:
-                if _find_reason(row, dispenser, context.policy) == exemption.reason:
+                if _is_still_exempt(row, exemption.reason, dispenser, context.policy):
                     continue
                 if row["seq"] <= projected_seq:
                     await change(context, partial(_store_marks, row=row, dispenser=dispenser))
@@ -46,48 +47,24 @@ async def update_exemption_marks(context: Context) -> AsyncIterator[None]:
         yield
 
 
-def _find_reason(row: Row, dispenser: Dispenser, policy: Policy) -> str | None:
-    """Return why a marked record is exempt according to today's registry, or None if it is not."""
-    original = read_original(row["original"])
-    if declared := dispenser.find_exemption_reason(original("DSP17") or row["filled_on"]):
-        return declared
-    find = partial(
-        find_exemption,
-        patient_location=original("PAT21"),
-        treatment_type=original("DSP24"),
-        days_supply=row["days_supply"],
-        policy=policy,
-    )
-    if dispenser.facility:
-        return find(dispenser.facility)
+def _is_still_exempt(row: Row, reason: str, dispenser: Dispenser, policy: Policy) -> bool:
+    registered_reason = find_registered_exemption(row, dispenser, policy)
+    if registered_reason or dispenser.facility:
+        return registered_reason == reason
     # The file may have stated a type of facility, which is not stored. A mark that this could explain stays.
-    marked_reason: str = row["marks"].removeprefix(EXEMPT)
-    is_explained = any(find(facility) == marked_reason for facility in FACILITY_OF_TYPE.values())
-    return marked_reason if is_explained else None
+    return any(find_facility_exemption(row, facility, policy) == reason for facility in FACILITY_OF_TYPE.values())
 
 
 async def _store_marks(context: Context, row: Row, dispenser: Dispenser) -> None:
-    person = Person._make(read_fill_patient(row))
-    is_for_animal = is_animal(person.species)
-    marks = await _choose_marks(context, row, dispenser, is_for_animal=is_for_animal)
-    if await exempt_records.set_marks(context.tx, row, marks):
-        key = patient_key(person)
-        duty = treatments.compute_duty(marks, is_animal=is_for_animal)
-        await rekeying.move_with_duty(context.tx, row, was=key, becomes=key, has_duty=duty)
-        await treatments.mark_for_recount(context.tx, [key])
+    if patient_key := await store_exemption(context, row, dispenser, reason=None):
+        await treatments.mark_for_recount(context.tx, [patient_key])
 
 
-async def _choose_marks(context: Context, row: Row, dispenser: Dispenser, *, is_for_animal: bool) -> str:
-    """Return a record's new marks. It is never late, because the dispenser had no deadline when it sent the record."""
-    if reason := _find_reason(row, dispenser, context.policy):
-        return EXEMPT + reason
-    products = [ingredient("CDI03") for ingredient in read_ingredients(row["original"])] or [row["product_id"]]
-    listed_drugs = (await drugs.load_by_ndc(context.tx, products) or {}).values()
-    has_reportable_drug = any(
-        is_reportable(drug, days_supply=row["days_supply"], is_animal=is_for_animal, policy=context.policy)
-        for drug in listed_drugs
-    )
-    return "" if has_reportable_drug or not listed_drugs else NOT_REPORTABLE
+async def _leave_to_treatment_marks(
+    context: Context, exemption: exempt_records.ShortenedExemption, dispenser: Dispenser
+) -> None:
+    await program_numbers.request_check(context.tx, dispenser.dispenser, dispenser.numbers)
+    await _finish(context, exemption)
 
 
 async def _finish(context: Context, exemption: exempt_records.ShortenedExemption) -> None:

@@ -14,8 +14,9 @@ from functools import cache
 
 from handlers.context import AnyContext, Programme
 from handlers.dispensing.deadlines import KIND_OF_TYPE, due_on
-from handlers.dispensing.exemptions import FACILITY_OF_TYPE, find_exemption, is_reportable
+from handlers.dispensing.exemptions import FACILITY_OF_TYPE, find_exemption, is_reportable, may_be_treatment
 from handlers.dispensing.parsing import Detail
+from handlers.drugs.derived_fields import is_methadone
 from handlers.program.dates import format_long_date
 from handlers.program.policy import Policy
 from messages.asap.fields import NO_FINDINGS
@@ -23,12 +24,12 @@ from messages.asap.severities import CheckRules
 from messages.asap.validation_errors import Finding
 from messages.asap.values import Pharmacy
 from store.contract import Transaction
-from store.dispensing import dispensers, drugs, treatment_statuses
+from store.dispensing import dispensers, drugs, program_numbers, treatment_statuses
 from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser, Facility
 from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.drugs import Drug
-from store.dispensing.treatment_statuses import PROGRAM, TYPED, UNDECIDED, Status
+from store.dispensing.treatment_statuses import PROGRAM, UNDECIDED, Status
 
 LATE = "late"
 NOT_REPORTABLE = "not_reportable"
@@ -80,6 +81,10 @@ class PharmacyRegistration:
     """The sign of a treatment program that its numbers or its declared type give, if any (rule 98)."""
     other_entries: tuple[str, ...] = ()
     """The keys of the entries that have its NPI or NCPDP number, but not the number under which it reports."""
+    is_program: bool = False
+    """Whether it reports under the number of a registered treatment program (rule 43)."""
+    methadone: frozenset[str] = frozenset()
+    """The products of the batch that are methadone."""
 
     @property
     def is_unknown(self) -> bool:
@@ -90,9 +95,6 @@ class PharmacyRegistration:
     def is_foreign(self) -> bool:
         """Whether the pharmacy is registered for other submitters (rule 61)."""
         return self.finding is not None and self.finding.check == "R21.submitter"
-
-
-_UNCHECKED_SOURCE = PharmacyRegistration(known=None, facility="", finding=None)
 
 
 class RegisterChecks:
@@ -106,10 +108,14 @@ class RegisterChecks:
         policy: Policy,
         contact: str = "",
         statuses: Mapping[str, Status] | None = None,
+        programs: Collection[tuple[str, str]] = (),
     ) -> None:
         self._register = register
         self._statuses = statuses or {}
+        self._programs = programs
         self._table = table
+        self._methadone = frozenset(product for product, drug in (table or {}).items() if is_methadone(drug))
+        self._unchecked_source = PharmacyRegistration(known=None, facility="", finding=None, methadone=self._methadone)
         self._today = today
         self._policy = policy
         self._unknown = Finding("R21", "PHA03", expected=contact)
@@ -125,7 +131,7 @@ class RegisterChecks:
         another number belongs to somebody else.
         """
         if self._register is None and not declared_type:
-            return _UNCHECKED_SOURCE
+            return self._unchecked_source
         facility = FACILITY_OF_TYPE.get(declared_type, "")
         dispenser = None if self._register is None else self._find_dispenser(numbers)
         is_claimed = facility == PROGRAM
@@ -144,20 +150,29 @@ class RegisterChecks:
                 may_be_exempt=bool(facility),
                 sign=sign,
                 other_entries=other_keys,
+                methadone=self._methadone,
             )
         if is_claimed and self._is_denied(dispenser):
             facility = ""
         facility = dispenser.facility or facility
+        is_program = self._is_program_number(next(filter(None, numbers)), dispenser)
         return PharmacyRegistration(
             known=dispenser,
             facility=facility,
             finding=self._check_sender_and_numbers(dispenser, sender, numbers),
             kind=dispenser.kind,
-            may_be_exempt=bool(facility or dispenser.exemptions),
+            may_be_exempt=bool(facility or dispenser.exemptions or is_program),
             closed_weekdays=dispenser.closed_weekdays,
             sign=sign,
             other_entries=other_keys,
+            is_program=is_program,
+            methadone=self._methadone,
         )
+
+    def _is_program_number(self, number: str, dispenser: Dispenser) -> bool:
+        """Return whether the dispenser is a registered program under this number. A sale does not change a former number."""
+        is_current_program = dispenser.facility == PROGRAM and number not in dispenser.former_numbers
+        return is_current_program or (number, dispenser.dispenser) in self._programs
 
     def _is_other_program_site(self, numbers: Sequence[str], dispenser: Dispenser, *, is_claimed: bool) -> bool:
         """Return whether a treatment program reports under a DEA number that the matching dispenser does not have.
@@ -193,8 +208,6 @@ class RegisterChecks:
         """Return the status that a pharmacy's records give it. ``is_claimed`` says that they declare it a treatment program."""
         if not (is_claimed or others) or (dispenser and self._is_denied(dispenser)):
             return None
-        if dispenser and has_decided_type(dispenser, self._statuses.get(dispenser.dispenser)):
-            return "overruled" if is_claimed else None
         if is_claimed:
             return "records"
         return "shared" if any(map(self._is_protected, others)) else None
@@ -271,7 +284,8 @@ class RegisterChecks:
             findings = (_MISSING_PRESCRIBER_DEA, *findings)
         if source.may_be_exempt and (exemption := self._exemption(content, detail, source)):
             return EXEMPT + exemption, [finding for finding in findings if finding is not _NOT_REPORTABLE_FINDING]
-        if marks:  # A record that need not be reported cannot be late.
+        # A record that need not be reported cannot be late.
+        if marks or (source.may_be_exempt and self._find_declared_exemption(detail, source)):
             return marks, findings
         late_findings = self._cached_deadline_check(source.kind, source.closed_weekdays, detail.dispensed_on)
         if not late_findings:
@@ -299,16 +313,25 @@ class RegisterChecks:
         )
 
     def _exemption(self, content: Content, detail: Detail, source: PharmacyRegistration) -> str | None:
-        declared = source.known.find_exemption_reason(detail.dispensed_on) if source.known else None
-        if declared == "treatment" and source.known and self._is_denied(source.known):
-            declared = None
-        return declared or find_exemption(
+        declared = self._find_declared_exemption(detail, source)
+        reported = find_exemption(
             source.facility,
             patient_location=detail.location,
             treatment_type=detail.treatment,
             days_supply=content.days_supply,
             policy=self._policy,
         )
+        if source.is_program or "treatment" in (declared, reported):
+            table = self._table or {}
+            if may_be_treatment([table[product] for product in content.products if product in table], detail.treatment):
+                return "treatment"
+        return next((reason for reason in (declared, reported) if reason not in (None, "treatment")), None)
+
+    def _find_declared_exemption(self, detail: Detail, source: PharmacyRegistration) -> str | None:
+        if source.known is None or not source.known.exemptions:
+            return None
+        declared = source.known.find_exemption_reason(detail.dispensed_on)
+        return None if declared == "treatment" and self._is_denied(source.known) else declared
 
     def _check_drugs(
         self,
@@ -364,7 +387,9 @@ async def load_register_checks(
     register = await dispensers.load_by_number(tx, numbers)
     table = await drugs.load_by_ndc(tx, {product for product in products if _is_ndc(product, policy)})
     statuses = await treatment_statuses.load_statuses(tx, {entry.dispenser for entry in (register or {}).values()})
-    return RegisterChecks(register, table, today, policy, programme.contact, statuses)
+    # A program that has lost its facility type has a status, so most batches need not look for one.
+    programs = await program_numbers.find_programs(tx, numbers) if statuses else ()
+    return RegisterChecks(register, table, today, policy, programme.contact, statuses, programs)
 
 
 async def load_checks_and_registrations(
@@ -381,11 +406,6 @@ async def load_checks_and_registrations(
         for pharmacy in pharmacies
     ]
     return checks, sources
-
-
-def has_decided_type(dispenser: Dispenser, status: Status | None) -> bool:
-    """Return whether a person or message gave the dispenser a facility type that overrules its records (rule 98)."""
-    return status in TYPED and dispenser.facility not in ("", PROGRAM)
 
 
 def _has_other_dea_number(numbers: Sequence[str], dispenser: Dispenser) -> bool:

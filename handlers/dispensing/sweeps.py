@@ -24,10 +24,11 @@ from handlers.dispensing.exemption_marks import update_exemption_marks
 from handlers.dispensing.failed_files import NAMED_RECORDS_MAX, merge_failed_files, name_file
 from handlers.dispensing.gaps import has_outdated_gaps, update_gaps
 from handlers.dispensing.reports import format_pharmacy_numbers
+from handlers.dispensing.treatment_marks import update_treatment_marks
 from handlers.program.dates import describe_periods
-from handlers.program.schedule import DAILY_TIMES
+from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.secrets.held_messages import load_held_submissions
-from handlers.sweeps import change, daily, skipping_failure
+from handlers.sweeps import change, daily, every, skipping_failure
 from messages.asap.validation_errors import sanitize_identifier
 from store.dispensing import dispensers, failed_files, submissions, unauthorized_submissions
 from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period
@@ -123,6 +124,15 @@ async def _describe_error(
 async def exemption_marks(context: Context) -> AsyncIterator[None]:
     """Remove the mark "exempt" from the records after the new end date of a shortened exemption (rule 43)."""
     async for _ in update_exemption_marks(context):
+        yield
+    async for _ in update_treatment_marks(context):
+        yield
+
+
+@every(minutes=INTERVAL_MINUTES["treatment_marks"], is_slow=True)
+async def treatment_marks(context: Context) -> AsyncIterator[None]:
+    """Update the stored records of a dispenser that has become a treatment program, or is not one after all (rule 43)."""
+    async for _ in update_treatment_marks(context):
         yield
 
 

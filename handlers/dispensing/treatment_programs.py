@@ -1,7 +1,7 @@
 """Begin and end the protection of opioid treatment programs' records (rule 98).
 
 ``number_holders.find_treatment_numbers`` says which records are protected. A disclosure cannot be taken back, so any sign of a
-program begins the protection, and only an explicit decision ends it. Until somebody decides, administrators have a task.
+program begins the protection, and only an answer to that sign ends it. Until somebody answers, administrators have a task.
 """
 
 from __future__ import annotations
@@ -9,13 +9,15 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from handlers.dispensing.register_checks import PharmacyRegistration, has_decided_type
+from handlers.dispensing.exemptions import DEPENDENCY_TREATMENT
+from handlers.dispensing.register_checks import PharmacyRegistration
+from handlers.patients.originals import read_original
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from store.contract import Transaction
-from store.dispensing import dispensers, number_holders, treatment_statuses
+from store.dispensing import dispensers, number_holders, program_numbers, treatment_statuses
 from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser
-from store.dispensing.treatment_statuses import PROGRAM, TREATMENT_MARK, TYPED, UNDECIDED, Status
+from store.dispensing.treatment_statuses import PROGRAM, TREATMENT_MARK, UNDECIDED, Status
 
 
 class _Claim(NamedTuple):
@@ -67,6 +69,7 @@ async def protect_records(tx: Transaction, runs: Iterable[tuple[PharmacyRegistra
     other_sites: set[tuple[str, str]] = set()
     for source, contents in runs:
         claims.update(_iter_claims(source, contents))
+        await _check_former_numbers(tx, source, contents)
         for key in source.other_entries:
             other_sites.update((key, content.dispenser) for content in contents)
     await treatment_statuses.add_other_sites(tx, other_sites)
@@ -76,7 +79,7 @@ async def protect_records(tx: Transaction, runs: Iterable[tuple[PharmacyRegistra
 
 def _iter_claims(source: PharmacyRegistration, contents: Sequence[Content]) -> Iterator[_Claim]:
     sign = source.sign
-    if sign not in UNDECIDED and any(TREATMENT_MARK in content.marks for content in contents):
+    if sign is None and _reports_treatment(source, contents):
         sign = "records"
     if sign is None or not contents:
         return
@@ -84,13 +87,32 @@ def _iter_claims(source: PharmacyRegistration, contents: Sequence[Content]) -> I
     if source.known is not None:
         yield _Claim(source.known.dispenser, "", sign)
         numbers.difference_update(source.known.numbers, source.known.shared_numbers)
-    if sign in UNDECIDED:
-        yield from (_Claim("", number, sign) for number in numbers)
+    yield from (_Claim("", number, sign) for number in numbers)
+
+
+def _reports_treatment(source: PharmacyRegistration, contents: Sequence[Content]) -> bool:
+    """Return whether a record is marked, or is methadone for dependence. Unlike buprenorphine, only programs dispense that."""
+    if any(TREATMENT_MARK in content.marks for content in contents):
+        return True
+    if not source.methadone:
+        return False
+    methadone = (content for content in contents if not source.methadone.isdisjoint(content.products))
+    return any(read_original(content.original)("DSP24") == DEPENDENCY_TREATMENT for content in methadone)
+
+
+async def _check_former_numbers(tx: Transaction, source: PharmacyRegistration, contents: Sequence[Content]) -> None:
+    """Have the marks under former numbers checked, because a buyer's revision was checked under the buyer's own number."""
+    dispenser = source.known
+    if dispenser is None or not (dispenser.former_numbers or dispenser.shared_numbers):
+        return
+    numbers = {content.dispenser for content in contents}.difference(dispenser.current_numbers)
+    numbers &= {*dispenser.former_numbers, *dispenser.shared_numbers}
+    await program_numbers.request_check(tx, dispenser.dispenser, numbers, is_known_only=not source.is_program)
 
 
 async def _add_claim(tx: Transaction, claim: _Claim) -> None:
     is_new = await treatment_statuses.add_claim(tx, dispenser=claim.dispenser, number=claim.number, status=claim.status)
-    if is_new and claim.dispenser and claim.status in UNDECIDED:
+    if is_new and claim.dispenser:
         await _protect_other_sites(tx, claim.dispenser)
 
 
@@ -100,7 +122,7 @@ async def _protect_other_sites(tx: Transaction, program: str) -> None:
         site = await dispensers.get(tx, number)
         if site is None:
             await _add_claim(tx, _Claim("", number, "shared"))
-        elif not has_decided_type(site, await treatment_statuses.load_status(tx, site.dispenser)):
+        else:
             await _add_claim(tx, _Claim(site.dispenser, "", "shared"))
 
 
@@ -126,8 +148,8 @@ async def apply_decision(
         given_up = set(before.current_numbers) - set(after.current_numbers)
         for number in sorted(given_up.intersection(hidden_before)):
             await number_holders.keep_protected(tx, number, before.dispenser)
-    if message.facility == "none" or message.keeps_protection is False or hidden_before:
-        await treatment_statuses.set_status(tx, after.dispenser, "denied")
+    if await _has_sign(tx, before, after, hidden_before):
+        await _deny(tx, after)
 
 
 def _is_decision(message: DispenserRegistered | DispenserChanged, before: Dispenser | None) -> bool:
@@ -135,22 +157,44 @@ def _is_decision(message: DispenserRegistered | DispenserChanged, before: Dispen
         return False
     if message.keeps_protection is not None:
         return not message.keeps_protection
-    # Clients resend the whole entry to change any value, so the same type says nothing new.
-    return before is None or message.facility != before.facility
+    # Scripts register their whole list again and again, and clients resend the whole entry to change any value.
+    return isinstance(message, DispenserChanged) and before is not None and message.facility != before.facility
 
 
-async def follow_entry(tx: Transaction, before: Dispenser | None, after: Dispenser, *, is_imported: bool) -> None:
-    """Update the statuses of a dispenser and of its other sites after its entry has been stored."""
-    if after.facility != (before.facility if before else ""):
-        await _follow_type(tx, after.dispenser, is_decided=not is_imported and after.facility not in ("", PROGRAM))
-    if await counts_as_program(tx, after):
-        await _protect_other_sites(tx, after.dispenser)
+async def _has_sign(
+    tx: Transaction, before: Dispenser | None, after: Dispenser, hidden_before: Collection[str]
+) -> bool:
+    """Return whether there is a question to answer. A number that is hidden only as another dispenser's asks none."""
+    if await is_undecided(tx, after):
+        return True
+    if before is None:
+        return False
+    own_numbers = set(before.current_numbers).difference(before.shared_numbers)
+    return before.facility == PROGRAM or not own_numbers.isdisjoint(hidden_before)
 
 
-async def _follow_type(tx: Transaction, dispenser: str, *, is_decided: bool) -> None:
-    """Let a decided facility type overrule the dispenser's records, and let them count again when it is gone."""
-    status = await treatment_statuses.load_status(tx, dispenser)
-    if is_decided and status not in TYPED:
-        await treatment_statuses.add_claim(tx, dispenser=dispenser, status="typed")
-    elif not is_decided and status in TYPED:
-        await treatment_statuses.set_status(tx, dispenser, "records" if status == "overruled" else "lapsed")
+async def _deny(tx: Transaction, dispenser: Dispenser) -> None:
+    """End a dispenser's protection, and have the marks of its records removed. A sold program's former numbers keep both."""
+    key = dispenser.dispenser
+    await treatment_statuses.set_status(tx, key, "denied")
+    all_numbers = (await number_holders.load_histories(tx, [key]))[key].identifying
+    revealed = all_numbers - await number_holders.find_treatment_numbers(tx, all_numbers)
+    numbers = revealed.union(await _list_numbers_in_use(tx, dispenser))
+    await program_numbers.set_program(tx, key, numbers, is_program=False)
+    await program_numbers.request_check(tx, key, numbers)
+
+
+async def _list_numbers_in_use(tx: Transaction, dispenser: Dispenser) -> list[str]:
+    """Return a dispenser's current numbers. If its entry lacks a DEA number, add those under which it has reported."""
+    reported = [] if dispenser.dea else await treatment_statuses.load_other_sites(tx, dispenser.dispenser)
+    registered = (await dispensers.load_by_number(tx, reported) or {}) if reported else {}
+    return [*dispenser.current_numbers, *(number for number in reported if number not in registered)]
+
+
+async def follow_program(tx: Transaction, dispenser: Dispenser) -> None:
+    """Extend what a stored entry says about being a program to the dispenser's stored records and its other sites."""
+    if dispenser.facility == PROGRAM:
+        numbers = await _list_numbers_in_use(tx, dispenser)
+        await program_numbers.set_program(tx, dispenser.dispenser, numbers, is_program=True)
+    if await counts_as_program(tx, dispenser):
+        await _protect_other_sites(tx, dispenser.dispenser)

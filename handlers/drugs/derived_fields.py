@@ -7,7 +7,7 @@ What the source (the FDA or an operator) says counts only where that table has n
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from functools import lru_cache
@@ -118,6 +118,17 @@ def is_gabapentinoid(drug: Drug) -> bool:
 def is_buprenorphine(drug: Drug) -> bool:
     """Return whether the drug contains buprenorphine, alone or with naloxone."""
     return any(substance.name == "buprenorphine" for substance in find_drug_substances(drug))
+
+
+def is_methadone(drug: Drug) -> bool:
+    """Return whether the drug is methadone."""
+    return "methadone" in (drug.composition.ingredient or drug.name).lower()
+
+
+def is_treatment_medicine(drugs: Iterable[Drug]) -> bool:
+    """Return whether a drug, or the ingredients of a compound, have methadone or buprenorphine and no other opioid."""
+    opioids = [drug for drug in map(complete_drug, drugs) if drug.drug_class == "opioid"]
+    return bool(opioids) and all(is_methadone(drug) or is_buprenorphine(drug) for drug in opioids)
 
 
 def is_narcotic(drug: Drug) -> bool:

@@ -83,7 +83,14 @@ async def _check_saved_pharmacies(context: HandlerContext[Any], reply: Mapping[s
     """Refuse a saved report with the fills of a pharmacy that was registered as a treatment program only later (rule 98)."""
     pharmacies = reply.get("report", {}).get("pharmacies", ())
     # A record counts under the first of these numbers that it has. A retail pharmacy may share its NPI with a program.
-    numbers = {pharmacy.get("dea") or pharmacy.get("npi") or pharmacy.get("ncpdp", "") for pharmacy in pharmacies}
+    # An unregistered pharmacy that has reported no details has its number only in its name.
+    numbers = {
+        pharmacy.get("dea")
+        or pharmacy.get("npi")
+        or pharmacy.get("ncpdp")
+        or pharmacy["name"].removeprefix("Pharmacy ")
+        for pharmacy in pharmacies
+    }
     text = "This saved report is no longer available to law enforcement. Please submit a new request (rule 98)."
     await refuse_treatment_programs(context.tx, numbers, text, field="request_id")
 

@@ -36,6 +36,7 @@ INTERVAL_MINUTES: Final[Mapping[str, int]] = {
     "ticket_targets": 1,
     "authorisation_failures": 5,
     "license_lists": 5,
+    "treatment_marks": 5,
     "quarter_figures": 15,
 }
 """The minutes between two runs of each of the other jobs."""

@@ -70,8 +70,8 @@ def find_prescriber_alerts(rule: Rule, fills: CountedFills, policy: Policy, sinc
     """Yield the alerts of one rule. Days before ``since`` are ignored, unless the threshold is still reached then."""
     supplies = fills.supplies
     if rule != "opioid_with_benzodiazepine":
-        # Methadone from an opioid treatment program counts only toward an overlap with a benzodiazepine.
-        supplies = [supply for supply in supplies if not supply.is_clinic_methadone]
+        # Treatment in an opioid treatment program counts only toward an overlap with a benzodiazepine.
+        supplies = [supply for supply in supplies if not supply.is_treatment]
     all_levels = list(calculate_levels(rule, supplies, policy))
     runs = [run for run in find_reached_runs(all_levels) if run[-1].last_on >= since]
     if not runs:

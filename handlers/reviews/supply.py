@@ -21,7 +21,7 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, Literal
 
-from handlers.drugs.derived_fields import complete_drug, is_identified
+from handlers.drugs.derived_fields import complete_drug, is_identified, is_methadone, is_treatment_medicine
 from handlers.drugs.doses import Dose, daily_dose
 from handlers.drugs.ingredients import load_mme_factors
 from handlers.patients.keys import is_animal
@@ -193,6 +193,11 @@ class Supply:
         return self.own_days if self.is_repeat else (self.starts_on, self.ends_on)
 
     @property
+    def is_treatment(self) -> bool:
+        """Whether it is methadone or buprenorphine from an opioid treatment program."""
+        return self.is_from_program and is_treatment_medicine(self.drugs)
+
+    @property
     def is_clinic_methadone(self) -> bool:
         """Whether it is methadone from an opioid treatment program, which has no MME."""
         return self.is_from_program and _is_methadone(self.drugs)
@@ -275,7 +280,7 @@ def _is_too_long(drug: Drug, days: int) -> bool:
 
 def _is_methadone(drugs: Sequence[Drug]) -> bool:
     opioids = [drug for drug in drugs if drug.drug_class == "opioid"]
-    return bool(opioids) and all("methadone" in (drug.composition.ingredient or drug.name).lower() for drug in opioids)
+    return bool(opioids) and all(map(is_methadone, opioids))
 
 
 def daily_mme(supply: Supply) -> Decimal | None:
@@ -382,14 +387,14 @@ def build_alert_supply(
 ) -> Supply | None:
     """Return the supply of a record if emailed alerts count it. ``row`` has the record's original text and its flags.
 
-    Alerts ignore animals and exempt records (rule 43), except a treatment program's methadone.
+    Alerts ignore animals and exempt records (rule 43), except a treatment program's.
     ``reported_at`` is the time of the record's transaction, which distinguishes a revision from the record that it supersedes.
     """
     is_exempt_or_animal = not record.has_duty
     if is_exempt_or_animal and (TREATMENT_MARK not in row["marks"] or is_animal(row["species"])):
         return None
     text = row["original"]
-    supply = build_supply(
+    return build_supply(
         record,
         text,
         read_original(text),
@@ -399,9 +404,6 @@ def build_alert_supply(
         reported_at=reported_at,
         revision=row["revision"],
     )
-    if is_exempt_or_animal and not supply.is_clinic_methadone:
-        return None
-    return supply
 
 
 def find_report_date(row: Row, zone: tzinfo = UTC) -> date:

@@ -22,6 +22,7 @@ from handlers.patients.originals import patient_text
 from handlers.program.policy import Policy
 from handlers.reviews.alert_episodes import CountedFills, Origin, find_prescriber_alerts
 from handlers.reviews.attribution import attribute_records
+from handlers.reviews.changed_marks import apply_marks_changes
 from handlers.reviews.clinical_alerts import Rule, list_enabled_rules
 from handlers.reviews.questionable_fills import find_worst_case_supplies
 from handlers.reviews.refills import adjust_for_refills
@@ -31,8 +32,10 @@ from handlers.reviews.supply import LOOKBACK_DAYS, Supply, build_alert_supply, d
 from handlers.reviews.treatments import add_days
 from messages.values.alert_gaps import is_short_gap
 from store.contract import Row, Transaction
+from store.dispensing import program_numbers
 from store.dispensing.drugs import look_up_drugs
 from store.dispensing.extracts import is_imported
+from store.dispensing.program_numbers import MarksChange
 from store.patients import alerts
 from store.patients.alert_notices import Risk, is_news
 from store.patients.alerts import AlertEvidence, Crossing
@@ -129,9 +132,10 @@ async def find_crossings_with_evidence(
         # A group with questionable fills is counted a second time, at the higher dose.
         worst_cases = [_build_worst_case(group) for group in groups]
         groups += [group for group in worst_cases if group is not None]
+    changes = await program_numbers.load_changes(tx, {fill.row["dispenser"] for fill in fills.values()})
     group_alerts: list[_GroupAlert] = []
     for group in groups:
-        group_alerts += _find_group_alerts(group, since, policy)
+        group_alerts += _find_group_alerts(group, since, changes, policy)
     return {
         alert.crossing: _build_basis(alert)
         for alert in _merge_repeated_alerts(group_alerts)
@@ -260,7 +264,9 @@ def _have_same_details(fills: Collection[_Fill]) -> bool:
     return len(details) == 1
 
 
-def _find_group_alerts(group: _Group, since: Mapping[str, str], policy: Policy) -> Iterator[_GroupAlert]:
+def _find_group_alerts(
+    group: _Group, since: Mapping[str, str], changes: Mapping[str, MarksChange], policy: Policy
+) -> Iterator[_GroupAlert]:
     """Yield the alerts of one group.
 
     An alert is stored under the patient for whom the prescriber wrote, so that nobody learns the name in another record.
@@ -283,7 +289,11 @@ def _find_group_alerts(group: _Group, since: Mapping[str, str], policy: Policy) 
         for alert in find_prescriber_alerts(rule, counted, policy, first_on):
             patient_id = group.fills[alert.supply.key].patient_id
             crossing = Crossing(patient_id, rule, alert.raised_on.isoformat(), alert.supply.prescriber)
-            yield _GroupAlert(crossing, group, alert.risk)
+            risk = alert.risk
+            if changes:
+                fills = ((supply, group.fills[supply.key].row["seq"]) for supply in counted.supplies)
+                risk = apply_marks_changes(alert, fills, changes, policy)
+            yield _GroupAlert(crossing, group, risk)
 
 
 def _merge_repeated_alerts(group_alerts: Iterable[_GroupAlert]) -> list[_GroupAlert]:

@@ -13,7 +13,7 @@ from handlers.dispensing.entry_numbers import list_numbers
 from handlers.dispensing.gaps import restore_gaps, restore_gaps_of_former_veterinarian, update_gaps
 from handlers.dispensing.treatment_programs import (
     counts_as_program,
-    follow_entry,
+    follow_program,
     is_undecided,
     protect_imported_program,
 )
@@ -105,7 +105,7 @@ async def _register(context: AnyContext, row: ImportedDispenser) -> None:
     empty_values: dict[str, Any] = dict.fromkeys(("facility", "dea", "npi", "ncpdp", "contact_email"), "")
     dispenser = Dispenser(dispenser=key, submitters=row.submitters, **empty_values | read_entry_values(row))
     await dispensers.register_dispenser(tx, dispenser, on=context.today, seq=context.seq)
-    await follow_entry(tx, None, dispenser, is_imported=True)
+    await follow_program(tx, dispenser)
     if row.closed_on is not None:
         await imports.close_dispenser(tx, key, row.closed_on)
     await store_exemption(context, row, dispenser)
@@ -120,7 +120,7 @@ async def _update(context: AnyContext, row: ImportedDispenser, existing: Dispens
     dispenser = update.dispenser
     if dispenser != existing:
         await dispensers.change_by_import(tx, dispenser, seq=context.seq)
-        await follow_entry(tx, existing, dispenser, is_imported=True)
+        await follow_program(tx, dispenser)
         for sender in dispenser.submitters[len(existing.submitters) :]:
             await publishers.allow(tx, sender, key)
     if update.closed_on is not None and update.closed_on != details.closed_on:

@@ -22,6 +22,7 @@ from typing import Literal, NamedTuple, cast, get_args
 
 from messages.values.identifiers import NDC_DIGITS, is_digits
 from store.contract import Row, Transaction, Value, format_db_timestamp, parse_timestamp
+from store.dispensing.program_numbers import request_check_of_programs
 from store.fields import build_from_row
 from store.paging import SortColumn, paged
 from store.reviews.treatments import request_recount
@@ -298,6 +299,7 @@ async def write_changes(tx: Transaction, changes: Changes, *, now: datetime) -> 
     # The recount is a background job that recalculates what is derived from each patient's fills.
     if changes.has_other_drugs:
         await request_recount(tx)
+        await request_check_of_programs(tx)
     return True
 
 

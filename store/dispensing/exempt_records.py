@@ -1,4 +1,4 @@
-"""Find the records that were marked under an exemption that has since been shortened, and change their marks (rule 43)."""
+"""Find the stored records whose exemption may have changed, and change their marks (rule 43)."""
 
 from __future__ import annotations
 
@@ -39,10 +39,16 @@ async def finish_exemption(tx: Transaction, exemption: ShortenedExemption) -> No
 async def page_marked(tx: Transaction, dispenser: Dispenser, marks: str) -> AsyncIterator[Sequence[Row]]:
     """Yield a dispenser's active records that have exactly these marks, page by page."""
     for number in sorted(dispenser.numbers):
-        after = ""
-        while upto := await _find_page_end(tx, number, after):
-            yield await tx.rows("exempt_records.marked", dispenser=number, after=after, upto=upto, marks=marks)
-            after = upto
+        async for page in page_active(tx, number):
+            yield [row for row in page if row["marks"] == marks]
+
+
+async def page_active(tx: Transaction, number: str) -> AsyncIterator[Sequence[Row]]:
+    """Yield the active records under a number, page by page."""
+    after = ""
+    while upto := await _find_page_end(tx, number, after):
+        yield await tx.rows("exempt_records.active", dispenser=number, after=after, upto=upto)
+        after = upto
 
 
 async def _find_page_end(tx: Transaction, number: str, after: str) -> str:

@@ -21,10 +21,10 @@ PROGRAM: Final = "treatment_programme"
 TREATMENT_MARK: Final = "exempt:treatment"
 """The mark of a record that a program dispensed to treat opioid dependence (rule 43)."""
 
-Status = Literal["records", "shared", "exemption", "omitted", "imported", "denied", "typed", "overruled", "lapsed"]
+Status = Literal["records", "shared", "exemption", "omitted", "imported", "denied", "lapsed"]
 """These say why a dispenser's fills are hidden until somebody decides:
 
-- ``records``: Its own records say that it is a program.
+- ``records``: Its own records say that it is a program, or report methadone as treatment of dependence.
 - ``shared``: Its records have the NPI or NCPDP number of a dispenser that is or may be a program.
 - ``exemption``: It was given the exemption of a program.
 - ``omitted``: The registry had it as a program, and a later change did not say what it is.
@@ -32,15 +32,12 @@ Status = Literal["records", "shared", "exemption", "omitted", "imported", "denie
 
 The others hide nothing:
 
-- ``denied``: It was decided that the dispenser is not a program.
-- ``typed``: A person or message gave it another facility type, which overrules its records as long as it stays.
-- ``overruled``: The same, and its records have said that it is a program.
+- ``denied``: Somebody has answered one of those signs, and said that the dispenser is not a program.
 - ``lapsed``: The row no longer says anything.
 """
 UNDECIDED: Final = frozenset({"records", "shared", "exemption", "omitted", "imported"})
 LISTED: Final = frozenset({"exemption", "omitted", "imported"})
 """The reasons that come from the registry, and not from records."""
-TYPED: Final = frozenset({"typed", "overruled"})
 
 
 @dataclass(frozen=True, slots=True)

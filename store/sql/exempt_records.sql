@@ -11,10 +11,9 @@ SELECT max(prescription_number) AS prescription_number FROM (
     SELECT prescription_number FROM dispensations WHERE dispenser = :dispenser AND prescription_number > :after
     ORDER BY prescription_number LIMIT :most) AS page
 
--- name: marked
-SELECT {fill_key}, {fill_patient}, days_supply, product_id, original, marks, seq FROM dispensations
-WHERE dispenser = :dispenser AND prescription_number > :after AND prescription_number <= :upto
-    AND state = 'active' AND marks = :marks
+-- name: active
+SELECT {fill_key}, {fill_patient}, days_supply, product_id, ingredients, original, marks, seq FROM dispensations
+WHERE dispenser = :dispenser AND prescription_number > :after AND prescription_number <= :upto AND state = 'active'
 
 -- name: set_marks
 UPDATE dispensations SET marks = :marks WHERE {fill_key = parameters} AND seq = :seq AND marks = :was

@@ -14,6 +14,7 @@ ON CONFLICT (dispenser, number) DO UPDATE SET status = excluded.status
 
 -- name: claim
 -- A claim replaces no other reason for the protection, and no decision that the dispenser is not a program.
+-- Release 0.9.0 may have stored 'typed' and 'overruled' during a rollback.
 INSERT INTO treatment_statuses (dispenser, number, status) VALUES (:dispenser, :number, :status)
 ON CONFLICT (dispenser, number) DO UPDATE SET status = excluded.status
 WHERE treatment_statuses.status IN ('lapsed', 'typed', 'overruled')

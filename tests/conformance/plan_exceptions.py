@@ -36,7 +36,7 @@ SMALL_TABLES = {
     "projection_late sweep_progress troubles",
     "a few rows a day, month or year": "agency_lists inbox_tally record_months recovery_findings sweep_runs terms",
     "one row for each sender or queue": "backlog_turns queue_marks",
-    "one row for each of the few dispensers that may be a program or have a facility type": "treatment_statuses",
+    "one row for each of the few dispensers that may be a program": "program_numbers treatment_statuses",
     "at most 50,000 rows a queue, and mostly none": "backlog",
     "catalogs, which do not grow with use": "covered_drugs drugs other_products publishers unmonitored_products",
     "emptied within seconds or days": "flow journal_changes journal_notes sign_ins sweeps_begun",
@@ -82,7 +82,7 @@ BOUNDED = {
     "one page of an owner's rows, unless the user filters them": "lists.own_alerts:patient_alerts "
     "lists.submissions:submissions lists.submissions_of_contact:submissions lists.submissions_of_pharmacy:submission_pharmacies "
     "lists_help_desk.found_tickets:tickets lists_help_desk.own_tickets:tickets mail_failures.of_address:mail_failures "
-    "outbox.alerts_to:outbox exempt_records.marked:dispensations",
+    "outbox.alerts_to:outbox exempt_records.active:dispensations",
     "one user's last minutes, days or months": "bounces.acquit:bounce_history bounces.permanent_in:bounce_history "
     "bounces.since_restored:bounce_history bounces.transients:bounce_history history.search_times:history_requests "
     "history.searches_since:history_requests lists.alerts:clinical_alerts mail_failures.delivery_after:mail_failures "

@@ -12,7 +12,9 @@ import pytest
 from handlers.outcomes import Done
 from messages.dispenser import DispenserExemptionEnded
 from messages.history import HistoryReportReopened
+from store.operations import audit
 from store.statements import migrations, split_script
+from tests.conformance.measures.quarter import BUPRENORPHINE
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import a_key
 from tests.helpers.pharmacy_files import faults
@@ -48,16 +50,26 @@ async def upgrade(store):
     engine = "postgres" if "Postgres" in type(store).__name__ else "sqlite"
     for statement in split_script(next(script for name, script in migrations(engine) if name.startswith("0330"))):
         await change(store, statement)
+    await Registry(store).upgrade()
 
 
 @pytest.mark.parametrize("way", WAYS)
-@pytest.mark.parametrize(("fields", "is_program"), [(CLAIM, True), ({"PHA14": "05"}, True), ({"DSP24": "02"}, False)])
+@pytest.mark.parametrize(
+    ("fields", "is_program"),
+    [(CLAIM, True), ({"PHA14": "05"}, True), ({"DSP24": "02"}, True), ({"DSP24": "03"}, False)],
+)
 async def test_a_dispenser_s_own_claim_hides_its_fills_and_is_a_task(registry, way, fields, is_program):
     await registry.fill(CLINIC, 1)
     await registry.fill(CLINIC, 2, way, **fields)
     assert await registry.disclosed() == (set() if is_program else {1, 2})
     assert await registry.tasks() == ({CLINIC} if is_program else set())
     assert quantities(await registry.ask_as_clinician()) == {1, 2}
+
+
+async def test_retail_buprenorphine_is_no_sign(registry):
+    await registry.fill(CLINIC, 1)
+    await registry.fill(CLINIC, 2, DSP08=BUPRENORPHINE, DSP24="02")
+    assert (await registry.disclosed(), await registry.tasks()) == ({1, 2}, set())
 
 
 async def test_a_rejected_record_claims_nothing(registry):
@@ -78,7 +90,9 @@ async def test_a_decision_reveals_the_fills_and_overrules_later_claims(registry,
     assert [row.drug_class for row in await registry.study()] == ["opioid", "opioid"]
 
     await registry.change(CLINIC, facility=PROGRAM)  # The decision was wrong.
-    assert (await registry.disclosed(), await registry.tasks(), await list_labeled(registry)) == (set(), set(), {1})
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), set())
+    await registry.settle()
+    assert await list_labeled(registry) == {1, 2}
 
 
 @pytest.mark.parametrize("fields", [{}, {"facility": "institutional", "keeps_protection": True}])
@@ -120,6 +134,16 @@ async def test_a_saved_report_follows_the_protection(registry):
     assert (await registry.send(reopening)).code == "treatment_program"
     await registry.change(CLINIC, facility="none")
     assert isinstance(await registry.send(reopening), Done)
+
+
+async def test_a_saved_report_on_an_unregistered_site_follows_the_protection(registry):
+    await registry.fill(NEW, 1, "record", npi=NPI)
+    request_id = (await registry.investigate_patient()).request_id
+    await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    reopening = HistoryReportReopened(
+        requester="KIM", reason="For the case file", request_id=request_id, answer_key=a_key()
+    )
+    assert (await registry.send(reopening)).code == "treatment_program"
 
 
 @pytest.mark.parametrize("facility", [PROGRAM, None])
@@ -242,11 +266,15 @@ async def test_a_registered_site_with_a_program_s_npi_is_hidden_until_a_decision
     assert (await registry.disclosed(), await registry.tasks()) == ({1, 2}, set())
 
 
-async def test_a_hospital_pharmacy_may_share_a_program_s_npi(registry):
+async def test_a_hospital_pharmacy_that_shares_a_program_s_npi_costs_one_task(registry):
     await registry.register(NEW, facility="institutional")
-    for quantity in (1, 2):
-        await registry.fill(NEW, quantity, npi=NPI)
-        await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    await registry.fill(NEW, 1, npi=NPI)
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
+    await registry.change(NEW, facility="institutional", keeps_protection=False)
+    await registry.fill(NEW, 2, npi=NPI)
+    await registry.register(NEW, facility="institutional")
+    await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
     assert (await registry.disclosed(), await registry.tasks()) == ({1, 2}, set())
 
 
@@ -280,19 +308,26 @@ async def test_an_imported_type_does_not_overrule_a_claim(registry, facility, is
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
 
 
-@pytest.mark.parametrize("has_claim", [False, True])
-@pytest.mark.parametrize("way", ["portal", "message", "import"])
-async def test_a_type_that_somebody_gave_overrules_claims_as_long_as_it_stays(registry, way, has_claim):
-    await registry.register(NEW, facility="institutional", keeps_protection=way == "portal" or None)
-    await registry.fill(NEW, 1, PHA14="05" if has_claim else "")
+@pytest.mark.parametrize("sign", [{"PHA14": "05"}, {"DSP24": "02"}, {"npi": NPI}])
+@pytest.mark.parametrize(
+    "entry", [{"facility": "licensed_facility"}, {"facility": "none"}, {"facility": "none", "keeps_protection": False}]
+)
+async def test_nothing_is_decided_before_there_is_a_sign(registry, entry, sign):
+    await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
+    await registry.register(NEW, **entry)
+    await registry.change(NEW, **entry)
+    await registry.fill(NEW, 1, **sign)
+    assert (await registry.disclosed(), await registry.study(), await registry.tasks()) == (set(), [], {NEW})
+
+
+@pytest.mark.parametrize("facility", ["none", "licensed_facility"])
+async def test_a_registration_decides_only_if_it_says_so(registry, facility):
+    await registry.change(CLINIC, facility=PROGRAM)
+    await registry.fill(CLINIC, 1)
+    assert "keeps_protection" in (await registry.register(CLINIC, facility=facility)).result["warning"]
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
+    await registry.register(CLINIC, facility=facility, keeps_protection=False)
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
-    if way == "import":
-        await registry.import_entry(NEW, facility="licensed_facility")
-    else:
-        await registry.change(NEW, **({"facility": "none", "keeps_protection": True} if way == "portal" else {}))
-    assert (await registry.disclosed(), await registry.tasks()) == ((set(), {NEW}) if has_claim else ({1}, set()))
-    await registry.fill(NEW, 2, PHA14="05")
-    assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
 
 
 @pytest.mark.parametrize(
@@ -351,7 +386,7 @@ async def test_a_pharmacy_s_new_number_is_still_a_sale(registry):
 @pytest.mark.parametrize("sign", ["mark", "revised mark", "exemption", "unregistered"])
 async def test_the_upgrade_protects_what_earlier_releases_stored(registry, sign):
     await registry.register(STORE)
-    await registry.fill(STORE, 1, DSP24="02")
+    await registry.fill(STORE, 1, DSP08=BUPRENORPHINE, DSP24="02")
     number = NEW if sign == "unregistered" else CLINIC
     await registry.fill(number, 2, "import", **({} if sign == "exemption" else CLAIM))
     if sign == "revised mark":
@@ -360,7 +395,7 @@ async def test_the_upgrade_protects_what_earlier_releases_stored(registry, sign)
         await registry.exempt(CLINIC)
     await upgrade(registry.store)
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, {number})
-    await registry.register(number, facility="none")
+    await registry.register(number, facility="none", keeps_protection=False)
     assert (await registry.disclosed(), await registry.tasks()) == ({1, 2}, set())
 
 
@@ -370,6 +405,59 @@ async def test_the_upgrade_protects_a_program_s_other_sites(registry, way):
     await change(registry.store, f"UPDATE dispensers SET facility = '{PROGRAM}'")
     await upgrade(registry.store)
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
+
+
+async def forget_statuses(registry, status=None):
+    """Give the clinic the status that release 0.9.0 would have stored."""
+    await change(registry.store, "DELETE FROM treatment_statuses")
+    if status:
+        await change(registry.store, f"INSERT INTO treatment_statuses VALUES ('{CLINIC}', '', '{status}')")
+
+
+@pytest.mark.parametrize("status", [None, "typed", "denied"])
+@pytest.mark.parametrize(
+    ("way", "fields", "is_sign"),
+    [
+        *((way, {"DSP24": "02"}, True) for way in WAYS),
+        ("record", {"PHA14": "05"}, True),
+        ("file", {"npi": "1111111112"}, True),
+        ("file", {"DSP24": "03", "DSP23": "02", "DSP21": '"\\'}, False),
+        ("file", {"DSP24": "02", "DSP08": BUPRENORPHINE}, False),
+        ("record", {}, False),
+    ],
+)
+async def test_the_upgrade_asks_about_the_signs_that_were_ignored(registry, status, way, fields, is_sign):
+    await registry.register(STORE, npi="1111111112", facility=PROGRAM)
+    await registry.fill(CLINIC, 1, way, **fields)
+    await forget_statuses(registry, status)
+    await registry.upgrade()
+    assert (await registry.disclosed(), await registry.tasks()) == ((set(), {CLINIC}) if is_sign else ({1}, set()))
+    await registry.fill(CLINIC, 2, PHA14="05")
+    assert await registry.tasks() == {CLINIC}
+
+
+async def test_the_upgrade_asks_about_an_overruled_claim(registry):
+    await registry.fill(CLINIC, 1)
+    await forget_statuses(registry, "overruled")
+    await registry.upgrade()
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
+
+
+@pytest.mark.parametrize("fields", [CLAIM, {}])
+@pytest.mark.parametrize(("act", "stays"), [("dispenser.changed", True), ("dispenser.registered", False)])
+async def test_the_upgrade_keeps_only_a_denial_that_answered_a_sign(registry, fields, act, stays):
+    await registry.fill(CLINIC, 1, **fields)
+    await forget_statuses(registry, "denied")
+    ((message_id,),) = await rows(registry.store, "SELECT message_id FROM inbox WHERE kind = 'dispenser.registered'")
+    if not fields:  # Only the reply shows that the fills were hidden.
+        await change(registry.store, "UPDATE inbox SET answer = 'Law enforcement can now see stored fills'")
+    changes = [("treatment_statuses.put", {})]
+    entry = audit.AuditEntry("portal", act, "done", message_id=message_id, record=CLINIC, changes=changes)
+    await registry.store.write(lambda tx: audit.append(tx, [entry], now=registry.now, keys=audit.AuditKeys()))
+    await registry.upgrade()
+    assert (await registry.disclosed(), await registry.tasks()) == (({1}, set()) if stays else (set(), {CLINIC}))
+    await registry.fill(CLINIC, 2, PHA14="05")
+    assert await registry.tasks() == (set() if stays else {CLINIC})
 
 
 async def test_the_upgrade_does_not_suspect_the_buyer_of_a_program(registry):

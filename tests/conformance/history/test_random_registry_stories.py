@@ -1,6 +1,7 @@
 """Whatever happens to the registry, investigators and studies get all of a pharmacy's fills and none of a program's (rule 98).
 
-The story alone says which fills are protected. It never asks the system.
+The story alone says which fills are protected, and which are treatment, without a dose or a review duty (rule 43).
+It never asks the system.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from bench.load import dea_number
 from handlers.outcomes import Done
 from messages.dispenser import DispenserExemptionEnded
 from messages.history import HistoryReportReopened
+from tests.helpers.databases import rows
 from tests.helpers.histories import a_key
 from tests.helpers.treatment_programs import DOCTOR, DOCTORS_NPI, PROGRAM, WAYS, Registry, quantities
 from tests.unit.handlers.bench import Bench
@@ -37,6 +39,7 @@ class Site:
     is_edited: bool = False
     """Whether a message has changed its facility type."""
     has_claimed: bool = False
+    is_exempt: bool = False
     fills: set[int] = field(default_factory=set)
     other_sites: set[str] = field(default_factory=set)
     """The unregistered numbers under which fills with its NPI were accepted."""
@@ -56,6 +59,11 @@ class Story:
         self.of_sold_programs = set()
         self.hidden_numbers = set()
         self.saved_reports = []
+        self.treatment_types = {}
+        self.treatment_numbers = set()
+        """The numbers under which the registry has had a program, unless that was taken back."""
+        self.claimed_fills = set()
+        """The fills whose own fields, or an exemption, may make them treatment for as long as they are hidden."""
 
     @property
     def visible(self):
@@ -81,34 +89,44 @@ class Story:
         self.note_signs(site)
 
     def note_signs(self, site):
-        if site.has_claimed and not (site.sign or site.is_denied or (site.facility and site.is_edited)):
+        if site.facility == PROGRAM:
+            self.treatment_numbers.add(site.dea)
+        elif not site.sign:
+            self.treatment_numbers.discard(site.dea)
+        if site.has_claimed and not (site.sign or site.is_denied):
             site.sign = "itself"
         if site.sign:
             self.hidden_numbers |= site.other_sites
 
     async def fill(self, site):
         quantity = len(self.patients) + 1
-        fields = {"PHA14": self.random.choice(("", "", "01", "05")), "DSP24": self.random.choice(("", "02"))}
+        fields = {"PHA14": self.random.choice(("", "", "01", "05")), "DSP24": self.random.choice(("", "", "02", "03"))}
         patient = self.patients[quantity] = self.random.choice(PATIENTS)
         way = self.random.choice(WAYS)
         outcome = await self.registry.fill(site.dea, quantity, way, npi=site.npi, patient=patient, **fields)
         assert isinstance(outcome, Done), outcome
         site.fills.add(quantity)
         self.numbers[quantity] = site.dea
-        site.has_claimed |= fields["PHA14"] == "05"
+        self.treatment_types[quantity] = fields["DSP24"]
+        site.has_claimed |= fields["PHA14"] == "05" or fields["DSP24"] == "02"
+        if site.is_exempt or fields["DSP24"] == "02" or way == "import":
+            self.claimed_fills.add(quantity)
 
     async def send_facility(self, site, facility):
         if self.random.random() < 0.5:
             await self.registry.change(site.dea, npi=site.npi, facility=facility)
-        else:
-            assert isinstance(await self.registry.register(site.dea, npi=site.npi, facility=facility), Done)
-        self.note_facility(site, facility)
+            self.note_facility(site, facility, is_answer=site.is_decided_by(facility))
+            return
+        is_answer = facility not in (None, PROGRAM) and self.random.random() < 0.5
+        fields = {"facility": facility, "keeps_protection": False if is_answer else None}
+        assert isinstance(await self.registry.register(site.dea, npi=site.npi, **fields), Done)
+        self.note_facility(site, facility, is_answer=is_answer)
 
-    def note_facility(self, site, facility):
+    def note_facility(self, site, facility, *, is_answer):
         if facility == PROGRAM:
             site.sign = "registry"
-        elif site.is_decided_by(facility):
-            site.is_denied = site.is_denied or facility == "none" or bool(site.sign)
+        elif is_answer and site.sign:
+            site.is_denied = True
             site.sign = ""
         stored = None if facility == "none" else facility
         site.is_edited |= stored != site.facility
@@ -140,6 +158,7 @@ class Story:
 
     async def exempt(self, site):
         await self.registry.exempt(site.dea)
+        site.is_exempt = True
         site.sign = "registry"
 
     async def backdate_exemption(self, site):
@@ -153,7 +172,7 @@ class Story:
             self.of_sold_programs |= {quantity for quantity in site.fills if self.numbers[quantity] == site.dea}
         seller, site.dea = site.dea, next(self.deas)
         await self.registry.change(seller, dea=site.dea, npi=site.npi, facility=facility)
-        self.note_facility(site, facility)
+        self.note_facility(site, facility, is_answer=site.is_decided_by(facility))
 
     async def report_from_second_site(self, site):
         number, quantity = next(self.deas), len(self.patients) + 1
@@ -197,6 +216,22 @@ class Story:
         labeled = {int(fill.quantity) for fill in (report.fills if report else ()) if "treatment_program" in fill.marks}
         assert labeled.isdisjoint(self.visible)
 
+    async def check_doses_and_duties(self):
+        await self.registry.settle()
+        doses = {}
+        for patient in PATIENTS:
+            doses |= await self.registry.read_doses(patient)
+        duties = dict(await rows(self.registry.store, "SELECT quantity, has_duty FROM patient_records"))
+        for quantity, number in self.numbers.items():
+            counts = doses[quantity] > 0
+            assert duties[str(quantity)] == counts
+            if self.treatment_types.get(quantity) == "03" or quantity in self.visible:
+                assert counts
+            elif number in self.treatment_numbers:
+                assert not counts
+            else:
+                assert counts or quantity in self.claimed_fills
+
     async def check_tasks(self):
         assert await self.registry.tasks() == self.hidden_numbers | {
             site.dea for site in self.sites if site.sign and site.facility != PROGRAM
@@ -212,3 +247,4 @@ async def test_every_report_and_the_study_follow_the_story(store, seed):
         if step % STEPS_BETWEEN_CHECKS == 0:
             await story.check()
             await story.check_tasks()
+            await story.check_doses_and_duties()

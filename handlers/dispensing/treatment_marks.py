@@ -1,0 +1,85 @@
+"""Bring the treatment marks of stored records in line with the registry and the drug table (rule 43).
+
+Doses, review duties, alerts and measures all go by the mark, which a record gets when it is stored. This job reaches the
+records from before a dispenser was marked as a program, or before that was taken back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from functools import partial
+
+from handlers.context import Context
+from handlers.dispensing.exemptions import DEPENDENCY_TREATMENT, may_be_treatment
+from handlers.dispensing.stored_marks import list_products, store_exemption
+from handlers.patients.originals import read_original
+from handlers.sweeps import change
+from store.contract import Row, Transaction
+from store.dispensing import dispensers, drugs, exempt_records, number_holders, program_numbers
+from store.dispensing.dispensers import Dispenser
+from store.dispensing.extracts import IMPORTED
+from store.dispensing.program_numbers import MarksChange, PendingCheck
+from store.dispensing.treatment_statuses import TREATMENT_MARK
+from store.reviews import catch_up, projection_progress
+
+
+async def update_treatment_marks(context: Context) -> AsyncIterator[None]:
+    """Check the records under each number that is pending, and have its patients recounted if a mark has changed."""
+    tx = context.tx
+    for check in await program_numbers.load_pending_checks(tx):
+        projected_seq = (await projection_progress.progress(tx)).passed_seq
+        dispenser = await dispensers.get(tx, check.number)
+        is_complete = True
+        async for page in exempt_records.page_active(tx, check.number):
+            wrong_rows = await _select_wrongly_marked(tx, check, dispenser, page)
+            # The projection may be about to copy the old mark of a newer record, so that one waits for the next run.
+            ready_rows = [row for row in wrong_rows if row["seq"] <= projected_seq]
+            is_complete &= len(ready_rows) == len(wrong_rows)
+            if ready_rows:
+                await change(context, partial(_record_change, check=check, upto_seq=projected_seq))
+            for row in ready_rows:
+                reason = None if TREATMENT_MARK in row["marks"] else "treatment"
+                await change(context, partial(store_exemption, row=row, dispenser=dispenser, reason=reason))
+            yield
+        if is_complete:
+            await change(context, partial(_finish, check=check))
+        yield
+
+
+async def _select_wrongly_marked(
+    tx: Transaction, check: PendingCheck, dispenser: Dispenser | None, rows: Sequence[Row]
+) -> list[Row]:
+    """Return the dispenser's records that have the mark and should not, or the reverse."""
+    if not check.is_program:
+        rows = [row for row in rows if TREATMENT_MARK in row["marks"]]
+    if not rows:
+        return []
+    rows = await number_holders.select_own_rows(tx, check.dispenser, rows)
+    table = await drugs.load_by_ndc(tx, {product for row in rows for product in list_products(row)}) or {}
+    is_protected = bool(await number_holders.find_treatment_numbers(tx, [check.number]))
+    wrong_rows = []
+    for row in rows:
+        listed_drugs = [table[product] for product in list_products(row) if product in table]
+        is_from_program = bool(check.is_program) or (is_protected and _is_claimed(row, dispenser))
+        is_treatment = is_from_program and may_be_treatment(listed_drugs, read_original(row["original"])("DSP24"))
+        if is_treatment != (TREATMENT_MARK in row["marks"]):
+            wrong_rows.append(row)
+    return wrong_rows
+
+
+def _is_claimed(row: Row, dispenser: Dispenser | None) -> bool:
+    """Return whether a record may have its mark from its own fields, an import or an exemption, and not from the registry."""
+    original = read_original(row["original"])
+    if original("DSP24") == DEPENDENCY_TREATMENT or IMPORTED in row["marks"].split():
+        return True
+    dispensed_on = original("DSP17") or row["filled_on"]
+    return dispenser is not None and dispenser.find_exemption_reason(dispensed_on) == "treatment"
+
+
+async def _record_change(context: Context, check: PendingCheck, upto_seq: int) -> None:
+    await program_numbers.record_change(context.tx, check, MarksChange(context.today, upto_seq))
+
+
+async def _finish(context: Context, check: PendingCheck) -> None:
+    if await program_numbers.finish_check(context.tx, check):
+        await catch_up.queue_dispenser_recount(context.tx, [check.number])
