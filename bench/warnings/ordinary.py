@@ -212,7 +212,7 @@ def addiction_treatment(story: Story) -> None:
         return
     story.variant = "methadone from a clinic"
     for on in story.visits(8, 14, early=(0,)):
-        story.fill(products.METHADONE_LIQUID, 10, 14, on, pharmacy=CLINIC, treatment_type="02")
+        story.fill(products.METHADONE_LIQUID, 10, 14, on, pharmacy=CLINIC)  # ASAP 4.2 has no treatment type.
 
 
 def compounded_cream(story: Story) -> None:

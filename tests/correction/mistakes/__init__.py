@@ -17,6 +17,7 @@ from tests.correction.mistakes import (
     licenses,
     mail,
     merges,
+    programs,
     records,
     registry,
     sales,
@@ -40,6 +41,7 @@ FAMILIES: tuple[tuple[Mapping[str, Mistake], int], ...] = (
     (mail.MISTAKES, 1),
     (licenses.MISTAKES, 1),
     (sales.MISTAKES, 1),
+    (programs.MISTAKES, 1),
 )
 """The mistakes of each family by name, and how many of them happen in one story."""
 
