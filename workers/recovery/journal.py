@@ -363,8 +363,8 @@ class Replay:
     new: int = 0
     """How many of them were not in the inbox."""
     resumes_from: datetime | None = field(default=None, kw_only=True)
-    _order: JournalOrder = field(default_factory=JournalOrder)
-    _is_decision_missing: bool = False
+    _order: JournalOrder = field(default_factory=JournalOrder, init=False)
+    _is_decision_missing: bool = field(default=False, init=False)
     """Whether the first reading has come past a decision that the store lacks."""
     _last_sent_at: datetime = field(init=False)
     _replayed: dict[Key, str] = field(default_factory=dict)
