@@ -157,7 +157,7 @@ async def test_a_reader_that_alone_loses_the_database_gives_way_and_then_stands_
     await queue.publish(30)
     await queue.readers_in_order()
     first.has_database = True
-    await until(lambda: first.line.connections == 2 and first.consumer.consuming.is_set(), "it stands by")
+    await until(lambda: first.line.connections > 1 and first.consumer.consuming.is_set(), "it stands by")
     await queue.publish(5)
     assert await queue.readers_in_order() == ["b"]
 
@@ -225,12 +225,17 @@ async def test_a_lock_whose_holder_does_not_read_stalls_the_queue_visibly(queue)
 
 
 async def test_a_spare_name_replaces_a_stranded_lock_and_still_counts_when_the_node_is_back(queue, monkeypatch):
-    async def is_stranded(_connection, name):
-        return name == LOCK
+    declare = reader_lock._declare
 
-    monkeypatch.setattr(reader_lock, "_is_stranded", is_stranded)
+    async def without_answer_from_the_lost_node(connection, name, **options):
+        if name == LOCK and options.get("passive"):
+            raise TimeoutError
+        return await declare(connection, name, **options)
+
     await queue.channel.declare_queue(LOCK, exclusive=True)
-    first = await queue.start("a")
+    with monkeypatch.context() as patch:
+        patch.setattr(reader_lock, "_declare", without_answer_from_the_lost_node)
+        first = await queue.start("a")
     await queue.channel.queue_delete(LOCK)
     first.awake.clear()
     await queue.publish(30)

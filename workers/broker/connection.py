@@ -14,7 +14,14 @@ from urllib.parse import urlsplit
 
 import aio_pika
 from aio_pika.abc import AbstractConnection
-from aio_pika.exceptions import AMQPConnectionError, AuthenticationError, InvalidFrameError, ProbableAuthenticationError
+from aio_pika.exceptions import (
+    AMQPConnectionError,
+    AMQPError,
+    AuthenticationError,
+    ChannelInvalidStateError,
+    InvalidFrameError,
+    ProbableAuthenticationError,
+)
 from aiormq.connection import TCPTransportFactory, TLSTransportFactory, TransportFactory
 from aiormq.exceptions import ConnectionNotAllowed
 from yarl import URL
@@ -27,6 +34,7 @@ from workers.broker.amqp_frames import BufferedTransport
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 
 _HEARTBEAT_SECONDS = 15  # Three missed heartbeats close a connection. The URL can override this (?heartbeat=30).
+_CLOSE_SECONDS = 5
 _NO_HEADERS: Mapping[str, Any] = {}
 _HEADER_CHARS_MAX = 255  # AMQP limits the length of properties, but not of headers
 
@@ -53,6 +61,12 @@ async def open_connection(
             return await _connect(address, URL(amqp_url), name, timeout_seconds, intake)
     with translate_connection_errors(amqp_url):
         return await _connect(last_address, URL(amqp_url), name, timeout_seconds, intake)
+
+
+async def close_connection(connection: AbstractConnection) -> None:
+    """Close a connection that may be broken, without waiting long for the broker."""
+    with suppress(AMQPError, ChannelInvalidStateError, ConnectionError, TimeoutError):
+        await asyncio.wait_for(connection.close(), _CLOSE_SECONDS)
 
 
 async def _resolve_addresses(url: URL) -> list[str]:

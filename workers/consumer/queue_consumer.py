@@ -23,7 +23,7 @@ from tenacity.stop import stop_base, stop_never, stop_when_event_set
 
 from messages.codec import unpacked_size
 from messages.errors import BrokerAway, Misconfigured, StoreAway, StoreUnusable
-from workers.broker.connection import cancellation_as_broker_away, open_connection
+from workers.broker.connection import cancellation_as_broker_away, close_connection, open_connection
 from workers.broker.delivery_buffer import BodyBytesMax, Delivered, DeliveryBuffer
 from workers.consumer.single_reader import QueueCounts, SingleReader, count_queue
 from workers.consumer.stalls import Progress
@@ -38,7 +38,7 @@ Handle = Callable[[Sequence[Delivered]], Awaitable[None]]
 _CONNECTION_ERRORS = (AMQPError, ChannelInvalidStateError, ConnectionError, BrokerAway, TimeoutError)
 _CONSUMER_TAG = "pmp"  # A channel has only one consumer.
 _SILENT_CHECKS_MAX = 2  # A single check may fall between two deliveries.
-_CLOSE_SECONDS = 5
+_CANCEL_SECONDS = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,7 +136,9 @@ class QueueConsumer(Consumer):
         self._component = f"consumer {settings.queue} on {failures.machine}"
         """The name under which this consumer's failures are stored."""
         self.is_ordered = settings.is_ordered
-        self._single_reader = SingleReader(settings.queue, failures.store, self._halted, settings.watch_seconds)
+        self._single_reader = SingleReader(
+            amqp_url, settings.queue, failures.store, self._halted, settings.watch_seconds
+        )
         self._idle = asyncio.Event()
         """Set while no message waits to be handled."""
         self._current_batch: Sequence[Delivered] = ()
@@ -198,7 +200,7 @@ class QueueConsumer(Consumer):
                     await self._consume_alone(connection, buffer)
             finally:
                 buffer.close()
-                await _close(connection)
+                await close_connection(connection)
 
     def _report_standby(self, counts: QueueCounts) -> None:
         """Count standing by as healthy, unless messages wait in a queue that nobody reads."""
@@ -219,7 +221,7 @@ class QueueConsumer(Consumer):
             self._uncommitted_batch = self._current_batch
             self.deliveries.wait("The database is not responding.")
             # Canceling the work would not free the queue, because a write runs to its end.
-            await _close(connection)
+            await close_connection(connection)
 
         guard = asyncio.create_task(give_way())
         try:
@@ -256,7 +258,7 @@ class QueueConsumer(Consumer):
             can_drain = not closed.done() and not work.done()
             if self._halted.is_set() and can_drain:
                 with suppress(*_CONNECTION_ERRORS):
-                    await asyncio.wait_for(raw_channel.basic_cancel(_CONSUMER_TAG), _CLOSE_SECONDS)
+                    await asyncio.wait_for(raw_channel.basic_cancel(_CONSUMER_TAG), _CANCEL_SECONDS)
                 await self._drain(buffer, work, closed)
         finally:
             for task in (work, watch, halt):
@@ -365,11 +367,6 @@ class QueueConsumer(Consumer):
             if not counts.consumers or silent_checks >= _SILENT_CHECKS_MAX:
                 log.error("consumer_gets_nothing", queue=self._settings.queue)
                 raise BrokerAway("RabbitMQ is not delivering messages to this consumer.")
-
-
-async def _close(connection: AbstractConnection) -> None:
-    with suppress(*_CONNECTION_ERRORS):
-        await asyncio.wait_for(connection.close(), _CLOSE_SECONDS)
 
 
 def _gather(batch: list[Delivered], buffer: asyncio.Queue[Delivered], limits: ConsumerSettings) -> None:

@@ -52,6 +52,7 @@ async def count_queue(channel: AbstractChannel, queue: str, timeout_seconds: flo
 class SingleReader:
     """Decides when this worker begins to read a queue, and when it must give way."""
 
+    amqp_url: str
     queue: str
     store: Store
     halted: asyncio.Event
@@ -78,7 +79,7 @@ class SingleReader:
     async def _try_to_take_over(self, connection: AbstractConnection, counts: QueueCounts) -> bool:
         if await self._probe_store() != "ready":
             return False
-        return await try_reader_lock(connection, self.queue, has_consumers=counts.consumers > 0)
+        return await try_reader_lock(connection, self.amqp_url, self.queue, has_consumers=counts.consumers > 0)
 
     async def _wait_for_returns(self, channel: AbstractChannel, report: Callable[[QueueCounts], None]) -> None:
         """Wait until the former consumer is gone. RabbitMQ can free its lock before it has taken its messages back."""
