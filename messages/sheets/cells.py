@@ -9,7 +9,7 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Final
 
-from messages.values.typed import read_date
+from messages.values.typed import MONTH_NUMBERS, read_date
 
 _ROUNDED: Final = re.compile(r"\d([.,]\d+)?E\+\d\d", re.IGNORECASE)
 _BREAKS: Final = re.compile(r"[\t\r\n]+")
@@ -24,6 +24,14 @@ _YEARS_AHEAD: Final = 49
 """A two-digit year is read as at most this many years in the future."""
 _ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 _DAY_FIRST: Final = re.compile(r"(?:1[3-9]|2[0-9]|3[01])([-/])(?:0?[1-9]|1[0-2])\1[0-9]{4}(?![0-9])")
+_NAMED_MONTH_DATES: Final = (
+    re.compile(r"(?P<day>[0-9]{1,2})(?:st|nd|rd|th)?\W*(?P<month>[a-z]+)\W*(?P<year>[0-9]{4}),?"),
+    re.compile(r"(?P<month>[a-z]+)\W*(?P<day>[0-9]{1,2})(?:st|nd|rd|th)?\W+(?P<year>[0-9]{4}),?"),
+    re.compile(r"(?P<year>[0-9]{4})\W+(?P<month>[a-z]+)\W+(?P<day>[0-9]{1,2})"),
+)
+"""04-MAR-2019, March 4, 2019 and 2019-Mar-04. A comma may separate the date from a time."""
+_WEEKDAY: Final = re.compile(r"\A(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*\W+")
+"""A spreadsheet's long date format begins with the weekday."""
 LOST_ZEROS: Final = "is too short. A spreadsheet may have dropped its leading zeros: format the column as text"
 ROUNDED: Final = "was rounded by a spreadsheet, so digits were lost: format the column as text"
 
@@ -84,7 +92,10 @@ def has_day_first(text: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class DateParser:
-    """Parses the dates and timestamps of one file. ISO 8601 is always accepted, because workbooks and exports use it.
+    """Parses the dates and timestamps of one file.
+
+    ISO 8601 is always accepted, because workbooks and exports use it. So is a date with a month's name and a four-digit year,
+    because it can be read in only one way.
 
     Args:
         day_format: a format for ``strptime``. Without one, the month comes first.
@@ -143,6 +154,8 @@ class DateParser:
     def _read_date_portion(self, text: str, time_match: re.Match[str] | None, latest: date | None) -> date:
         """Parse the text before the time. A two-digit year gets the latest century that is not after ``latest``."""
         text = text[: time_match.start()].rstrip() if time_match else text
+        if day := _parse_named_month_date(text):
+            return day
         day = _parse_date(text, self.day_format)
         if "%y" not in self.day_format or _ISO_DAY.fullmatch(text):
             return day
@@ -151,6 +164,19 @@ class DateParser:
         latest = latest or date(self.today.year + _YEARS_AHEAD, 12, 31)
         year = latest.year - (latest.year - day.year) % 100
         return day.replace(year=year if day.replace(year=year) <= latest else year - 100)
+
+
+@lru_cache(maxsize=4096)
+def _parse_named_month_date(text: str) -> date | None:
+    """Return a date that has a month's name and a four-digit year, or None if the text has another form."""
+    text = _WEEKDAY.sub("", text.strip().casefold())
+    for pattern in _NAMED_MONTH_DATES:
+        if (parts := pattern.fullmatch(text)) and parts["month"] in MONTH_NUMBERS:
+            try:
+                return date(int(parts["year"]), MONTH_NUMBERS[parts["month"]], int(parts["day"]))
+            except ValueError:
+                raise ValueError("must be a date that exists, like 1980-01-31") from None
+    return None
 
 
 @lru_cache(maxsize=4096)

@@ -7,6 +7,7 @@ shows an example, and never repeats the value. The other functions only normaliz
 from __future__ import annotations
 
 import re
+from calendar import month_name
 from contextlib import suppress
 from datetime import date
 from typing import Final
@@ -26,6 +27,10 @@ _ZIP: Final = re.compile(r"([0-9]{5})(?:[ -]{0,3}([0-9]{4})|-)?")
 _YEAR_FIRST: Final = re.compile(r"(?P<year>[0-9]{4})([-/])(?P<month>[0-9]{1,2})\2(?P<day>[0-9]{1,2})")
 _MONTH_FIRST: Final = re.compile(r"(?P<month>[0-9]{1,2})([-/])(?P<day>[0-9]{1,2})\2(?P<year>[0-9]{4})")
 _AS_IN_ASAP: Final = re.compile(r"(?P<year>(?:18|19|20|99)[0-9]{2})(?P<month>[0-9]{2})(?P<day>[0-9]{2})")
+MONTH_NUMBERS: Final = {
+    name.casefold()[:size]: number for number, name in enumerate(month_name) if name for size in (3, 4, 9)
+}
+"""Month numbers by the first three or four letters, or the full name: "sep", "sept" and "september"."""
 
 
 def normalize_identifier(text: str) -> str:

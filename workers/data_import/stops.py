@@ -32,9 +32,7 @@ _SPECIES_FIELD: Final = 20
 """PAT20, in the patient segment of an ASAP record."""
 _ANIMAL_NAME_FIELD: Final = 23
 """PAT23."""
-_DATE_FORMATS: Final = (
-    "%d-%b-%Y", "%d %b %Y", "%d%b%Y", "%d %B %Y", "%B %d, %Y", "%b %d, %Y", "%b %d %Y", "%d.%m.%Y", "%Y.%m.%d", "%m%d%Y",
-)  # fmt: skip
+_DATE_FORMATS: Final = ("%d.%m.%Y", "%Y.%m.%d", "%m%d%Y")
 """Usual forms that need a ``date_format``."""
 
 

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from calendar import month_name
 from typing import Final
 
-_MONTHS: Final = {
-    name.casefold()[:size]: number for number, name in enumerate(month_name) if name for size in (3, 4, 9)
-}
-"""Month numbers by the first three or four letters, or the full name: "sep", "sept" and "september"."""
+from messages.values.typed import MONTH_NUMBERS
+
 _DATE_CHARS_MAX: Final = 40
 """The longest date, "September 30th, 1986", has half as many."""
 _DATE_PATTERNS: Final = (
@@ -36,7 +33,7 @@ def parse_date_parts(text: str) -> tuple[int, int, int] | None:
     words = " ".join(map("".join, _DATE_WORD.findall(normalized)))  # "April 28th, 1986" becomes "april 28 1986"
     for pattern in _DATE_PATTERNS:
         if parts := pattern.fullmatch(words):
-            month = int(parts["month"]) if parts["month"].isdigit() else _MONTHS.get(parts["month"])
+            month = int(parts["month"]) if parts["month"].isdigit() else MONTH_NUMBERS.get(parts["month"])
             return None if month is None else (int(parts["year"]), month, int(parts["day"]))
     return None
 

@@ -74,3 +74,22 @@ def test_a_word_for_empty_gives_way_to_values_and_gets_the_default():
 def test_a_wrong_option_is_named(document):
     with pytest.raises(Invalid, match=f"^{next(iter(document))} must be"):
         parse_column_map(document, ACCOUNTS)
+
+
+@pytest.mark.parametrize("day_format", ["", "%d.%m.%Y", "%d-%b-%y"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "04-SEP-1925", "4 September 1925", "04SEP1925", "September 4, 1925", "Sept. 4th, 1925", "1925-Sep-04",
+        "Friday, September 4, 1925", "Sep  4 1925 10:30AM", "Sep 4, 1925, 10:30 AM",
+    ],
+)  # fmt: skip
+def test_a_date_with_a_months_name_needs_no_format_and_keeps_its_century(day_format, text):
+    assert calendar(day_format).day(text) == "1925-09-04"
+    assert calendar(day_format).moment(text).startswith("1925-09-04T")
+
+
+@pytest.mark.parametrize("text", ["04-SEP-25", "September 1925", "Sep 41925", "31-SEP-1925", "4 Septem 1925"])
+def test_a_date_with_a_months_name_is_not_guessed(text):
+    with pytest.raises(ValueError, match="must be a date"):
+        calendar("").day(text)
