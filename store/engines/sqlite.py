@@ -263,7 +263,8 @@ async def _in_thread(connection: aiosqlite.Connection, work: Callable[[sqlite3.C
             await task
         raise
     except sqlite3.IntegrityError as error:
-        raise Conflict(f"SQLite reported a constraint violation: {error.sqlite_errorname}.") from None
+        conflict = Conflict(f"SQLite reported a constraint violation: {error.sqlite_errorname}.")
+        raise conflict.with_traceback(error.__traceback__) from None
     except (sqlite3.DatabaseError, ValueError) as error:
         translated = _translate_error(error)
         if translated is None:

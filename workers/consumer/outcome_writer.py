@@ -41,6 +41,7 @@ from workers.consumer.attempt import (
     wait_behind_earlier_messages,
 )
 from workers.consumer.audit_entry import build_audit_entry
+from workers.consumer.failure_log import Rejection
 from workers.consumer.replies import Summary
 
 ClaimedMessage = tuple[int, PreparedMessage]
@@ -163,6 +164,7 @@ class OutcomeWriter:
         if refusal is not None:
             self._audit_entries.append(build_audit_entry(item.envelope, message, f"repeat refused {refusal.code}"))
             self._stage_reply(original.seq, item.envelope, answers.rejected(item.envelope, "refused", refusal))
+            self.summary.rejections.append(Rejection("message_rejected", item.envelope, refusal.code))
             return False
         audited_record = await repeats.find_audit_record_for_duplicate(context)
         self._audit_entries.append(build_audit_entry(item.envelope, message, "repeated", record=audited_record))
@@ -251,6 +253,7 @@ class OutcomeWriter:
             case Refuse(code):
                 self._audit_entries.append(build_audit_entry(envelope, item.message, f"refused {code}", changes))
                 self._reject(seq, envelope, "refused", outcome)
+                self.summary.rejections.append(Rejection("message_rejected", envelope, code))
             case Defer():  # The handler lacks a prerequisite. The message either waits or has waited too long.
                 prerequisite = item.message.prerequisite if item.message is not None else None
                 decision = decide_after_defer(outcome, prerequisite, self.attempt, self.now, self.programme.policy)
@@ -307,6 +310,9 @@ class OutcomeWriter:
         state: Literal["refused", "dead"] = "refused" if is_refused else "dead"
         self._audit_entries.append(build_audit_entry(envelope, message=None, outcome=f"{state} {dead.reason.code}"))
         self._reject(seq, envelope, state, dead.reason)
+        self.summary.rejections.append(
+            Rejection("message_invalid" if is_refused else "dead_letter", envelope, dead.reason.code)
+        )
         await dead_letters.put(
             self.tx,
             seq=seq,

@@ -39,12 +39,12 @@ from workers.consumer.attempt import (
     decide_after_failure,
 )
 from workers.consumer.decision_lock import DecisionGate, needs_lock, would_hold_lock_long
+from workers.consumer.failure_log import FailureLog
 from workers.consumer.journaling import EncryptedChangeRecords, Journal
 from workers.consumer.outcome_writer import OutcomeWriter, encrypt_dead_letter
 from workers.consumer.replies import Summary, log_outcomes, send_replies
 from workers.consumer.unrecorded import handle_unrecorded, split_unrecorded
 from workers.infrastructure import metrics
-from workers.infrastructure.logs import list_frames
 
 Arguments = TypeVarTuple("Arguments")
 Result = TypeVar("Result")
@@ -86,6 +86,7 @@ class Processor:
     """The journal. It gets each commit before the messages are answered and acknowledged."""
     count: Callable[[metrics.Commit], None] = metrics.count_commit
     """Records the metrics of a commit."""
+    failure_log: FailureLog = field(default_factory=FailureLog, kw_only=True)
     _gate: DecisionGate = field(default_factory=DecisionGate, kw_only=True)
 
     async def process(self, attempt: Attempt) -> None:
@@ -173,6 +174,7 @@ class Processor:
         seconds = time.monotonic() - started
         self.count(metrics.Commit(summary.outcomes, seconds, attempt.sent_times, self.clock()))
         log_outcomes(summary)
+        self.failure_log.log_rejections(summary.rejections)
         await self._journal.publish(change_records)
         return summary
 
@@ -188,14 +190,7 @@ class Processor:
             log.warning("batch_split", messages=len(attempt.envelopes), error=type(error).__name__)
             await self._process_each(attempt)
             return
-        envelope = attempt.envelopes[0]
-        log.error(
-            "handler_failed",
-            kind=envelope.kind,
-            message_id=envelope.message_id,
-            error=type(error).__name__,
-            where=list_frames(error),
-        )
+        self.failure_log.log_crash(attempt.envelopes[0], error)
         decision = decide_after_failure(error, attempt, self.clock(), self.programme.policy)
         await self.store_decision(attempt, decision)
 

@@ -21,6 +21,7 @@ from store.contract import Store
 from store.engines.long_reads import long_reads
 from store.messaging.decisions import StoredDecision
 from workers.consumer.answers import accepted
+from workers.consumer.failure_log import Rejection
 from workers.infrastructure.logs import list_frames
 
 log = structlog.get_logger("pmp.process")
@@ -42,6 +43,8 @@ class Summary:
     """The messages that skip the inbox, each with its reply as JSON."""
     superseded_by: list[StoredDecision] = field(default_factory=list)
     """The later decisions because of which all or part of a message was not applied."""
+    rejections: list[Rejection] = field(default_factory=list)
+    """The messages that were answered with an error, for the log."""
 
 
 async def send_replies(summary: Summary, store: Store, send: Callable[[Envelope, str], Awaitable[None]]) -> None:

@@ -7,6 +7,7 @@ import structlog
 from messages.errors import StoreTooSlow
 from workers.consumer.attempt import Attempt, decide_after_failure
 from workers.consumer.processor import Processor
+from workers.infrastructure.logs import find_code_location, find_statement
 
 log = structlog.get_logger("pmp.process")
 
@@ -28,4 +29,12 @@ async def process_or_record_timeout(processor: Processor, attempt: Attempt) -> N
         failure = StatementTimeout().with_traceback(error.__traceback__)
         decision = decide_after_failure(failure, attempt, processor.clock(), processor.programme.policy)
         await processor.store_decision(attempt, decision)
-        log.error("message_too_slow", kind=envelope.kind, message_id=envelope.message_id, reason=str(error))
+        log.error(
+            "message_too_slow",
+            kind=envelope.kind,
+            message_id=envelope.message_id,
+            sender=envelope.sender,
+            location=find_code_location(error),
+            statement=find_statement(error),
+            reason=str(error),
+        )

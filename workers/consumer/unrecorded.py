@@ -14,6 +14,7 @@ from handlers.registry import handlers
 from store.contract import Transaction
 from workers.consumer import answers
 from workers.consumer.attempt import PreparedMessage
+from workers.consumer.failure_log import Rejection
 from workers.consumer.replies import Summary
 from workers.consumer.sources import Source
 
@@ -65,6 +66,7 @@ async def handle_unrecorded(
     else:
         state = "refused"
         reply = answers.rejected(envelope, "refused", outcome)
+        summary.rejections.append(Rejection("message_rejected", envelope, outcome.code))
     summary.outcomes.append((envelope.kind, state))
     if envelope.reply_to:
         summary.unrecorded_answers.append((envelope, reply))

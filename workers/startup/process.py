@@ -157,6 +157,7 @@ async def open_process(settings: Settings, *, machine: str | None = None) -> Asy
         journal_writer = await stack.enter_async_context(_open_journal_writer(settings, store))
         new_work = WakeSignal()
         processor = build_processor(settings, store, threads)
+        stack.callback(processor.failure_log.end_window)
         yield Process(
             settings=settings,
             # After a commit, the processor calls ``wake`` to signal new work, and publishes change records through ``notes``.

@@ -16,9 +16,9 @@ from handlers.operations.operator_alerts import sanitize_kind
 from handlers.program import dates
 from messages.values.date_display import format_date, format_datetime, format_time
 from store.operations.overview import COUNTED_MAX
+from workers.infrastructure.logs import sanitize_message_id
 
 _ADDRESS = re.compile(r"([A-Za-z0-9!#$%&'*+/=?^_`{|}~.-]+)@([A-Za-z0-9.-]+)")
-_ID = re.compile(r"[A-Za-z0-9_.:#-]{1,255}")
 _STATES: Mapping[str, tuple[str, str]] = {
     "received": ("look", "▲ Not yet processed"),
     "done": ("good", "● Processed"),
@@ -91,7 +91,7 @@ def state_label(name: str) -> SafeText:
 
 def identifier(text: str) -> SafeText:
     """Return the id that a sender gave to a message, if it looks like an id."""
-    return SafeText(text if _ID.fullmatch(text) else f"({len(text)} characters, not shown)")
+    return SafeText(sanitize_message_id(text))
 
 
 def number(count: int) -> SafeText:

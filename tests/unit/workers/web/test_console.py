@@ -168,7 +168,7 @@ async def test_a_bug_is_on_the_first_page_before_the_first_message_is_given_up(b
     await bench.process(*(ticket(f"bad{number}") for number in range(30)))
     pages = await every_page(site_of(bench.store, load_settings(), clock=bench.clock), (), ())
     assert "30 ticket.opened messages are failing and being retried" in pages["/"]
-    assert re.search(r"store/\w+(/\w+)?\.py:\d+ \w+", pages["/"])
+    assert re.search(r"handlers/help_desk/tickets\.py:\d+ \w+", pages["/"])
     assert await rows(bench.store, "SELECT no FROM dead_letters") == []
 
 
