@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 import prometheus_client
 from starlette.applications import Starlette
@@ -17,11 +17,12 @@ from messages.errors import PmpError, StoreFull
 from store.contract import Store
 from store.operations import overview
 from workers import factory
+from workers.broker.queue_depths import Depth
 from workers.operator_tools.write_probe import WriteProbe
 from workers.web.snapshot import PROBE_SECONDS, SnapshotCache
 
 _PATIENCE_SECONDS = 2.0
-"""How long an endpoint waits for the database."""
+"""How long an endpoint waits for the database or for RabbitMQ."""
 
 ALERT_GAUGE = prometheus_client.Gauge("pmp_need", "Whether this operator alert is active.", ["need", "urgency"])
 UNFINISHED_GAUGE = prometheus_client.Gauge(
@@ -31,16 +32,28 @@ OLDEST_AGE_GAUGE = prometheus_client.Gauge("pmp_oldest_seconds", "Age of the old
 LAST_SWEEP_GAUGE = prometheus_client.Gauge(
     "pmp_sweep_last_success_timestamp_seconds", "Time of a scheduled job's last run.", ["sweep"]
 )
+QUEUE_GAUGE = prometheus_client.Gauge(
+    "pmp_queue_messages", "Number of messages in a RabbitMQ queue. Omitted while it is unknown.", ["queue"]
+)
+
+_CountQueues = Callable[[], Awaitable[Sequence[Depth]]]
 
 
-def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapshots: SnapshotCache | None) -> Starlette:
+def health_app(
+    store: Store,
+    consuming: Callable[[], Mapping[str, bool]],
+    snapshots: SnapshotCache | None,
+    count_queues: _CountQueues | None = None,
+) -> Starlette:
     """Return the web application with the three endpoints.
 
     Args:
         store: the database.
         consuming: returns, for each queue of this process, whether RabbitMQ is delivering from it.
         snapshots: set only in the web role, so that one process reports the metrics of the whole site.
+        count_queues: asks RabbitMQ for the lengths of the queues. It is also set only in the web role.
     """
+    queue_lengths = _QueueLengths(count_queues) if count_queues else None
     probe = WriteProbe(store, patience_seconds=PROBE_SECONDS)
 
     async def check_database() -> None:
@@ -62,15 +75,47 @@ def health_app(store: Store, consuming: Callable[[], Mapping[str, bool]], snapsh
         return PlainTextResponse("Ready.\n")
 
     async def metrics(_: Request) -> Response:
+        updates = []
         if snapshots is not None:
-            failure = await _call_database(lambda: _update_gauges(snapshots))
-            if failure is not None:
-                # A missing value is better than a stale one.
-                for gauge in (ALERT_GAUGE, UNFINISHED_GAUGE, OLDEST_AGE_GAUGE):
-                    gauge.clear()
+            updates.append(_update_database_gauges(snapshots))
+        if queue_lengths is not None:
+            updates.append(queue_lengths.update_gauge())
+        await asyncio.gather(*updates)
         return Response(prometheus_client.generate_latest(), media_type=prometheus_client.CONTENT_TYPE_LATEST)
 
     return Starlette(routes=[Route("/live", live), Route("/ready", ready), Route("/metrics", metrics)])
+
+
+class _QueueLengths:
+    """Reports the lengths of the queues. Scrapes share one request, so a silent RabbitMQ collects no connections."""
+
+    def __init__(self, count_queues: _CountQueues) -> None:
+        self._count_queues = count_queues
+        self._request: asyncio.Task[Sequence[Depth]] | None = None
+
+    async def update_gauge(self) -> None:
+        """Set the length of each queue that RabbitMQ counts in time, and remove the others."""
+        if self._request is None or self._request.done():
+            self._request = asyncio.create_task(self._count_or_skip())
+        request = self._request
+        await asyncio.wait([request], timeout=_PATIENCE_SECONDS)
+        QUEUE_GAUGE.clear()
+        for queue in request.result() if request.done() else ():
+            if queue.depth is not None:
+                QUEUE_GAUGE.labels(queue.name).set(queue.depth)
+
+    async def _count_or_skip(self) -> Sequence[Depth]:
+        try:
+            return await self._count_queues()
+        except PmpError:
+            return ()
+
+
+async def _update_database_gauges(snapshots: SnapshotCache) -> None:
+    failure = await _call_database(lambda: _update_gauges(snapshots))
+    if failure is not None:  # A missing value is better than a stale one.
+        for gauge in (ALERT_GAUGE, UNFINISHED_GAUGE, OLDEST_AGE_GAUGE):
+            gauge.clear()
 
 
 async def _call_database(operation: Callable[[], Awaitable[object]]) -> str | None:

@@ -25,8 +25,9 @@ from store.contract import Store
 from store.operations import sign_ins
 from store.operations.failures import SERVER_ENDED
 from workers.broker.intake import CHECK_SECONDS
+from workers.broker.queue_depths import depths
 from workers.consumer.processor import Processor
-from workers.factory import now, open_store
+from workers.factory import build_management_client, now, open_store
 from workers.infrastructure.service_loop import FailureTracker, run_until_stopped
 from workers.operator_tools.rehearsal import Rehearsal, rehearse
 from workers.server_common.certificates import Certificate, load_certificate
@@ -99,7 +100,12 @@ async def web_services(
                 services.append(servers.repeat_check("refusals", counter_of_503s.run_once))
         health = _open_address("health", settings.health_listen, certificate_file=None, stack=stack)
         if health.listening is not None:
-            services += servers.serve_and_check("The health endpoint", health, health_app(store, consuming, snapshots))
+            amqp_url = settings.amqp_url.get_secret_value()
+            count_queues = (
+                partial(depths, amqp_url, build_management_client(settings)) if "web" in roles and amqp_url else None
+            )
+            endpoints = health_app(store, consuming, snapshots, count_queues)
+            services += servers.serve_and_check("The health endpoint", health, endpoints)
         yield services
 
 

@@ -39,16 +39,14 @@ from workers.operator_tools.write_probe import WriteProbe
 from workers.settings import Settings
 
 _STATE_LABELS = {
-    "done": "processed",
     "refused": "rejected",
-    "dead": "failed",
     "due": "pending",
     "held": "on hold",
     "unknown": "unconfirmed",
     "claimed": "being sent",
     "handed_over": "being sent",
 }
-"""The console's words for the states of incoming and outgoing messages."""
+"""The console's words for the states of outgoing messages."""
 _CHANNEL_NOUNS = {"mail": ("email", "emails"), "event": ("event", "events"), "answer": ("reply", "replies")}
 
 
@@ -190,9 +188,16 @@ def _show_backlog(site: Status) -> None:
 
 
 def _show_traffic(site: Status) -> None:
-    """Print how many messages were handled in the last day, and how many outgoing ones are not sent yet."""
-    handled = [f"{count:,} {_STATE_LABELS.get(state, state)}" for state, count in sum_by_outcome(site.passed).items()]
-    print_wrapped(f"Last 24 hours: {', '.join(handled) or 'no messages were processed'}.")
+    """Print the same numbers as the console's Overview, and how many outgoing messages are not sent yet."""
+    outcomes = sum_by_outcome(site.passed)
+    failures = format_count(outcomes.get("dead", 0), "failure")
+    print_wrapped(
+        f"Last 24 hours: {outcomes.get('done', 0):,} processed, {outcomes.get('refused', 0):,} rejected, "
+        f"{failures} (including failed replays)."
+    )
+    dead_letters = format_count(sum(cause.count for cause in site.causes), "open dead letter")
+    deferred = format_count(sum(cause.count for cause in site.waiting), "message")
+    print_wrapped(f"Now: {dead_letters}, {deferred} waiting for a retry or another message.")
     unsent = [_describe_unsent(group, site.seen_at) for group in site.outbox]
     print_wrapped(f"Outbox: {'; '.join(unsent) or 'empty'}.")
 

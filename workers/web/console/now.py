@@ -102,7 +102,7 @@ def build_chart(traffic: Iterable[SlotCount], context: ConsoleContext) -> Mappin
     labels = [_format_time(now - DAY, context), _format_time(now - DAY / 2, context), SafeText("Now")]
     largest = max(handled.values(), default=0)
     summary = (
-        f"Processed or rejected: {sum(handled.values()):,} (peak: {largest:,} in 15 minutes). Failed: {sum(failed.values()):,}."
+        f"Processed or rejected: {sum(handled.values()):,} (peak: {largest:,} in 15 minutes). Failures: {sum(failed.values()):,}."
         if handled or failed
         else "No messages were processed in the last 24 hours."
     )

@@ -180,7 +180,7 @@ class ConsoleContext:
         snapshot = await self.site.snapshots.latest()
         firing_alerts = snapshot.needs
         navigation_badges = {
-            "/failures": len(snapshot.status.causes),  # The distinct causes of the open dead letters.
+            "/failures": sum(cause.count for cause in snapshot.status.causes),  # The open dead letters.
             # These alerts fire when emails are held for an operator, and when sending has stalled.
             "/outgoing": sum(alert.name in ("mail_held", "mail_stands_still") for alert in firing_alerts),
         }

@@ -14,13 +14,14 @@ import pytest
 
 from handlers.operations.alert_help import HELP
 from handlers.program.policy import Policy
-from messages.errors import StoreAway
+from messages.errors import BrokerAway, StoreAway
 from store.contract import Store, Transaction
 from store.engines.postgres import open_postgres
 from tests.helpers.databases import Fault, FaultyStore, sqlite_store
 from tests.helpers.running import runs_well
 from tests.helpers.tcp_proxy import TcpProxy
 from tests.helpers.web import Browser
+from workers.broker.queue_depths import Depth
 from workers.server_common.serve import open_listener, serve
 from workers.web.health import health_app
 from workers.web.snapshot import SnapshotCache
@@ -118,3 +119,39 @@ async def test_clients_cannot_use_up_the_file_descriptors(store: Store, monkeypa
         one.close()
     stopping.set()
     await serving
+
+
+async def test_a_queues_length_is_reported_only_while_it_is_known(store, monkeypatch):
+    answer = None
+    requests = 0
+
+    async def count_queues():
+        nonlocal requests
+        requests += 1
+        return await answer
+
+    async def scrape(*, queues=None, error=None):
+        nonlocal answer
+        answer = asyncio.get_running_loop().create_future()
+        if queues:
+            answer.set_result(queues)
+        if error:
+            answer.set_exception(error)
+        return await read_lengths()
+
+    async def read_lengths():
+        text = (await monitor.get("/metrics")).text
+        return [line for line in text.splitlines() if line.startswith("pmp_queue_messages")]
+
+    monitor = Browser(health_app(store, dict, None, count_queues))
+    queues = [Depth("pmp.ticket", 7, 1), Depth("pmp.review", 0, 1), Depth("pmp.files", None, None)]
+    known = ['pmp_queue_messages{queue="pmp.ticket"} 7.0', 'pmp_queue_messages{queue="pmp.review"} 0.0']
+    assert await scrape(queues=queues) == known
+    assert await scrape(error=BrokerAway("The connection was lost.")) == []
+    assert await scrape(queues=queues) == known
+
+    monkeypatch.setattr("workers.web.health._PATIENCE_SECONDS", 0.01)
+    assert (await scrape(), await read_lengths(), requests) == ([], [], 4)  # RabbitMQ is silent, and is asked once.
+    answer.set_result(queues)
+    monkeypatch.undo()
+    assert await read_lengths() == known

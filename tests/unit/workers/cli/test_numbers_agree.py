@@ -1,0 +1,41 @@
+"""`pmp status`, the console and the metrics give the same numbers."""
+
+import re
+from datetime import UTC, datetime
+
+from store.operations import flow
+from store.operations.flow import Process
+from tests.helpers.console import every_page, site_of
+from tests.helpers.databases import sqlite_store
+from tests.helpers.site_at_night import at_night
+from tests.helpers.web import Browser
+from workers.cli.operators.status import status
+from workers.settings import load_settings
+from workers.web.health import health_app
+
+
+async def test_past_attempts_are_not_shown_as_messages_that_wait_or_need_an_operator(tmp_path, monkeypatch, capsys):
+    now = datetime.now(UTC)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PMP_STORE", str(tmp_path / "pmp.db"))
+    past_attempts = {("ticket.opened", "waiting"): 40_000, ("ticket.opened", "dead"): 50_000}
+    async with sqlite_store(tmp_path / "pmp.db") as store:
+        await store.write(lambda tx: at_night(tx, now, failures=5))
+        await store.write(lambda tx: flow.write_heartbeat(tx, Process("app:1", (), "1", now, now, {}), past_attempts))
+        site = site_of(store, load_settings())
+        overview = (await every_page(site, (), ()))["/"]
+        metrics = (await Browser(health_app(store, dict, site.snapshots)).get("/metrics")).text
+    await status()
+    printed = " ".join(capsys.readouterr().out.split())
+
+    figures = dict(re.findall(r"<dt>(.*?)</dt><dd>([\d,]+)", overview))
+    dead_letters, waiting = figures["Open dead letters"], figures["Waiting for a retry or another message"]
+    assert 5 < int(dead_letters) < 100
+    assert 0 < int(waiting) < 1000
+    assert f'Dead letters <span class="n">{dead_letters}<' in overview
+    assert f'pmp_open{{what="failed"}} {dead_letters}.0' in metrics
+    assert f'pmp_open{{what="waiting"}} {waiting}.0' in metrics
+    assert f"Now: {dead_letters} open dead letters, {waiting} messages waiting" in printed
+    failures = figures["Failures, including failed replays"]
+    assert f"{figures['Processed']} processed, {figures['Rejected']} rejected, {failures} failures" in printed
+    assert printed.count(" waiting") == 1
