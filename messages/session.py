@@ -60,6 +60,8 @@ class SignedIn(Result):
     """The user's permissions. Empty while `factor` is `needed`."""
     is_limited: bool = False
     """Whether the user must still complete training."""
+    has_prescriber_number: bool | None = None
+    """Whether a user with the permission `search` has a DEA number or NPI, which their own prescribing history requires."""
     is_verified: bool = True
     """False for an applicant who has not confirmed the address."""
     needs_admin_account: bool = False

@@ -65,6 +65,11 @@ watch_event_loops()
 share_compiled_templates()
 
 
+def pytest_report_header():
+    """Tell a newcomer how the tests are meant to be run, because plain pytest runs them all in one process."""
+    return "To run the usual tests in parallel, use `make test`. See docs/contributing.md#tests."
+
+
 def pytest_collection():
     """With a fixed seed, keep Hypothesis from drawing the literals of our own modules as examples.
 

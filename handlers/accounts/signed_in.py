@@ -16,6 +16,7 @@ from messages.session import Right, SignedIn
 from store.accounts import accounts, applicants, factors, sessions, terms
 from store.accounts.accounts import Account
 from store.accounts.sessions import Session
+from store.reviews import reviews
 
 
 async def describe_session_user(context: Context, session: Session, seconds_left: int) -> SignedIn | None:
@@ -44,6 +45,10 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
     needs_factor = factor is None and context.policy.second_factor_required
     days_left = (account.password_expires_on - context.today).days
     new_terms = await find_unaccepted_terms(context, account)
+    permissions = () if needs_factor else await _list_permissions(context, account, role)
+    has_prescriber_number = None
+    if "search" in permissions:
+        has_prescriber_number = any(await reviews.load_prescriber_numbers(context.tx, account.account_id))
     return SignedIn(
         holder="account",
         id=account.account_id,
@@ -51,7 +56,8 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
         address=account.email,
         role=account.role,
         history=role.history,
-        rights=() if needs_factor else await _list_permissions(context, account, role),
+        rights=permissions,
+        has_prescriber_number=has_prescriber_number,
         is_limited=not await has_full_access(context.tx, account.account_id, role),  # required training is missing
         terms_to_accept=new_terms.version if new_terms else None,
         password_expires_on=account.password_expires_on,

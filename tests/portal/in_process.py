@@ -118,7 +118,7 @@ class Portal(People):
         )
         await start_with_examples(self.store, programme.policy.ndc_digits, self.clock())
         await sample_site.add_sample_users(self.store, programme, self.clock(), logins)
-        await sample_site.send_sample_fills(publisher, (publisher.user,), self.today)
+        await sample_site.send_sample_fills(publisher, (publisher.user, "portal"), self.today)
         await self.catch_up()
         passwords = await sample_site.load_sample_logins(self.store, logins)
         return {

@@ -150,6 +150,14 @@ async def test_only_those_who_can_have_reviews_are_offered_them(portal, role, ha
     assert (browser.status, 'href="/reviews"' in browser.response.text) == (200, has_reviews)
 
 
+@pytest.mark.parametrize(("role", "has_number"), [("Dentist", True), ("Pharmacist", False)])
+async def test_the_prescribing_history_is_offered_only_to_those_who_can_get_it(portal, role, has_number):
+    browser = await page_of(portal, await portal.person(role), "/search")
+    assert ('href="/activity"' in browser.response.text) == has_number
+    await browser.open("/activity")
+    assert ("does not have a DEA number" not in (await browser.press("View prescriptions")).text) == has_number
+
+
 async def test_a_report_says_when_it_is_not_about_the_name_that_was_typed(portal):
     doctor = await portal.person()
     await fills(portal, doctor, "Sean", "O'Brien")

@@ -1,5 +1,8 @@
 """The sample users of a new private site can open every page that they are offered, and these have something to show."""
 
+import re
+from importlib import resources
+
 
 async def test_every_link_in_the_navigation_opens(portal):
     seen = {}
@@ -15,3 +18,12 @@ async def test_every_link_in_the_navigation_opens(portal):
     assert "Jo Hazel" in seen["prescriber", "/delegates"]
     assert "All 6 records were accepted" in seen["pharmacist", "/reports"]
     assert "Dana Maple" in seen["delegate", "/search"]
+
+
+async def test_the_sample_pharmacist_can_upload_the_quickstarts_file(portal):
+    browser = await portal.browser((await portal.add_samples())["pharmacist"])
+    sample = (resources.files("messages") / "samples/dispensation.file_submitted.dat").read_text()
+    file = re.sub(r"\*202506\d\d", f"*{portal.today:%Y%m%d}", sample).encode()
+    await browser.open("/reports/new")
+    await browser.press("Upload file", {"ASAP file": ("today.dat", file)})
+    assert "All 3 records were accepted" in (await browser.open("/reports")).text

@@ -157,7 +157,7 @@ def allow_unregistered_pharmacies(policy: Policy) -> Policy:
 
 
 async def send_sample_fills(publisher: Publisher, submitters: tuple[str, ...], today: date) -> None:
-    """Register the pharmacy and send its fills, as a gateway does.
+    """Register the sample pharmacist's two pharmacies and send the fills of the first, as a gateway does.
 
     Raises:
         Misconfigured: the workers refused them.
@@ -191,7 +191,12 @@ async def send_sample_fills(publisher: Publisher, submitters: tuple[str, ...], t
         submitters=submitters,  # The broker users that may report for this pharmacy.
         contact_email=sample_user_address("pharmacist"),
     )
-    for message in (pharmacy, DispensationRecordsSubmitted(transaction="sample-fills", records=tuple(records))):
+    # This is the pharmacy in the quickstart's file, which the portal accepts only from one of its contacts.
+    quickstart_pharmacy = pharmacy.model_copy(
+        update={"dea": "AB1234563", "npi": "1234567893", "ncpdp": "0700004", "name": "Example Pharmacy"}
+    )
+    fills = DispensationRecordsSubmitted(transaction="sample-fills", records=tuple(records))
+    for message in (pharmacy, quickstart_pharmacy, fills):
         reply = await publisher.ask(message)
         if reply.status != "accepted":
             raise Misconfigured(f"{message.kind} was not accepted ({reply.code}).")
