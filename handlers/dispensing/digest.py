@@ -33,7 +33,7 @@ _LISTED_DAYS = 30  # `pmp submissions list` shows older ones
 _TASK_DAILY_FILLS_MIN = 3
 """A dispenser with only one or two fills on its reported days most likely had none on its missing days."""
 _PROTECTION_REASONS = {
-    "records": "its own records say that it is a treatment program",
+    "records": "its own records say that it is a treatment program, or report methadone for opioid dependence",
     "shared": "it has reported with the NPI or NCPDP number of a dispenser that is or may be a treatment program",
     "imported": "an imported file lists it as a treatment program",
     "exemption": "it was given the exemption of a treatment program",

@@ -1,8 +1,8 @@
 """Find exempt records by the record itself or by the registration of its dispenser (rule 43).
 
 - ``inpatient`` (43a): PAT21 is one of INPATIENT, from an institutional pharmacy or a licensed facility.
-- ``treatment`` (43b): Methadone or buprenorphine from a registered treatment program, unless DSP24 gives another purpose. If
-  only PHA14 says that it is a program, DSP24 must be 02 (opioid dependency treatment).
+- ``treatment`` (43b): Methadone or buprenorphine from a registered treatment program, unless DSP24 gives another purpose. For
+  another opioid, or if only PHA14 says that it is a program, DSP24 must be 02 (opioid dependency treatment).
 - ``short_supply`` (43c): DSP10 is at most two days, from a licensed facility.
 - ``administered`` (43d) and ``sample`` (43e): ASAP has no field for them. The registration can state them.
 
@@ -17,7 +17,7 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Literal
 
-from handlers.drugs.derived_fields import is_treatment_medicine
+from handlers.drugs.derived_fields import complete_drug, is_treatment_medicine
 from handlers.program.policy import Policy
 from store.dispensing.dispensers import Facility
 from store.dispensing.drugs import Drug
@@ -51,8 +51,9 @@ def may_be_treatment(listed_drugs: Sequence[Drug], treatment_type: str) -> bool:
 
     A product that the drug table lacks is presumed to be, so that nobody is accused of a missed review before it is known.
     """
-    has_other_purpose = treatment_type not in ("", DEPENDENCY_TREATMENT)
-    return not has_other_purpose and (not listed_drugs or is_treatment_medicine(listed_drugs))
+    if treatment_type == DEPENDENCY_TREATMENT:
+        return not listed_drugs or any(complete_drug(drug).drug_class == "opioid" for drug in listed_drugs)
+    return not treatment_type and (not listed_drugs or is_treatment_medicine(listed_drugs))
 
 
 def find_exemption(

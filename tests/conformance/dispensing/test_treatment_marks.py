@@ -76,13 +76,14 @@ async def test_treatment_needs_no_review_but_overlaps_a_benzodiazepine(registry,
 
 
 @pytest.mark.parametrize("is_exempt", [False, True])
-async def test_a_program_s_other_drugs_count(registry, is_exempt):
+@pytest.mark.parametrize(("treatment_type", "missed"), [("", 2), ("02", 1)])
+async def test_a_program_s_other_drugs_count(registry, is_exempt, treatment_type, missed):
     await registry.change(CLINIC, facility=PROGRAM)
     if is_exempt:
         await registry.exempt(CLINIC)
-    await registry.fill(CLINIC, 80, DSP08=OXYCODONE, DSP24="02")  # 80 mg a day, and the factor is 1.5.
-    await registry.fill(CLINIC, 10, DSP08=ALPRAZOLAM, **PAST | {"DSP10": "90"})
-    assert await observe(registry) == (120, 2, [DOSE, OVERLAP])
+    await registry.fill(CLINIC, 80, DSP08=OXYCODONE, DSP24=treatment_type)  # 80 mg a day, and the factor is 1.5.
+    await registry.fill(CLINIC, 10, DSP08=ALPRAZOLAM, DSP10="90", DSP24=treatment_type, **PAST)
+    assert await observe(registry) == (120, missed, [DOSE, OVERLAP])
     assert await rows(registry.store, "SELECT marks FROM dispensations WHERE quantity = '10'") == [
         ("" if is_exempt else "late",)
     ]

@@ -260,10 +260,11 @@ def test_a_doubted_supply_proves_only_its_first_month():
         ("methadone", "", {MME, OVERLAP, MANY}),
         ("methadone", "exempt:treatment", {OVERLAP}),
         ("methadone", "exempt:inpatient", set()),
-        ("oxycodone", "exempt:treatment", set()),
+        ("buprenorphine", "exempt:treatment", {OVERLAP}),
+        ("oxycodone", "exempt:treatment", {MME, OVERLAP, MANY}),
     ],
 )
-def test_of_exempt_records_only_a_clinics_methadone_counts_and_only_for_the_overlap(ingredient, marks, rules):
+def test_of_exempt_records_only_a_clinics_count_and_its_treatment_only_for_the_overlap(ingredient, marks, rules):
     day, known = on(0).isoformat(), known_as("drug", ingredient, "10 mg", "tablet")["known"]
     record = PatientRecord(0, "", day, "D2", "1", 0, "140", 0, "", "B", day, 14, "drug", int(not marks))
     row = {"original": "{}", "marks": marks, "species": "01", "revision": 1, "received_on": day}
