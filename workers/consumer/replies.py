@@ -14,6 +14,7 @@ import structlog
 from pydantic import JsonValue
 
 from handlers.context import HandlerContext
+from handlers.operations.operator_alerts import sanitize_kind
 from handlers.outcomes import Done
 from handlers.registry import handlers
 from messages.envelope import Envelope
@@ -70,7 +71,8 @@ def log_outcomes(summary: Summary) -> None:
     """Log the outcomes after a short delay. The acknowledgment, which takes several event loop iterations, goes out first."""
 
     def write() -> None:
-        for (kind, outcome), count in sorted(Counter(summary.outcomes).items()):
+        counts = Counter((sanitize_kind(kind), outcome) for kind, outcome in summary.outcomes)
+        for (kind, outcome), count in sorted(counts.items()):
             log.info("settled", kind=kind, outcome=outcome, messages=count)
 
     asyncio.get_running_loop().call_later(_LOG_DELAY_SECONDS, write)

@@ -192,8 +192,8 @@ def _show_traffic(site: Status) -> None:
     outcomes = sum_by_outcome(site.passed)
     failures = format_count(outcomes.get("dead", 0), "failure")
     print_wrapped(
-        f"Last 24 hours: {outcomes.get('done', 0):,} processed, {outcomes.get('refused', 0):,} rejected, "
-        f"{failures} (including failed replays)."
+        f"Last 24 hours, as of the last heartbeat: {outcomes.get('done', 0):,} processed, "
+        f"{outcomes.get('refused', 0):,} rejected, {failures} (including failed replays)."
     )
     dead_letters = format_count(sum(cause.count for cause in site.causes), "open dead letter")
     deferred = format_count(sum(cause.count for cause in site.waiting), "message")

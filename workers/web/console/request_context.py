@@ -18,6 +18,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 from handlers.context import Programme
+from handlers.operations.status_snapshot import Snapshot
 from messages.values.date_display import format_time
 from store.contract import Store, parse_timestamp
 from store.operations.audit import Operator
@@ -178,12 +179,6 @@ class ConsoleContext:
     async def page(self, template: str, title: str, *, status: int = 200, **facts: object) -> Response:
         """Render a template inside the console's layout. Additional keywords become template variables."""
         snapshot = await self.site.snapshots.latest()
-        firing_alerts = snapshot.needs
-        navigation_badges = {
-            "/failures": sum(cause.count for cause in snapshot.status.causes),  # The open dead letters.
-            # These alerts fire when emails are held for an operator, and when sending has stalled.
-            "/outgoing": sum(alert.name in ("mail_held", "mail_stands_still") for alert in firing_alerts),
-        }
         zone = self.site.programme.policy.zone  # The time zone of the state's monitoring program.
         flash_message = self.session.said
         # A page's automatic refresh sends X-Refresh. It must not use up a message that is meant for the next page.
@@ -192,7 +187,7 @@ class ConsoleContext:
         text = self.site.templates.get_template(f"{template}.html").render(
             title=safe_text.sentence(title),
             pages=PAGES,
-            counts=navigation_badges,
+            counts=_build_navigation_badges(snapshot),
             here=self.request.url.path,
             said=flash_message,
             is_refusal=self.session.is_refusal,
@@ -217,6 +212,23 @@ class ConsoleContext:
     def refuse(self, path: str, why: str = "No changes were made. Please enter a reason.") -> Response:
         """Redirect to a page with an error message that explains why nothing was done."""
         return self.redirect(path, why, is_refusal=True)
+
+
+def _build_navigation_badges(snapshot: Snapshot) -> dict[str, SafeText]:
+    """Return the number of messages that need an operator, by the path of their page. A page with none has no badge."""
+    held_states = {alert.about for alert in snapshot.needs if alert.name == "mail_held"}
+    is_mail_stalled = any(alert.name == "mail_stands_still" for alert in snapshot.needs)
+    outgoing = sum(
+        group.count
+        for group in snapshot.status.outbox
+        if group.state in held_states or (is_mail_stalled and group.channel == "mail" and group.state == "due")
+    )
+    badges = {}
+    if dead_letters := sum(cause.count for cause in snapshot.status.causes):
+        badges["/failures"] = safe_text.number(dead_letters)
+    if outgoing:
+        badges["/outgoing"] = safe_text.capped_number(outgoing)
+    return badges
 
 
 Handler = Callable[[ConsoleContext], Awaitable[Response]]

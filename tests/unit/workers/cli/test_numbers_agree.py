@@ -33,6 +33,7 @@ async def test_past_attempts_are_not_shown_as_messages_that_wait_or_need_an_oper
     assert 5 < int(dead_letters) < 100
     assert 0 < int(waiting) < 1000
     assert f'Dead letters <span class="n">{dead_letters}<' in overview
+    assert 'Outbox <span class="n">315<' in overview  # 312 emails are stalled, 1 is on hold, and 2 were rejected.
     assert f'pmp_open{{what="failed"}} {dead_letters}.0' in metrics
     assert f'pmp_open{{what="waiting"}} {waiting}.0' in metrics
     assert f"Now: {dead_letters} open dead letters, {waiting} messages waiting" in printed

@@ -20,6 +20,12 @@ class Log(io.StringIO):
     def lines(self, **fields):
         return [line for line in map(json.loads, self.getvalue().splitlines()) if fields.items() <= line.items()]
 
+    async def wait_for(self, **fields):
+        async with asyncio.timeout(10):
+            while not self.lines(**fields):
+                await asyncio.sleep(0)
+        return self.lines(**fields)
+
 
 @pytest.fixture
 def log():
@@ -69,6 +75,7 @@ async def test_nothing_that_a_sender_wrote_about_a_patient_is_logged(bench, log)
         replace(envelope, message_id="m-field", body=b'{"Alder": "Alder"}'),
     )
     bench.processor.failure_log.log_crash(envelope, KeyError("Alder"))
+    await log.wait_for(event="settled", kind="unknown")
     assert len(log.lines(sender="portal")) == 4
     assert "Alder" not in log.getvalue()
 
@@ -82,10 +89,7 @@ async def test_a_flood_is_counted_and_hides_no_other_sender_or_event(bench, log,
     bench.processor.failure_log.log_rejections([*rejections, other_sender, other_event])
     assert [line["message_id"] for line in log.lines()] == ["m-T-0", "m-T-1", "m-other", "m-dead"]
 
-    async with asyncio.timeout(10):
-        while not log.lines(event="lines_omitted"):
-            await asyncio.sleep(0)
-    (summary,) = log.lines(event="lines_omitted")
+    (summary,) = await log.wait_for(event="lines_omitted")
     assert summary["messages"] == 3
     assert "`pmp dead-letters list --state refused --sender portal`" in summary["next_step"]
 
