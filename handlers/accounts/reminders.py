@@ -1,4 +1,4 @@
-"""Check reminders about an account just before they are sent (rules 21, 23, 33 and 35).
+"""Check reminders about an account just before they are sent (rules 20, 21, 23, 33, 35 and 130).
 
 The checks read the account's current state, so it does not matter how a password was changed or a credential was renewed.
 They receive the template variables that were stored when the email was queued.
@@ -11,10 +11,61 @@ from datetime import date, timedelta
 
 from pydantic import JsonValue
 
+from handlers.accounts import access_emails
 from handlers.accounts.validity import ACTIVE_STATUSES, compute_expiration_date, describe_license_list
 from handlers.program.policy import Policy
+from handlers.reminders import (
+    AWAITS_OTHER_RELAY,
+    DAY,
+    NO_LONGER_TRUE,
+    QueuedEmail,
+    Variables,
+    Withhold,
+    exempt_from_check,
+    reminder,
+)
 from store.accounts import accounts, credentials, delegates
 from store.contract import Transaction
+
+exempt_from_check("delegate.link_decided", "account.change_decided", because="It reports a decision, which stays true.")
+
+
+@reminder("account.password_expiring")
+async def _check_password_warning(email: QueuedEmail) -> Variables | Withhold:
+    if not email.is_from_today:  # A missed day is not made up later (rule 33).
+        return NO_LONGER_TRUE
+    return email.keep_if(await is_password_expiring(email.tx, email.owner, email.variables, email.today))
+
+
+@reminder("account.password_expired")
+async def _check_expired_password(email: QueuedEmail) -> Variables | Withhold:
+    return email.keep_if(await is_password_expired(email.tx, email.owner, email.variables))
+
+
+@reminder("credential.expiring", key=rf"(?P<owner>.+):(?P<kind>\w+):(?P<position>{DAY})")
+async def _check_credential_warning(email: QueuedEmail) -> Variables | Withhold:
+    current = await refresh_credential_warning(email.tx, email.owner, email.key["kind"], email.variables, email.today)
+    return current or NO_LONGER_TRUE
+
+
+@reminder("delegate.roster_due")
+async def _check_roster(email: QueuedEmail) -> Variables | Withhold:
+    return email.keep_if(await is_roster_unconfirmed(email.tx, email.owner, email.today, email.policy))
+
+
+@reminder("account.invited", key="(?P<owner>.+)")
+async def _check_invitation(email: QueuedEmail) -> Variables | Withhold:
+    """Keep the invitation of a suspended user, because each account gets only one."""
+    account = await accounts.get(email.tx, email.owner)
+    return email.keep_if(account is not None and account.is_open and not account.password_hash)
+
+
+@reminder(*access_emails.PAIRED_TEMPLATES, key=None)
+async def _check_suspension_or_its_end(email: QueuedEmail) -> Variables | Withhold:
+    action = await access_emails.choose_action(email.tx, email.mail, email.leased_by)
+    if action == "wait":
+        return AWAITS_OTHER_RELAY
+    return Withhold(access_emails.DISCARD_REASON) if action == "discard" else email.variables
 
 
 async def is_password_expiring(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Container, Mapping, Sequence
 from datetime import timedelta
 
 from handlers.context import Context, Programme
@@ -18,7 +18,7 @@ async def group_errors_by_recipient(context: Context) -> Mapping[str, Sequence[U
     """Return the errors that get a reminder today, by address. Each entry is about one pharmacy in one file."""
     errors_by_address: dict[str, list[UncorrectedSubmission]] = {}
     spellings: dict[str, str] = {}  # The first spelling of each normalized address, so that a person gets one email.
-    async for page in _load_due_errors(context):
+    async for page in load_due_errors(context):
         register = await dispensers.load_by_number(context.tx, {error.dispenser for error in page}) or {}
         # A sender is either in the settings, or was added with ``pmp publishers add`` and is stored in the database.
         possibly_added = context.programme.publishers.may_be_added(error.sender for error in page)
@@ -33,12 +33,15 @@ async def group_errors_by_recipient(context: Context) -> Mapping[str, Sequence[U
     return errors_by_address
 
 
-async def _load_due_errors(context: Context) -> AsyncIterator[Sequence[UncorrectedSubmission]]:
-    """Yield the open errors that get a reminder today, page by page."""
+async def load_due_errors(
+    context: Context, only: Container[int] | None = None
+) -> AsyncIterator[Sequence[UncorrectedSubmission]]:
+    """Yield the open errors that get a reminder today, page by page. ``only`` skips the rejected records of other files."""
     first_day = context.today - timedelta(days=context.policy.error_reminder_days)
     yesterday = context.today - timedelta(days=1)
     async for files in submissions.page_uncorrected(context.tx, reported_from=first_day, reported_to=yesterday):
-        yield [error for file in files for error in await submissions.split_by_pharmacy(context.tx, file)]
+        selected = [file for file in files if only is None or file.seq in only]
+        yield [error for file in selected for error in await submissions.split_by_pharmacy(context.tx, file)]
     # The pages above have the rejected records. These are the failed files.
     if unreported := await submissions.load_unreported(context.tx, reported_from=first_day, reported_to=yesterday):
         yield unreported

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import AsyncIterator, Collection, Sequence
-from dataclasses import replace
-from datetime import date, timedelta
+from collections.abc import AsyncIterator, Sequence
+from datetime import date
 from functools import partial
 
 from pydantic import JsonValue
 
 from handlers.context import Context
 from handlers.dispensing.contact_access import ContactAdvice
-from handlers.dispensing.coverage import summarize_periods
 from handlers.dispensing.deadlines import (
     check_overdue,
     find_postponed_periods,
@@ -21,24 +18,15 @@ from handlers.dispensing.deadlines import (
 )
 from handlers.dispensing.error_recipients import group_errors_by_recipient
 from handlers.dispensing.exemption_marks import update_exemption_marks
-from handlers.dispensing.failed_files import NAMED_RECORDS_MAX, merge_failed_files, name_file
 from handlers.dispensing.gaps import has_outdated_gaps, update_gaps
+from handlers.dispensing.reminders import describe_errors, describe_missing_days
 from handlers.dispensing.reports import format_pharmacy_numbers
 from handlers.dispensing.treatment_marks import update_treatment_marks
-from handlers.program.dates import describe_periods
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.secrets.held_messages import load_held_submissions
 from handlers.sweeps import change, daily, every, skipping_failure
-from messages.asap.validation_errors import sanitize_identifier
-from store.dispensing import dispensers, failed_files, submissions, unauthorized_submissions
+from store.dispensing import dispensers, unauthorized_submissions
 from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period
-from store.dispensing.failed_files import AwaitedRecord
-from store.dispensing.submissions import UncorrectedSubmission
-
-_FAULT_FACTS = ("check", "prescription", "fill_date", "field", "message", "for_vendor")
-_STATUS_SUFFIXES = {"new": "", "revise": " (revision)", "void": " (void)"}
-_ROWS_MAX = 5000
-"""A notification cannot have more rows (notifier/template_variables.py)."""
 
 
 @daily(DAILY_TIMES["error_reminders"], waits_for_reports=True)
@@ -47,77 +35,9 @@ async def error_reminders(context: Context) -> AsyncIterator[None]:
     errors_by_address = await group_errors_by_recipient(context)
     advice = await ContactAdvice.load(context, errors_by_address)
     for address, errors in errors_by_address.items():
-        variables = await _describe_errors(context, errors)
+        variables = await describe_errors(context, errors)
         context.notify("submission.error_reminder", address, variables | advice.variables_for(address))
         yield
-
-
-async def _describe_errors(context: Context, errors: Sequence[UncorrectedSubmission]) -> dict[str, JsonValue]:
-    record_errors = [error for error in errors if error.problem == "records"]
-    other_errors = merge_failed_files(error for error in errors if error.problem != "records")
-    listed = sorted([*_merge_pharmacies(record_errors), *other_errors], key=lambda error: error.reported_on)
-    faults = await submissions.load_open_validation_errors(
-        context.tx,
-        sorted({error.seq for error in record_errors}),
-        limit=context.policy.faults_listed_max,
-        only={(error.seq, error.dispenser) for error in record_errors},
-    )
-    awaited = await _load_awaited(context, [error for error in errors if error.problem == "failed_file"])
-    return {
-        "errors": sum(error.errors for error in listed),
-        "files": [await _describe_error(context, error, awaited[error.seq]) for error in listed[:_ROWS_MAX]],
-        "faults": [{name: fault.get(name) for name in _FAULT_FACTS} for fault in faults],
-    }
-
-
-def _merge_pharmacies(errors: Sequence[UncorrectedSubmission]) -> list[UncorrectedSubmission]:
-    """Return one entry for each file and due date. One that covers several pharmacies has no ``dispenser``."""
-    merged: dict[tuple[int, date], UncorrectedSubmission] = {}
-    for error in errors:
-        key = (error.seq, error.reported_on)
-        earlier = merged.get(key)
-        merged[key] = replace(error, dispenser="", errors=earlier.errors + error.errors) if earlier else error
-    return list(merged.values())
-
-
-async def _load_awaited(context: Context, errors: Sequence[UncorrectedSubmission]) -> dict[int, set[AwaitedRecord]]:
-    """Return what these errors of failed files await, by file. The errors of a file's other pharmacies are left out."""
-    awaited: dict[int, set[AwaitedRecord]] = defaultdict(set)
-    for error in errors:
-        for failed_file in await failed_files.load_open(context.tx, [error.dispenser], [error.sender]):
-            if (failed_file.seq, failed_file.number) == (error.seq, error.dispenser):
-                awaited[error.seq].update(failed_file.awaited_records)
-    return awaited
-
-
-async def _describe_error(
-    context: Context, error: UncorrectedSubmission, awaited: Collection[AwaitedRecord]
-) -> dict[str, JsonValue]:
-    """Return one row of a reminder.
-
-    ``error.seq`` identifies the submission, ``dispenser`` is the pharmacy's number, and ``errors`` counts its open errors.
-    """
-    last_reminder_on = error.reported_on + timedelta(days=context.policy.error_reminder_days)
-    row: dict[str, JsonValue] = {
-        "file": name_file(error),
-        "pharmacy": error.dispenser or None,
-        "errors": error.errors,
-        "reported_on": error.reported_on.isoformat(),
-        "last_on": last_reminder_on.isoformat(),
-    }
-    if error.problem == "failed_file":
-        # This is the stored file status report, whose ``faults`` are its errors and warnings.
-        reports = await submissions.load_reports(context.tx, [error.seq])
-        causes = [fault["message"] for fault in reports[error.seq]["faults"] if fault["severity"] != "warning"]
-        row["failure"] = causes[0] if causes else reports[error.seq]["text"]
-        records = sorted(record for record in awaited if not record.is_file)
-        names = [
-            f"{sanitize_identifier(record.prescription_number)}{_STATUS_SUFFIXES[record.status]}" for record in records
-        ]
-        row["missing_prescriptions"] = ", ".join(names[:NAMED_RECORDS_MAX]) or None
-        row["missing_unnamed"] = len(names[NAMED_RECORDS_MAX:])
-        row["awaits_file"] = int(len(records) < len(awaited))
-    return row
 
 
 @daily(DAILY_TIMES["exemption_marks"])
@@ -186,11 +106,7 @@ async def _remind_of_missing_days(
         addresses += filter(None, map(context.programme.submitters.get, dispenser.submitters))
     variables: dict[str, JsonValue] = {
         "pharmacy": f"{overdue.name} ({format_pharmacy_numbers(overdue.dea, overdue.ncpdp, overdue.npi)})",
-        "missing_from": overdue.missing_from.isoformat(),
-        "due_on": overdue.due_on.isoformat(),
-        "days_overdue": max(overdue.business_days, 1),
-        "missing_days": summarize_periods(overdue.periods),
-        "missing_periods": [describe_periods([missing.period]) for missing in overdue.periods[-_ROWS_MAX:]],
+        **describe_missing_days(overdue),
     }
     if rejected_on and rejected_on >= overdue.missing_from:
         variables["unauthorized_on"] = rejected_on.isoformat()

@@ -86,7 +86,7 @@ _ticket_section = partial(digest_section, to_do=_TICKET_INSTRUCTIONS, page="admi
 
 
 @_ticket_section(1, "Tickets awaiting the help desk", key="tickets-awaiting-the-help-desk", is_for_support_staff=True)
-async def _tickets_awaiting(context: DigestContext) -> SectionRows:
+async def tickets_awaiting(context: DigestContext) -> SectionRows:
     """Return the tickets that await a response or are overdue (rule 74)."""
     return format_on_demand(await _list_awaiting_tickets(context), partial(_describe_ticket, context))
 

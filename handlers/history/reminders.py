@@ -6,6 +6,7 @@ from datetime import date, timedelta
 from typing import Final
 
 from handlers.program.policy import Policy
+from handlers.reminders import QueuedEmail, Variables, Withhold, reminder
 from store.accounts import accounts
 from store.contract import Transaction
 from store.history import approvals, requests
@@ -13,6 +14,11 @@ from store.history.requests import Request
 from store.reviews import reviews
 
 _WEEK: Final = timedelta(days=7)
+
+
+@reminder("history.decided")
+async def _check_approved_report(email: QueuedEmail) -> Variables | Withhold:
+    return email.keep_if(await is_report_retrievable(email.tx, email.owner, email.today))
 
 
 async def explain_lost_purpose(tx: Transaction, request: Request, today: date) -> str | None:

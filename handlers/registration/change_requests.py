@@ -270,6 +270,17 @@ async def notify_missing_requirements(context: Context, account_id: str) -> None
         await record_announcement(context, name_role_wait(request), context.now, is_stranded=missing.is_stranded)
 
 
+def describe_missing_items(missing: MissingItems) -> dict[str, JsonValue]:
+    """Return the template variables that say what a request waits for."""
+    template_vars: dict[str, JsonValue] = {
+        "missing": "\n".join(missing.texts),
+        "document_count": missing.document_count,
+    }
+    if missing.supervisor_names is not None:
+        template_vars["supervisors"] = [*missing.supervisor_names]
+    return template_vars
+
+
 def send_missing_items(
     context: Context,
     account: Account,
@@ -283,12 +294,9 @@ def send_missing_items(
     template_vars: dict[str, JsonValue] = {
         "name": account.name,
         "change": describe_request(request),
-        "missing": "\n".join(missing.texts),
-        "document_count": missing.document_count,
         "expires_on": expires_on.isoformat(),
+        **describe_missing_items(missing),
     }
-    if missing.supervisor_names is not None:
-        template_vars["supervisors"] = [*missing.supervisor_names]
     context.notify(
         "account.change_incomplete",
         account.email,

@@ -1,11 +1,67 @@
-"""Check the reminders about registrations, link requests and role changes just before they are sent (rule 12)."""
+"""Check the reminders about registrations, link requests and role changes just before they are sent (rules 5, 12)."""
 
 from __future__ import annotations
 
-from handlers.registration.states import PENDING_STATES
-from store.accounts import change_requests, delegates
+from collections.abc import Sequence
+
+from pydantic import JsonValue
+
+from handlers.registration.change_requests import describe_missing_items, load_missing_items
+from handlers.registration.states import PENDING_STATES, list_applicant_tasks
+from handlers.registration.transitions import load_progress
+from handlers.reminders import DAY, NO_LONGER_TRUE, QueuedEmail, Variables, Withhold, exempt_from_check, reminder
+from store.accounts import accounts, change_requests, credentials, delegates, license_holds
 from store.contract import Transaction
 from store.registration import registrations
+
+exempt_from_check("registration.expired", because="It reports an expiration, which stays true.")
+
+
+def _list_days_waited(email: QueuedEmail) -> Sequence[str]:
+    days_waited = {int(email.key["position"]), *email.policy.registration_reminder_days}
+    return [str(days) for days in sorted(days_waited)]
+
+
+@reminder(
+    "registration.reminder", key=rf"(?P<owner>.+):(?P<since>{DAY}T.+):(?P<position>\d+)", positions=_list_days_waited
+)
+async def _check_incomplete_registration(email: QueuedEmail) -> Variables | Withhold:
+    registration = await registrations.get(email.tx, email.owner)
+    if registration is None or not await is_registration_waiting(email.tx, email.owner, email.key["since"]):
+        return NO_LONGER_TRUE
+    role = email.programme.roles.named(registration.role)
+    missing: list[JsonValue] = [*list_applicant_tasks(await load_progress(email.tx, registration), role)]
+    return {**email.variables, "missing": missing}
+
+
+@reminder("registration.supervisor_asked", "delegate.link_asked", "delegate.link_pending")
+async def _check_link_request(email: QueuedEmail) -> Variables | Withhold:
+    return email.keep_if(await is_link_requested(email.tx, email.owner))
+
+
+@reminder("account.change_incomplete")
+async def _check_role_change(email: QueuedEmail) -> Variables | Withhold:
+    request = await change_requests.get(email.tx, email.owner)
+    if request is None or not await is_change_open(email.tx, email.owner):
+        return NO_LONGER_TRUE
+    account = await accounts.get(email.tx, request.account_id)
+    assert account is not None, "accounts are never deleted"
+    missing = await load_missing_items(email, account, request)
+    if not missing.texts:
+        return NO_LONGER_TRUE
+    unchanged = {name: value for name, value in email.variables.items() if name != "supervisors"}
+    return unchanged | describe_missing_items(missing)
+
+
+@reminder("registration.invited")
+async def _check_invitation(email: QueuedEmail) -> Variables | Withhold:
+    """Discard the invitation if an account or an open registration has the prescriber's CSP number or address."""
+    holder = await credentials.csp_status(email.tx, email.owner)
+    if holder is None or await license_holds.list_open_accounts(email.tx, holder.key):
+        return NO_LONGER_TRUE
+    if credentials.match_key("csp", email.owner) in await credentials.list_applied_for(email.tx):
+        return NO_LONGER_TRUE
+    return email.keep_if(not await registrations.address_in_use(email.tx, email.mail.destination))
 
 
 async def is_registration_waiting(tx: Transaction, registration_id: str, since: str) -> bool:

@@ -14,12 +14,39 @@ from handlers.patients.lookup import load_patient_lookup
 from handlers.program.dates import earliest_days
 from handlers.program.policy import Policy
 from handlers.program.roles import Roles
+from handlers.reminders import DAY, NO_LONGER_TRUE, QueuedEmail, Variables, Withhold, reminder
 from handlers.reviews.treatments import add_days, apply_reviews, list_reminder_due_dates
 from handlers.rights.review_duty import is_exempt_role
 from store.accounts import accounts
 from store.contract import Transaction
+from store.patients import unread_alerts
 from store.reviews import reviews, treatments
 from store.reviews.treatments import ReviewCounts, Treatment
+
+_ROLE_CHANGED = Withhold("the recipient's role has changed")
+
+
+@reminder("review.due_digest")
+async def _check_due_reviews(email: QueuedEmail) -> Variables | Withhold:
+    if await has_lost_review_duty(email.tx, email.owner, email.programme.roles):
+        return _ROLE_CHANGED
+    current = await refresh_review_reminder(email.tx, email.owner, email.variables, email.today, email.policy)
+    return current or NO_LONGER_TRUE
+
+
+@reminder(
+    "review.alert_digest", key=rf"(?P<owner>.+):{DAY}"
+)  # Each day's email has other alerts, so they are no series.
+async def _check_clinical_alerts(email: QueuedEmail) -> Variables | Withhold:
+    """Discard the email only if the prescriber has read the alerts, and none is left."""
+    if await has_lost_review_duty(email.tx, email.owner, email.programme.roles):
+        return _ROLE_CHANGED
+    numbers = await reviews.load_prescriber_numbers(email.tx, email.owner)
+    raised_from = email.policy.local_date(email.mail.created_at) - timedelta(days=email.policy.alert_window_days)
+    tomorrow = email.today + timedelta(days=1)
+    if await unread_alerts.count(email.tx, numbers, raised_from=raised_from, today=tomorrow):
+        return email.variables
+    return email.keep_if(not await unread_alerts.has_viewed_any(email.tx, numbers, raised_from=raised_from))
 
 
 def includes_weekly_reminder(days: Collection[date], policy: Policy) -> bool:

@@ -57,6 +57,12 @@ async def report_cases_without_reviewer(context: Context) -> None:
                 await _ask_for_reviewer(context, case)
 
 
+async def lacks_reviewer(context: Context, reference: str) -> bool:
+    """Return whether a case has no outcome, and no administrator may read it."""
+    cases = [case async for page in conduct.open_cases(context.tx) for case in page if case.reference == reference]
+    return bool(cases) and not await _list_reviewers(context, cases[0])
+
+
 async def is_case_about(context: Context, reference: str, address: str) -> bool:
     """Return whether a case is about the person with this address, who must learn nothing of it (rule 20)."""
     accused_id, accused_email = await conduct.person_by_reference(context.tx, reference)

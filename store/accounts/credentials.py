@@ -345,7 +345,7 @@ async def unregistered_holders(
 ) -> AsyncIterator[Sequence[UnregisteredHolder]]:
     """Yield holders of a valid CSP registration who have no account and no open registration (rule 5)."""
     # The license list often lacks the email address, or has another one than the applicant uses.
-    applied_for = {match_key("csp", row["number"]) for row in await tx.rows("credentials.applied_for") if row["number"]}
+    applied_for = await list_applied_for(tx)
     after = {"after_number": SortColumn("number_key", starts_after="")}
     async for rows in paged(tx, "credentials.unregistered", page=page, after=after, today=today.isoformat()):
         yield [
@@ -355,6 +355,11 @@ async def unregistered_holders(
             for row in rows
             if match_key("csp", row["number_key"]) not in applied_for
         ]
+
+
+async def list_applied_for(tx: Transaction) -> set[str]:
+    """Return the match keys of the CSP numbers on open registrations."""
+    return {match_key("csp", row["number"]) for row in await tx.rows("credentials.applied_for") if row["number"]}
 
 
 async def record_invitations(tx: Transaction, numbers: Sequence[str], today: date) -> None:

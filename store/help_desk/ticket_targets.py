@@ -107,3 +107,8 @@ async def iter_missed(tx: Transaction, now: datetime, *, page: int = 500) -> Asy
         yield [
             MissedTarget(row["number"], row["category"], row["what"], parse_timestamp(row["due_at"])) for row in rows
         ]
+
+
+async def is_open(tx: Transaction, number: str, period: int, what: str) -> bool:
+    """Return whether the ticket with this number still has to meet a target."""
+    return await tx.row("ticket_targets.open", number=number, period=period, what=what) is not None

@@ -19,3 +19,11 @@ async def count(tx: Transaction, numbers: Iterable[str], *, raised_from: date, t
         )
         counts += [build_from_row(CrossingCount, row) for row in rows]
     return counts
+
+
+async def has_viewed_any(tx: Transaction, numbers: Iterable[str], *, raised_from: date) -> bool:
+    """Return whether the prescriber with these numbers has viewed the patient report of a recent alert."""
+    for number in numbers:
+        if await tx.row("unread_alerts.any_viewed", prescriber=number, raised_from=raised_from.isoformat()):
+            return True
+    return False

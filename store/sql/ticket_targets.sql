@@ -25,3 +25,8 @@ UPDATE ticket_targets SET speaks_at = :next_at WHERE no = :no AND speaks_at = :s
 SELECT p.no, t.number, p.category, p.what, p.due_at FROM ticket_targets p JOIN tickets t ON t.no = p.ticket_no
 WHERE p.ended_at IS NULL AND p.due_at <= :now AND (p.due_at > :after_due OR (p.due_at = :after_due AND p.no > :after_no))
 ORDER BY p.due_at, p.no LIMIT :most
+
+-- name: open
+-- One target of a ticket, unless it has ended.
+SELECT 1 AS found FROM tickets t JOIN ticket_targets p ON p.ticket_no = t.no
+WHERE t.number = :number AND p.period = :period AND p.what = :what AND p.ended_at IS NULL

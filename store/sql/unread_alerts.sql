@@ -6,3 +6,9 @@ FROM clinical_alerts
 WHERE prescriber = :prescriber AND CASE WHEN continued_on > raised_on THEN continued_on ELSE raised_on END >= :raised_from
     AND viewed_on < noticed_on AND noticed_on || '' < :today AND is_quiet = 0
 GROUP BY prescriber, noticed_on
+
+-- name: any_viewed
+SELECT 1 AS found FROM clinical_alerts
+WHERE prescriber = :prescriber AND CASE WHEN continued_on > raised_on THEN continued_on ELSE raised_on END >= :raised_from
+    AND viewed_on >= noticed_on
+LIMIT 1

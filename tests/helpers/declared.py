@@ -1,8 +1,10 @@
-"""Compare every code, result and event that a handler or a sweep really produces in this process with what is declared."""
+"""Compare every code, result, event and reminder that a handler or a sweep produces in this process with what is declared."""
 
 from __future__ import annotations
 
 import json
+import sys
+import traceback
 from dataclasses import replace
 from functools import cache, wraps
 
@@ -14,6 +16,7 @@ from handlers import registry
 from handlers.context import Context
 from handlers.history import sealing
 from handlers.outcomes import Done, Refuse
+from handlers.reminders import exempt_templates, reminder_types
 from messages._legacy import events_of
 from messages.errors import Permanent
 from messages.events import SWEEP_EVENTS, events
@@ -40,6 +43,15 @@ def watch_handlers() -> None:
         publish(context, event, facts)
 
     Context.publish = check_and_publish
+    notify = Context.notify
+
+    @wraps(notify)
+    def notify_and_check(context, *arguments, **options):
+        notify(context, *arguments, **options)
+        if not hasattr(context, "message") and _is_in_job(sys._getframe(1)):
+            check_job_email(context.outgoing[-1].name, context.outgoing[-1].key)
+
+    Context.notify = notify_and_check
     encrypt = sealing.encrypt_compact
 
     def remember_and_encrypt(header, text, *key, **how):
@@ -125,6 +137,24 @@ def check_event(kind, event, facts):
             undeclared.add(
                 f"The event {event} does not fit its description in {places}: {error.json_path}: {error.message}"
             )
+
+
+def _is_in_job(caller):
+    """Return whether the product's code sends an email while a scheduled job runs, or one of that job's changes."""
+    modules = [frame.f_globals["__name__"] for frame, _ in traceback.walk_stack(caller)]
+    return modules[0].startswith("handlers.") and not {"handlers.sweeps", "workers.scheduler.scheduler"}.isdisjoint(
+        modules
+    )
+
+
+def check_job_email(template, key):
+    declared = reminder_types().get(template)
+    if declared is None and template not in exempt_templates():
+        undeclared.add(f"A job sent {template}. Give it @reminder or exempt_from_check in its feature's reminders.py.")
+    elif declared is not None and not declared.key_pattern.fullmatch(key):
+        undeclared.add(
+            f"A job sent {template} with the key {key}, which its @reminder does not match, so it is unchecked."
+        )
 
 
 def place_of(kind):

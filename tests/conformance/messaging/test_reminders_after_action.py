@@ -1,0 +1,165 @@
+"""A reminder that waits in the outbox is updated if its reader has done a part, and discarded if they have done it all."""
+
+from dataclasses import replace
+from datetime import date
+
+import pytest
+
+from handlers.outcomes import Done
+from messages.conduct import ConductReported
+from store.messaging import outbox
+from store.messaging.outbox import OutgoingMessage
+from tests.helpers.account_life import csp
+from tests.helpers.databases import change
+from tests.helpers.declared import check_job_email, undeclared
+from tests.helpers.help_desk import STAFF, conduct_acts, opened, ticket_acts
+from tests.helpers.histories import Office
+from tests.helpers.people import open_account
+from tests.helpers.records import BENZODIAZEPINE, bring, know_drugs, record
+from tests.helpers.reminders import DAY, Practice
+from tests.helpers.reporting_month import ReportingMonth, fill
+from tests.unit.handlers.bench import Bench, example_programme
+
+MONDAY = date(2026, 6, 15)
+
+
+def practice_of(store, **settings):
+    return Practice(Bench(store, replace(example_programme(), **settings)))
+
+
+async def do(practice, *messages):
+    for message in messages:
+        assert isinstance(await practice.bench.send(message), Done)
+
+
+async def deliver(practice, template):
+    """Return the text of each email of one type that the relay sends at noon."""
+    await change(practice.store, f"UPDATE outbox SET state = 'discarded' WHERE name <> '{template}'")
+    await practice.deliver(practice.bench.today, 12)
+    return [" ".join(email.text.split()) for email in practice.server.accepted]
+
+
+@pytest.mark.parametrize(("reported_through", "missing"), [(None, ["June 3"]), (3, ["June 4"]), (9, [])])
+async def test_a_pharmacy_is_reminded_only_of_the_days_that_are_still_missing(store, reported_through, missing):
+    month = await ReportingMonth.begin(store)
+    await month.send_zero_report(3, 1, 2)
+    month.go_to(10)
+    assert await month.remind_of_days(10)
+    if reported_through:
+        await month.send_zero_report(10, 3, reported_through)
+    texts = await deliver(Practice(month), "submission.overdue")
+    assert [next(day for day in ("June 3", "June 4") if day in text) for text in texts] == missing
+
+
+async def test_only_the_latest_of_a_pharmacys_waiting_reminders_is_sent(store):
+    month = await ReportingMonth.begin(store)
+    await month.send_zero_report(3, 1, 2)
+    for day in (5, 12):
+        month.go_to(day)
+        assert await month.remind_of_days(day)
+    practice = Practice(month)
+    await deliver(practice, "submission.overdue")
+    assert await practice.states("submission.overdue") == ["discarded", "sent"]
+
+
+@pytest.mark.parametrize(("corrected", "listed"), [((), [["RX1", "RX2"]]), ((1,), [["RX2"]]), ((1, 2), [])])
+async def test_a_pharmacy_is_reminded_only_of_the_errors_that_are_still_open(store, corrected, listed):
+    month = await ReportingMonth.begin(store)
+    await month.send_file(3, fill(1, DSP09="none"), fill(2, DSP09="none"))
+    assert await month.remind(4)
+    month.go_to(4)
+    for day in corrected:
+        await month.send_file(4, fill(day))
+    texts = await deliver(Practice(month), "submission.error_reminder")
+    assert [[number for number in ("RX1", "RX2") if number in text] for text in texts] == listed
+
+
+@pytest.mark.parametrize(("answered", "listed"), [((), [2]), (("T-1",), [1]), (("T-1", "T-2"), [])])
+async def test_support_staff_get_only_the_tickets_that_still_await_them(store, answered, listed):
+    practice = practice_of(store, support_staff=(STAFF,))
+    await do(practice, opened("T-1", "low"), opened("T-2", "low"))
+    await practice.run_jobs(MONDAY + DAY, "administrators_digest")
+    await do(practice, *(ticket_acts(name)["answered"] for name in answered))
+    assert [text.count("(new)") for text in await deliver(practice, "ticket.awaiting")] == listed
+
+
+@pytest.mark.parametrize(("steps", "sent"), [((), 2), (("resolved",), 0)])
+async def test_a_warning_about_a_deadline_ends_with_the_ticket(store, steps, sent):
+    practice = practice_of(store)
+    await do(practice, opened(category="high"), ticket_acts()["answered"])
+    while not await practice.states("ticket.target_warning"):
+        practice.bench.now += DAY / 24
+        await practice.bench.sweep(MONDAY, "ticket_targets")
+    await do(practice, *(ticket_acts()[step] for step in steps))
+    practice.bench.now += DAY
+    assert len(await deliver(practice, "ticket.target_warning")) == sent
+
+
+@pytest.mark.parametrize(("steps", "sent"), [((), 1), (("outcome_recorded",), 0)])
+async def test_a_request_for_a_reviewer_ends_with_the_complaint(store, steps, sent):
+    practice = practice_of(store, administrators=("b@example.org",), programme_manager="manager@example.org")
+    await do(
+        practice, ConductReported(case_id="C-1", what="suspected_misuse", text="No.", account_email="b@example.org")
+    )
+    practice.bench.programme = example_programme()
+    await do(practice, *(conduct_acts()[step] for step in steps))
+    assert len(await deliver(practice, "conduct.needs_reviewer")) == sent
+
+
+@pytest.mark.parametrize(
+    ("form", "sent"),
+    [(None, 1), ({"email": "holder@example.org"}, 0), ({"csp_number": "CSP.1", "role": "Physician (MD/DO)"}, 0)],
+)
+async def test_a_prescriber_who_has_registered_is_not_invited(store, form, sent):
+    practice = Practice(Bench(store, example_programme(invite_unregistered=True)))
+    await do(practice, csp(expires_on=date(2027, 2, 28)))
+    await change(store, "UPDATE credentials SET holder_email = 'holder@example.org', holder_name = 'Ann Lee'")
+    await practice.run_jobs(MONDAY + DAY, "unregistered_prescribers")
+    if form:
+        await practice.bench.register(**form)
+    assert len(await deliver(practice, "registration.invited")) == sent
+
+
+@pytest.mark.parametrize(("password_hash", "sent"), [("", 1), ("a hash", 0)])
+async def test_an_imported_user_who_has_set_a_password_is_not_invited(store, password_hash, sent):
+    practice = practice_of(store)
+    await open_account(store, "ADA")
+    invitation = OutgoingMessage(
+        "mail", "account.invited", "ada@example.org", {"name": "Ada"}, key="account.invited:ADA"
+    )
+    await store.write(lambda tx: outbox.stage_all(tx, [invitation], practice.bench.now))
+    await change(store, f"UPDATE accounts SET password_hash = '{password_hash}'")
+    assert len(await deliver(practice, "account.invited")) == sent
+
+
+@pytest.mark.parametrize(("viewed", "sent"), [((), 1), (("ROBIN",), 1), (("ROBIN", "KIM"), 0)])
+async def test_the_email_about_clinical_alerts_is_sent_while_any_is_unread(store, viewed, sent):
+    await know_drugs(store)
+    await open_account(store, "DR-1", dea="AS1234563")
+    practice = Practice(Bench(store, example_programme(alert_opioid_with_benzodiazepine=True)))
+    for name in ("ROBIN", "KIM"):
+        for product in ("00093005801", BENZODIAZEPINE):
+            await bring(
+                store, record(f"{name}{product}", filled_on=MONDAY, product_id=product, patient={"first_name": name})
+            )
+    await practice.project()
+    await practice.run_jobs(MONDAY + DAY, "clinical_alerts")
+    for name in viewed:
+        await Office(store, practice.bench.programme, practice.bench.now).ask("DR-1", name, "Example", "1980-01-01")
+    await practice.project()
+    assert len(await deliver(practice, "review.alert_digest")) == sent
+
+
+@pytest.mark.parametrize(
+    ("template", "key", "is_noticed"),
+    [
+        ("ticket.rated", "ticket.rated:2026-06-15", True),
+        ("account.password_expired", "account.password_expired:ADA", True),
+        ("account.password_expired", "account.password_expired:ADA:2026-06-15", False),
+        ("registration.expired", "registration.expired:REG-1", False),
+    ],
+)
+def test_a_jobs_email_that_would_be_sent_unchecked_fails_the_test(template, key, is_noticed):
+    check_job_email(template, key)
+    assert bool(undeclared) == is_noticed
+    undeclared.clear()
