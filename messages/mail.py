@@ -106,6 +106,9 @@ class MailBounced(Message):
     permanence: Permanence
     bounced_at: Moment | None = None
     status: MailStatus | None = None
+    is_from_other_mailbox: bool | None = None
+    """True if the address passed the email on, and another mailbox rejected it, such as one member of a group. The address
+    is then not suppressed, but administrators get a task."""
 
 
 class MailAddressRestored(Message):

@@ -23,6 +23,7 @@ from pydantic import ValidationError
 
 from messages.errors import Invalid
 from messages.mail import UNDEFINED_STATUS, MailBounced, correct_status, is_mailbox_gone, is_unknown_to_microsoft
+from messages.message import normalize_address
 
 EMAIL_BYTES_READ_MAX = 1024 * 1024
 """A report comes before the email that it returns, so the beginning of a file is enough."""
@@ -137,23 +138,37 @@ def _parse_failure(block: Message, report_id: str, mail: Message) -> Failure | I
     if status is None or status[0].startswith("2"):
         return Invalid("The delivery report has no failure code in the Status field for a recipient.")
     actual_status = _correct_status(status[0], _read_field(block, "Diagnostic-Code"), mail)
+    final_address = _read_address(block, "Final-Recipient")
     # Prefer the address that we used, from before any forwarding.
-    for name in ("Original-Recipient", "Final-Recipient"):
-        address = _read_field(block, name).split(";", 1)[-1].strip().removeprefix("<").removesuffix(">")
-        address = re.sub(r"\\x\{([0-9A-Fa-f]{2,5})\}", lambda code: chr(int(code[1], 16)), address)  # RFC 6533 §3
-        with suppress(ValidationError, UnicodeError):
-            # This is the message that reports the bounce to the workers. It raises if the address or the date is invalid.
-            bounced = MailBounced(
-                address=address,
-                permanence="permanent" if is_mailbox_gone(actual_status) else "transient",
-                bounced_at=_parse_date(_read_field(block, "Last-Attempt-Date"))
-                or _parse_date(_read_field(mail, "Date")),
-                status=actual_status,
-            )
-            # The ID uses the status as it was reported, and not the corrected one.
-            digest = hashlib.sha256(f"{report_id}\n{address.casefold()}\n{status[0]}".encode())
-            return Failure(f"bounce-{digest.hexdigest()[:40]}", bounced)
-    return Invalid("The delivery report has an invalid date, or an invalid email address in Final-Recipient.")
+    address = _read_address(block, "Original-Recipient") or final_address
+    is_from_other_mailbox = bool(
+        address and final_address and normalize_address(final_address) != normalize_address(address)
+    )
+    try:
+        # This is the message that reports the bounce to the workers. It raises if the address or the date is invalid.
+        bounced = MailBounced(
+            address=address,
+            permanence="permanent" if is_mailbox_gone(actual_status) else "transient",
+            bounced_at=_parse_date(_read_field(block, "Last-Attempt-Date")) or _parse_date(_read_field(mail, "Date")),
+            status=actual_status,
+            is_from_other_mailbox=is_from_other_mailbox or None,
+        )
+    except ValidationError:
+        return Invalid("The delivery report has an invalid date, or an invalid email address in Final-Recipient.")
+    # The ID uses the status as it was reported, and not the corrected one.
+    identity = f"{report_id}\n{address.casefold()}\n{status[0]}" + ("\nother mailbox" if is_from_other_mailbox else "")
+    return Failure(f"bounce-{hashlib.sha256(identity.encode('utf-8', 'replace')).hexdigest()[:40]}", bounced)
+
+
+def _read_address(block: Message, name: str) -> str:
+    """Return the address in a recipient field, or an empty string if it has no valid one."""
+    address = _read_field(block, name).split(";", 1)[-1].strip().removeprefix("<").removesuffix(">")
+    address = re.sub(r"\\x\{([0-9A-Fa-f]{2,5})\}", lambda code: chr(int(code[1], 16)), address)  # RFC 6533 §3
+    try:
+        MailBounced(address=address, permanence="transient")
+    except (ValidationError, UnicodeError):
+        return ""
+    return address
 
 
 def _correct_status(status: str, diagnostic: str, mail: Message) -> str:

@@ -600,3 +600,9 @@ async def load_unchecked(tx: Transaction, *, limit: int) -> Sequence[Proposal]:
 
 TYPED = frozenset({"typed", "overruled"})
 """The statuses that release 0.9.0 gave a dispenser whose facility type overruled the signs of a treatment program."""
+
+
+async def list_suppressed_with_accounts(tx: Transaction) -> list[tuple[str | None, str]]:
+    """Return, for each suppressed address in use, the ID of its open account (or None) and the time of its bounce."""
+    addresses = await bounces.list_suppressed_in_use(tx)
+    return [(address.account_id, format_db_timestamp(address.since_at)) for address in addresses]

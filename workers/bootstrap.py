@@ -167,6 +167,7 @@ async def _start_relay(process: Process, renderer: Renderer) -> None:
         connections=settings.smtp_connections,
         policy=settings.programme,  # This setting has the program's deadlines, thresholds and time zone.
         roles=processor.programme.roles,
+        programme=processor.programme,
     )
     # Each reply or event is published only after its commit is in the recovery journal (``notes``).
     journaled_store = JournaledStore(process.notes)

@@ -26,7 +26,7 @@ from handlers.registry import handles
 from messages.mail import MailAddressRestored, MailBounced, is_mailbox_gone
 from messages.message import normalize_address
 from store.contract import Transaction
-from store.messaging import address_pauses, bounces, mail_blocks, mail_failures
+from store.messaging import address_pauses, bounces, forwarding_failures, mail_blocks, mail_failures
 from store.messaging.address_pauses import Pause
 from store.messaging.bounces import Bounce, SuppressedAddress
 from store.messaging.mail_failures import Cause, Failure, Onset
@@ -45,6 +45,11 @@ _RESEND_WITHIN = timedelta(days=1)
 async def record_bounce(context: HandlerContext[MailBounced]) -> Done:
     """Store a bounce. Suppress the address if its mailbox is gone, or if it has reached the limit of strikes."""
     message = context.message
+    if message.is_from_other_mailbox:  # This proves nothing about the address, or about our site.
+        await forwarding_failures.record(
+            context.tx, message.address, context.now, forget_before=context.now - _DORMANT_AFTER
+        )
+        return DONE
     status = message.status
     bounced_at = min(message.bounced_at or context.now, context.now)
     # Without a status, we trust whoever reported the bounce. Other permanent bounces are stored as transient.

@@ -1,7 +1,8 @@
 """Decide how long the operator alert about a block lasts.
 
 Blocked addresses are paused like any others that keep failing, so the bounces become rare although nothing is repaired. A
-block therefore ends only when one of its addresses gets an email, or when nobody needs to reach any of them.
+block therefore ends only when one of its addresses gets an email and the others stop failing, or when nobody needs to reach any
+of them. A delivery alone is not enough, because another provider may have used the same status once.
 """
 
 from __future__ import annotations
@@ -17,6 +18,10 @@ from store.messaging.mail_blocks import BlockedAddress
 
 _BOUNCE_MARGIN = timedelta(days=1)
 """An email counts as delivered if its bounce is overdue by this much, judging by the address's previous bounce."""
+_SAME_MAILING = timedelta(hours=1)
+"""A failure this shortly before a delivery belongs to the same morning's emails."""
+_STILL_FAILING_MIN = 5
+"""It takes this many addresses to recognize a block. Fewer may simply be dead."""
 _UNUSED_AFTER = 2 * PAUSE_MAX
 """Nothing records that a pharmacy's former contact or an applicant has gone, but we stop writing to them."""
 
@@ -37,9 +42,15 @@ async def end_finished_blocks(tx: Transaction, now: datetime) -> None:
 
 
 def _count_affected(addresses: Sequence[BlockedAddress], now: datetime) -> int:
-    if any(_has_received_email(address, now) for address in addresses):
-        return 0
-    return sum(_is_needed(address, now) for address in addresses)
+    unreached = [address for address in addresses if not _has_received_email(address, now)]
+    delivery_times = [
+        address.next_sent_at for address in addresses if address.next_sent_at and _has_received_email(address, now)
+    ]
+    if delivery_times:
+        since = max(delivery_times) - _SAME_MAILING
+        if sum(address.failed_at >= since for address in unreached) < _STILL_FAILING_MIN:
+            return 0
+    return sum(_is_needed(address, now) for address in unreached)
 
 
 def _has_received_email(address: BlockedAddress, now: datetime) -> bool:

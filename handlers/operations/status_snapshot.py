@@ -11,6 +11,7 @@ from datetime import datetime
 from typing import Final
 
 from handlers.operations import alert_checks, bounce_waves, license_lists, mail_quota, recoverability
+from handlers.operations._unread_bounces import find_unread_bounces_alert
 from handlers.operations.alert_help import HELP
 from handlers.operations.alert_keys import parse_alert_key
 from handlers.operations.operator_alerts import PROCESS_GONE_AFTER, OperatorAlert
@@ -51,9 +52,9 @@ _EFFECTS_OF_NO_WRITES: Final = frozenset(
 async def find_slow_alerts(
     tx: Transaction, policy: Policy, now: datetime, roles: Roles | None = None
 ) -> list[OperatorAlert]:
-    """Return the alerts whose check reads all accounts, which takes a tenth of a second in a whole state. None is urgent."""
+    """Return the alerts whose checks read thousands of rows, which takes a tenth of a second in a state. None is urgent."""
     absence_alert = await license_lists.find_absence_alert(tx, policy, roles or standard_roles(), now)
-    return [absence_alert] if absence_alert else []
+    return [alert for alert in (absence_alert, await find_unread_bounces_alert(tx, policy, now)) if alert]
 
 
 async def take_snapshot(

@@ -250,6 +250,12 @@ class Policy(BaseModel):
         description="The number of soft bounces that are treated as a hard bounce.",
     )
     transient_bounce_days: Days = Field(30, description="The period, in days, within which soft bounces are counted.")
+    emails_without_bounce_max: int = Field(
+        3000,
+        ge=0,
+        le=100_000,
+        description="How many emails without any bounce raise the alert `bounces_unread`. The value 0 turns the alert off.",
+    )
     inbox_days: int = Field(
         400,
         ge=90,

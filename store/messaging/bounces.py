@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Literal
 
 from messages.message import normalize_address
-from store.contract import Row, Transaction, format_db_timestamp
+from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
 from store.fields import build_from_row, read_count, run_with_attribute_parameters
 from store.messaging import address_pauses
 from store.messaging.address_pauses import Pause
@@ -46,6 +46,16 @@ class SuppressedAddress:
     address: str
     status: str | None
     bounced_at: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class FailingAddress:
+    """An address whose emails bounce."""
+
+    address_key: str
+    account_id: str | None
+    """The open account that has the address."""
+    since_at: datetime
 
 
 async def lock(tx: Transaction) -> None:
@@ -106,12 +116,10 @@ async def list_suppressed(tx: Transaction) -> list[SuppressedAddress]:
     return [build_from_row(SuppressedAddress, row) for row in await tx.rows("bounces.stopped")]
 
 
-async def list_suppressed_with_accounts(tx: Transaction) -> list[tuple[str | None, str]]:
-    """Return, for each suppressed address, the ID of its open account (or None) and the time of its bounce, newest first.
-
-    Addresses that only a closed account had, or that an account has replaced, are left out.
-    """
-    return [(row["account_id"], row["bounced_at"]) for row in await tx.rows("bounces.stopped_with_accounts")]
+async def list_suppressed_in_use(tx: Transaction) -> list[FailingAddress]:
+    """Return the suppressed addresses, newest first, except those that only a closed account had or that were replaced."""
+    rows = await tx.rows("bounces.stopped_with_accounts")
+    return [FailingAddress(row["address_key"], row["account_id"], parse_timestamp(row["bounced_at"])) for row in rows]
 
 
 async def get(tx: Transaction, row_number: int) -> Row | None:

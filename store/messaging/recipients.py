@@ -1,7 +1,7 @@
 """Decide which emails in the outbox may be sent now.
 
-A suppressed address gets no email during its pause, except for a recheck. No recipient gets more emails of one type in an hour
-than the limit. Emails over the limit are sent later, in order. Urgent notifications are always sent, and before all others.
+During its pause, a suppressed address gets only rechecks and the emails that are sent before all others. No recipient gets more
+emails of one type in an hour than the limit, except for urgent notifications. Emails over the limit are sent later, in order.
 
 A ``SendingOutcome`` is the new state of a leased email.
 """
@@ -57,9 +57,9 @@ async def lease_mails(
 ) -> list[LeasedMessage]:
     """Reserve the emails that are due and may be sent. The same transaction refuses or delays the others.
 
-    Urgent notifications, and those named in ``first``, are reserved before all others. ``lease_others`` then reserves up to
-    a given number of further emails. Without it, they are the oldest. With ``keeps_order``, the others bring the earlier
-    emails to their addresses with them, even beyond the limit.
+    Urgent notifications, and those named in ``first``, are reserved before all others, and pass a pause. ``lease_others``
+    then reserves up to a given number of further emails. Without it, they are the oldest. With ``keeps_order``, the others
+    bring the earlier emails to their addresses with them, even beyond the limit.
     """
     priority_names = rules.urgent.union(first)
     for _ in range(_LEASES_MAX):
@@ -79,7 +79,7 @@ async def lease_mails(
         if keeps_order:
             ordered = [mail for mail in leased if mail.name not in priority_names and not _is_paused(mail, paused)]
             leased = await mail_order.complete_lease(tx, leased, ordered, Lease(leased_by, now, leased_until))
-        outcomes = await _withhold_by_recipient(tx, rules, leased, paused, now)
+        outcomes = await _withhold_by_recipient(tx, rules, leased, paused, priority_names, now)
         # An email about an operator alert is discarded if it is out of date, or delayed behind the previous one.
         outcomes += await withhold_outdated_alerts(tx, leased, now)
         # If both withhold an email, the second outcome counts.
@@ -97,7 +97,12 @@ def _is_paused(mail: LeasedMessage, paused: Collection[str]) -> bool:
 
 
 async def _withhold_by_recipient(
-    tx: Transaction, rules: RecipientRules, leased: Sequence[LeasedMessage], paused: Collection[str], now: datetime
+    tx: Transaction,
+    rules: RecipientRules,
+    leased: Sequence[LeasedMessage],
+    paused: Collection[str],
+    priority_names: Collection[str],
+    now: datetime,
 ) -> list[SendingOutcome]:
     """Return the results for emails that may not be sent now: refused, or due later."""
     non_urgent = [(normalize_address(mail.destination), mail) for mail in leased if mail.name not in rules.urgent]
@@ -110,7 +115,7 @@ async def _withhold_by_recipient(
     counts.subtract((normalize_address(mail.destination), mail.name) for mail in leased)
     outcomes: list[SendingOutcome] = []
     for recipient, mail in non_urgent:
-        if _is_paused(mail, paused):
+        if mail.name not in priority_names and _is_paused(mail, paused):
             reason = f"{outbox.UNDELIVERABLE_PREFIX}earlier emails to this address bounced"
             outcomes.append(SendingOutcome(mail.no, state="refused", attempts=mail.attempts, due_at=now, reply=reason))
             continue

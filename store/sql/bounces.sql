@@ -102,7 +102,7 @@ SELECT no, address, status, bounced_at FROM bounced_addresses WHERE state = 'bou
 -- name: stopped_with_accounts
 -- The stopped addresses, each with the open account that has it, if there is one. Nobody needs to reach the address of a closed
 -- account, or an account's former address, unless it is also a pharmacy's contact.
-SELECT a.account_id, b.bounced_at FROM bounced_addresses b
+SELECT b.address_key, a.account_id, b.bounced_at FROM bounced_addresses b
 LEFT JOIN accounts a ON a.email_key = b.address_key AND a.state IN ('active', 'suspended')
 WHERE b.state = 'bounced' AND (
     a.account_id IS NOT NULL

@@ -87,6 +87,7 @@ BOUNDED = {
     "bounces.since_restored:bounce_history bounces.transients:bounce_history history.search_times:history_requests "
     "history.searches_since:history_requests lists.alerts:clinical_alerts mail_failures.delivery_after:mail_failures "
     "mail_failures.delivery_before:mail_failures reviews.refusals_of:refused_queries unread_alerts.count:clinical_alerts "
+    "unread_alerts.any_viewed:clinical_alerts "
     "roster_reminders.count_searches:history_requests roster_reminders.count_searches:patient_queries",
     "one prescriber's day or month": "alerts.mark_sent:clinical_alerts fills.of_prescriber:patient_records "
     "further_numbers.patients:patient_records treatments.prescription_count:patient_records",
@@ -199,6 +200,7 @@ WHOLE_TABLES = {
     "an operator runs it once, after a restore, a wrong clock or a rebuild": "clocks.forget_sections:digest_sections "
     "treatments.counts:clinical_alerts treatments.counts:missed_reviews "
     "treatments.counts:patient_records treatments.counts:treatments",
+    "the group and forwarding addresses with a bounce in 30 days": "forwarding_failures.recent:forwarding_failures",
     "a daily job reads the addresses that were ever suppressed": "address_pauses.resumed:bounced_addresses",
     "only a legacy function runs it": "treatments.drop_unfounded:treatments",
     "once when a process starts": "roles_in_use.all:accounts roles_in_use.all:change_requests "

@@ -14,6 +14,7 @@ from store.contract import Store
 from store.messaging import bounces, outbox
 from store.messaging.bounces import Bounce
 from store.messaging.outbox import OutgoingMessage
+from store.messaging.recipients import RecipientRules
 from tests.helpers.databases import rows
 from tests.helpers.people import example_renderer
 from tests.unit.handlers.bench import example_programme
@@ -49,7 +50,9 @@ class Site:
     async def send(self, *addresses, notice="ticket.opened", facts=FACTS):
         staged = [OutgoingMessage("mail", notice, address, facts) for address in addresses]
         await self.store.write(lambda tx: outbox.stage_all(tx, staged, self.now))
-        relay = MailSender(self.store, example_renderer(), self.server, lambda: self.now, "relay", 120)
+        renderer = example_renderer()
+        rules = RecipientRules(urgent=renderer.urgent)
+        relay = MailSender(self.store, renderer, self.server, lambda: self.now, "relay", 120, rules)
         while await relay.run_once():
             pass
 

@@ -96,7 +96,7 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     await portal.catch_up()
     mails = [*await portal.mails(admin.email), *await portal.mails(applicant.email)]
     words = re.sub(r"https://\S+", "", " ".join(mail.text for mail in mails))
-    assert "Registration, Admin" in words and "1 prescriber is listed on the Dashboard" in words
+    assert "Registration, Admin" in words and "Prescribers with no matching PMP search (1)" in " ".join(words.split())
     assert applicant.id[:8] not in words and doctor.form["dea_number"] not in words
     assert not re.search("[0-9a-f]{32}", words)
 

@@ -14,12 +14,14 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
+from itertools import accumulate
 from operator import attrgetter
 from typing import assert_never
 
 import structlog
 from pydantic import JsonValue
 
+from handlers.context import Programme
 from handlers.operations.address_pauses import restore_reached_addresses, schedule_earlier_suppressions
 from handlers.operations.bounces import record_recovery
 from handlers.operations.mail_blocks import end_finished_blocks
@@ -70,7 +72,7 @@ _AWAITED_TEMPLATES = frozenset(
         "registration.received",
     }
 )
-"""A user is waiting for these emails. They have priority like urgent ones, but per-recipient limits still apply."""
+"""A user is waiting for these emails. Like urgent ones, they go first and pass a pause, but the hourly limit applies."""
 _TICKET_SUMMARY = "ticket.steps"
 """It leads with the newest step, so it must not combine different tickets."""
 _URGENT_POLL_SECONDS = 0.05
@@ -90,6 +92,12 @@ async def _make_due_again(tx: Transaction, now: datetime, *, reviews_addresses: 
         await end_finished_blocks(tx, now)
     await outbox.expire_leases(tx, now)
     await mail_failures.requeue_rechecks(tx, now)
+
+
+def _choose_retry_delay(attempts: int, *, age: timedelta) -> timedelta:
+    """Return the delay after an attempt. A newer email to the same address causes an early attempt, which does not count."""
+    scheduled_attempts = 1 + sum(timedelta(minutes=minutes) <= age for minutes in accumulate(_RETRY_DELAYS_MINUTES))
+    return timedelta(minutes=_RETRY_DELAYS_MINUTES[min(attempts, scheduled_attempts, len(_RETRY_DELAYS_MINUTES)) - 1])
 
 
 def _read_ticket_number(notice: LeasedMessage) -> str | None:
@@ -118,6 +126,8 @@ class MailSender:
     """Says how long links work, which reminders are still true, and how many emails may be sent in a day."""
     roles: Roles = field(default_factory=standard_roles)
     """Says who still gets review reminders and clinical alerts."""
+    programme: Programme | None = None
+    """The site's other settings, for the checks of reminders."""
     handovers: HandoverLog = field(init=False)
     """Writes handover marks and results to the outbox, with group commit."""
     _pace: Throttle = field(init=False)
@@ -325,7 +335,13 @@ class MailSender:
         try:
             checked = await self.store.read(
                 lambda tx: check_reminders(
-                    tx, notices, self.policy, self.clock(), leased_by=self.leased_by, roles=self.roles
+                    tx,
+                    notices,
+                    self.policy,
+                    self.clock(),
+                    leased_by=self.leased_by,
+                    roles=self.roles,
+                    programme=self.programme,
                 )
             )
             for reminder in checked.changed:
@@ -531,8 +547,7 @@ class MailSender:
                 if code is None:  # The server did not respond, which does not count as an attempt.
                     delay = add_jitter(timedelta(seconds=10), jitter_seed)
                     return self._retry_or_give_up(leased, leased.attempts, reply, now, delay)
-                step = min(attempts, len(_RETRY_DELAYS_MINUTES)) - 1
-                delay = add_jitter(timedelta(minutes=_RETRY_DELAYS_MINUTES[step]), jitter_seed)
+                delay = add_jitter(_choose_retry_delay(attempts, age=now - leased.created_at), jitter_seed)
                 return self._retry_or_give_up(leased, attempts, f"{code} {reply}", now, delay)
             case _:
                 assert_never(sent)

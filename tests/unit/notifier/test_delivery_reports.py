@@ -28,16 +28,21 @@ def changed(old, new, report=REPORT):
         b"From MAILER-DAEMON Fri Dec 25 20:50:10 2026\n" + REPORT,
         REPORT.partition(b"Reply-To")[0],
         changed("Action: failed\nStatus: 5.1.1", "ACTION: Failed\nstatus:\n 5.1.1 (no such mailbox)"),
-        changed("Final-Recipient: rfc822; gone.example", "Final-Recipient: rfc822; forwarded"),
         changed("Original-Recipient: rfc822;gone.example@example.org\n", ""),
         changed("message/delivery-status", "message/global-delivery-status"),
     ],
-    ids=["as written", "CRLF", "piped", "cut", "spelling", "forwarded address", "no original", "international"],
+    ids=["as written", "CRLF", "piped", "cut", "spelling", "no original", "international"],
 )
 def test_a_report_gives_the_same_message_in_every_form(report):
     at = datetime(2026, 12, 25, 20, 50, 10, tzinfo=UTC)
     bounced = MailBounced(address=GONE, permanence="permanent", bounced_at=at, status="5.1.1")
     assert parse_delivery_report(report) == [Failure(parse_delivery_report(REPORT)[0].message_id, bounced)]
+
+
+def test_a_failure_after_forwarding_names_our_recipient_but_blames_another_mailbox():
+    report = changed("Final-Recipient: rfc822; gone.example", "Final-Recipient: rfc822; forwarded")
+    (failure,) = parse_delivery_report(report)
+    assert (failure.bounced.address, failure.bounced.is_from_other_mailbox) == (GONE, True)
 
 
 def test_each_report_and_recipient_has_its_own_id():

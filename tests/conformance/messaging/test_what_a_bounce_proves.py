@@ -1,0 +1,140 @@
+"""A bounce pauses only the mailbox that failed, and only emails that nobody awaits. Silence about bounces is an alert."""
+
+from datetime import timedelta
+
+import pytest
+
+from handlers.operations import status_snapshot
+from handlers.program.policy import Policy
+from notifier.delivery_reports import parse_delivery_report
+from notifier.transport import Temporary
+from tests.helpers.databases import change
+from tests.helpers.mail_site import UNKNOWN, Site, people
+from tests.helpers.people import example_renderer
+from tests.helpers.reminders import MailServer
+from tests.unit.handlers.bench import Bench, example_programme
+
+MINUTE, DAY = timedelta(minutes=1), timedelta(days=1)
+GROUP = "pharmacy@example.org"
+UNREAD = {"bounces_unread"}
+REPORT = """\
+Message-ID: <report@example.org>
+Content-Type: multipart/report; report-type=delivery-status; boundary="b"
+
+--b
+Content-Type: message/delivery-status
+
+Reporting-MTA: dns; example.org
+
+Final-Recipient: rfc822; {final}
+Original-Recipient: rfc822;{original}
+Action: failed
+Status: 5.1.1
+
+--b--
+"""
+
+
+@pytest.fixture
+def site(store):
+    site = Site(store)
+    site.bench = Bench(store, example_programme())
+    return site
+
+
+def bench_of(site):
+    site.bench.now = site.now
+    return site.bench
+
+
+async def read_bounce(site, original, final):
+    (failure,) = parse_delivery_report(REPORT.format(original=original, final=final).encode())
+    await bench_of(site).send(failure.bounced)
+
+
+@pytest.mark.parametrize(
+    ("final", "suppressed"), [("left@example.org", set()), (GROUP.upper(), {GROUP}), ("/var/mail/group", {GROUP})]
+)
+async def test_only_a_failure_of_the_address_itself_suppresses_it(site, final, suppressed):
+    await read_bounce(site, GROUP, final)
+    assert await site.suppressed() == suppressed
+
+
+@pytest.mark.parametrize(
+    ("notice", "sent"),
+    [("administrators.test_message", 30), ("administrators.digest", 30), ("account.locked", 31), ("ticket.opened", 0)],
+)
+async def test_awaited_emails_pass_a_pause_and_only_urgent_ones_pass_the_hourly_limit(site, notice, sent):
+    await site.bounce("5.1.1", GROUP)
+    await site.send(*[GROUP] * 31, notice=notice, facts=example_renderer().template(notice).sample)
+    assert len(site.server.accepted) == sent
+
+
+async def test_five_minutes_of_greylisting_delay_seven_emails_by_less_than_half_an_hour(site):
+    site.server = MailServer(failure=Temporary(450, "4.2.0 Greylisted"))
+    for _ in range(7):
+        await site.send(GROUP)
+        site.now += 40 * MINUTE / 60
+    site.server.failure = None
+    site.now += 15 * MINUTE
+    await site.send()
+    assert len(site.server.accepted) == 7
+
+
+async def test_a_delivery_to_another_provider_does_not_end_the_alert_about_a_block(site):
+    blocked, stray = people(15, "provider.example"), "stray@other.example"
+    block = dict.fromkeys(blocked, "5.7.1")
+    await site.deliver([*blocked, stray, *people(33)], block | {stray: "5.7.1"})
+    for _ in range(12):
+        site.now += DAY
+        await site.record_sent(people(33))
+        await site.deliver([*blocked, stray], block)
+        assert "bounces_for_site" in await site.alerts()
+    site.now += 30 * DAY
+    await site.deliver(blocked, {})
+    site.now += 2 * DAY
+    await site.send()
+    assert await site.alerts() == set()
+
+
+async def send_for_days(site, days, *, daily):
+    for _ in range(days):
+        await site.record_sent(people(daily))
+        site.now += DAY
+
+
+async def find_unread_alert(site, limit=300):
+    policy = Policy(emails_without_bounce_max=limit)
+    return {
+        alert.name for alert in await site.store.read(lambda tx: status_snapshot.find_slow_alerts(tx, policy, site.now))
+    }
+
+
+@pytest.mark.parametrize("final", [GROUP, "left@example.org"])
+async def test_weeks_of_emails_without_a_bounce_are_an_alert_until_one_is_read(site, final):
+    await send_for_days(site, 13, daily=30)
+    assert await find_unread_alert(site) == set()
+    site.now += DAY
+    assert (await find_unread_alert(site), await find_unread_alert(site, limit=0)) == (UNREAD, set())
+    await read_bounce(site, GROUP, final)
+    assert await find_unread_alert(site) == set()
+    await send_for_days(site, 15, daily=30)
+    assert await find_unread_alert(site) == UNREAD
+
+
+async def test_a_pilots_emails_never_add_up_to_an_alert(site):
+    await send_for_days(site, 90, daily=4)
+    assert await find_unread_alert(site) == set()
+
+
+async def test_a_server_that_rejects_dead_addresses_at_once_needs_no_bounces(site):
+    site.server.replies = {GROUP: UNKNOWN}
+    await site.send(*people(2), GROUP)
+    await send_for_days(site, 20, daily=30)
+    assert await find_unread_alert(site) == set()
+
+
+async def test_emails_that_are_written_to_a_folder_cannot_bounce(site):
+    await send_for_days(site, 15, daily=30)
+    await change(site.store, "UPDATE outbox SET reply = 'stored as 1.eml'")
+    assert await find_unread_alert(site) == set()
