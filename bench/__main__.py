@@ -17,6 +17,7 @@ from pathlib import Path
 import structlog
 
 from bench.backlog import backlog
+from bench.corrections import corrections
 from bench.entrance import entrance
 from bench.figures import Row, Size
 from bench.files import files
@@ -54,6 +55,7 @@ PUBLISHED: Mapping[str, Figure] = {
 FIGURES: Mapping[str, Figure] = {
     **PUBLISHED,
     "versions": versions,
+    "corrections": corrections,
     "entrance": entrance,
     "throttled": throttled,
     "measures": measures,
@@ -83,7 +85,9 @@ def main() -> None:
     )
     parser.add_argument("--only", choices=FIGURES, action="append", help="this figure alone; may be repeated")
     parser.add_argument("--rounds", type=int, help="how often each figure is measured; the table shows medians")
-    compared = parser.add_argument_group("backlog, files, integrity, night, records, vacuum, versions and waiting")
+    compared = parser.add_argument_group(
+        "backlog, corrections, files, integrity, night, records, vacuum, versions and waiting"
+    )
     compared.add_argument("--other", type=Path, metavar="FOLDER", help="also measure the version in this checkout")
     compared.add_argument("--store", choices=Size().engines, help="this store alone")
     compared.add_argument("--files", type=int, help="the number of files in the backlog")

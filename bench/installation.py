@@ -43,7 +43,8 @@ SESSIONS: Final = """SELECT pid FROM pg_stat_activity
     WHERE datname = current_database() AND pid <> pg_backend_pid() AND backend_type = 'client backend'"""
 _IS_PROJECTED: Final = """SELECT passed_seq >= (SELECT max(seq) FROM submissions)
     AND NOT EXISTS (SELECT 1 FROM projection_late WHERE seq IN (SELECT seq FROM submissions))
-    AND NOT EXISTS (SELECT 1 FROM stale_patients) FROM projections WHERE name = 'treatments'"""
+    AND NOT EXISTS (SELECT 1 FROM stale_patients) AND numbers NOT LIKE 'flagging %'
+    FROM projections WHERE name = 'treatments'"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -36,6 +36,7 @@ async def update_deadlines(
     # These are indexed by place, which is the position of a pharmacy's block in the submission. A pharmacy may have several.
     filled_on, sold_on = _collect_accepted_days(submission, checked)
     zero_periods = _collect_zero_periods(submission)
+    voided_on = _collect_void_days(submission)
 
     made_on = context.policy.local_date(parse_timestamp(submission.created_at))
     reported_by_dispenser = []
@@ -46,6 +47,8 @@ async def update_deadlines(
         fills = sum((filled_on[place] for place in places), Counter())
         sales = sum((sold_on[place] for place in places), Counter())
         stored_count = sum(counts[place].stored for place in places) if counts else 0
+        voids = sum((voided_on[place] for place in places), Counter())
+        voided_count = sum(counts[place].voided for place in places) if counts else 0
         reported = ReportedDays(
             made_on=made_on,
             dispensed_on=frozenset(map(date.fromisoformat, fills.keys() | sales.keys())),
@@ -54,7 +57,7 @@ async def update_deadlines(
             new_fills=_select_newest(fills, stored_count),
             new_sales=_select_newest(sales, stored_count),
             only_filled_on=frozenset(map(date.fromisoformat, fills.keys() - sales.keys())),
-            voided_fills=_count_voided(submission, places, counts),
+            voided_fills=_select_newest(voids, voided_count) if voided_count else {},
         )
         reported_by_dispenser.append(DispenserSubmission(context, dispenser, reported))
     await record_coverage(reported_by_dispenser)
@@ -75,13 +78,13 @@ def _collect_accepted_days(
     return filled_on, sold_on
 
 
-def _count_voided(submission: ParsedSubmission, places: Collection[int], counts: Sequence[Counts]) -> dict[date, int]:
-    """Return how many stored records one dispenser's blocks have voided, by their date filled."""
-    voided_count = sum(counts[place].voided for place in places) if counts else 0
-    if not voided_count:
-        return {}
-    void_runs = (run for run in submission.runs if run.status == "void" and run.pharmacy in places)
-    return _select_newest(Counter(content.filled_on for run in void_runs for content in run.contents), voided_count)
+def _collect_void_days(submission: ParsedSubmission) -> defaultdict[int, Counter[str]]:
+    """Return how many of each pharmacy's voids name each date filled."""
+    voided_on: defaultdict[int, Counter[str]] = defaultdict(Counter)
+    for run in submission.runs:
+        if run.status == "void":
+            voided_on[run.pharmacy].update(content.filled_on for content in run.contents)
+    return voided_on
 
 
 def _select_newest(fills: Counter[str], count: int) -> dict[date, int]:

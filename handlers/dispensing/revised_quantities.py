@@ -14,6 +14,7 @@ from messages.asap.validation_errors import Finding
 from store.contract import Transaction
 from store.dispensing import dispensations, drugs, repeats
 from store.dispensing.drugs import Drug
+from store.dispensing.record_batch import BATCH_RECORDS
 from store.dispensing.repeats import ActiveRecord
 from store.fill_rows import RecordKey
 
@@ -35,7 +36,11 @@ async def find_revised_quantities(tx: Transaction, identities: Collection[Record
     A record's ``identity`` is its key, and a record is active until it is voided. A finding is a failed check, which becomes
     a warning for the sender. Drugs are looked up by National Drug Code (NDC).
     """
-    fills = [records for records in await repeats.load_active_by_fill(tx, identities) if len(records) > 1]
+    fills = []
+    keys = list(identities)
+    for start in range(0, len(keys), BATCH_RECORDS):
+        page = await repeats.load_active_by_fill(tx, keys[start : start + BATCH_RECORDS])
+        fills += (records for records in page if len(records) > 1)
     if not fills:
         return {}
     products: set[str] = set()

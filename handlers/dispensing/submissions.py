@@ -12,8 +12,8 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import partial
-from typing import Any
+from itertools import groupby
+from typing import Any, cast
 
 from pydantic import JsonValue
 
@@ -55,13 +55,17 @@ from store.dispensing import (
     unauthorized_submissions,
     unprojected_patients,
 )
+from store.dispensing.dispensation_history import Status
 from store.dispensing.dispensations import Counts
 from store.dispensing.failed_files import AwaitedRecord
 from store.dispensing.order import MessageOrder, MessageStamp
+from store.dispensing.record_steps import apply_steps
 from store.dispensing.registrants import read_registrant
 from store.dispensing.submissions import EarlierSubmission
 from store.dispensing.unauthorized_submissions import UnauthorizedSubmission
 from store.messaging import receipts
+
+_INSERT_RECORDS_MIN = 500  # Looking up this many records costs about as much as the statements of one more batch.
 
 
 def defer_until_registered(*numbers: str) -> Defer:
@@ -281,12 +285,17 @@ async def _store_runs(
     await other_numbers.move_imported_twins(
         context.tx, [(run.contents, context.seq) for run in checked.runs], now=context.now
     )
-    for run in checked.runs:
-        run_counts = counts[run.pharmacy]
-        if run.status == "new":
-            await dispensations.store_new(context.tx, run.contents, now=context.now, seq=context.seq, counts=run_counts)
-        else:
-            await _store_corrections(context, rules, checked, run, run_counts)
+    # New records need no lookup before their insert. But a short run of them would interrupt a batch of corrections.
+    has_corrections = any(run.status != "new" for run in checked.runs)
+    insert_min = _INSERT_RECORDS_MIN if has_corrections else 0
+    for is_insert, runs in groupby(checked.runs, lambda run: run.status == "new" and len(run.contents) >= insert_min):
+        if not is_insert:
+            await _apply_runs(context, rules, checked, list(runs), counts)
+            continue
+        for run in runs:
+            await dispensations.store_new(
+                context.tx, run.contents, now=context.now, seq=context.seq, counts=counts[run.pharmacy]
+            )
 
     # Look for fills that were reported twice only now, because a void may follow the record that replaces it.
     if any(pharmacy_counts.stored or pharmacy_counts.revised for pharmacy_counts in counts):
@@ -294,28 +303,31 @@ async def _store_runs(
     await _warn_of_differing_duplicates(context, checked, counts)
 
 
-async def _store_corrections(
-    context: AnyContext, rules: CheckRules, checked: CheckedSubmission, run: StoredRun, counts: Counts
+async def _apply_runs(
+    context: AnyContext,
+    rules: CheckRules,
+    checked: CheckedSubmission,
+    runs: Sequence[StoredRun],
+    counts: Sequence[Counts],
 ) -> None:
-    """Apply a run of revisions or voids, and report those that are outdated or match no stored record (rule 49)."""
-    is_revision = run.status == "revise"
-    apply_correction = dispensations.void
-    if is_revision:
-        apply_correction = partial(dispensations.revise, stores_unknown=stores_unknown_revisions(rules))
-    for content, line in zip(run.contents, run.lines, strict=True):
-        changes_before = counts.revised + counts.voided
-        total_before = counts.total
-        is_outdated = await apply_correction(context.tx, content, now=context.now, seq=context.seq, counts=counts)
-        changed_nothing = counts.revised + counts.voided == changes_before
+    """Apply runs of any status, and report the corrections that are outdated or match no stored record (rule 49)."""
+    steps = (
+        dispensations.build_step(content, cast("Status", run.status), context.seq, run_number)
+        for run_number, run in enumerate(runs)
+        for content in run.contents
+    )
+    results = await apply_steps(
+        context.tx, steps, now=context.now, seq=context.seq, stores_unknown=stores_unknown_revisions(rules)
+    )
+    records = ((run, content, line) for run in runs for content, line in zip(run.contents, run.lines, strict=True))
+    for (run, content, line), (verdict, is_outdated) in zip(records, results, strict=True):
+        # The record of an outdated correction exists, so it counts as a duplicate and not as missing or rejected.
+        is_duplicate = is_outdated and verdict in (None, "voids_not_found")
+        counts[run.pharmacy].add("duplicates" if is_duplicate else verdict)
         if is_outdated:
-            checked.note_outdated(run.pharmacy, content, line, is_void=not is_revision)
-            # The record exists, so it counts as a duplicate and not as missing or rejected.
-            if changed_nothing and not is_revision:
-                counts.voids_not_found -= 1
-            if counts.total == total_before:
-                counts.duplicates += 1
-        elif changed_nothing:
-            finding = get_unknown_revision_finding(content) if is_revision else UNKNOWN_VOIDED
+            checked.note_outdated(run.pharmacy, content, line, is_void=run.status == "void")
+        elif run.status != "new" and verdict not in ("revised", "voided"):
+            finding = UNKNOWN_VOIDED if run.status == "void" else get_unknown_revision_finding(content)
             checked.note_unknown(run.pharmacy, finding, content, line)
 
 

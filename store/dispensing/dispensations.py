@@ -6,7 +6,7 @@ partial fill.
 Messages can arrive out of order, so each version is stored with ``said_at``, the time at which the sender created the
 transaction, and ``seq``, the sequence number of the message. A ``MessageStamp`` is that pair. When an identical record is sent
 again, the stored one is "confirmed": it keeps the time and the message of the repetition, so that an older void no longer
-affects it. When a version is added to a record's history, ``by_seq`` is the message that is recorded as superseding it.
+affects it.
 """
 
 from __future__ import annotations
@@ -15,18 +15,18 @@ import json
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
-from functools import cache
+from operator import attrgetter
 from typing import Literal, NamedTuple
 
-from store.contract import Conflict, Row, Transaction, Value, format_db_timestamp
-from store.dispensing import dispensation_history
-from store.dispensing.dispensation_history import RecordState, Status, Version, VersionResult
-from store.dispensing.equivalent_keys import find_equivalent
+from store.contract import Row, Transaction, Value
+from store.dispensing.dispensation_history import Status, Version, VersionResult
 from store.dispensing.extracts import is_imported
-from store.dispensing.order import MessageOrder, MessageStamp
+from store.dispensing.order import MessageStamp
+from store.dispensing.record_batch import BATCH_RECORDS, VERSION_COLUMNS, RecordBatch, StoredRecord
+from store.dispensing.record_steps import Step, Verdict, apply_steps
 from store.fill_rows import FillKey, RecordKey, read_fill_key
 
-_SLICE_ROWS = 5000  # The rows in one statement. Larger batches need more memory, but are not faster.
+_VERSIONS_COUNTED_AT_ONCE = 20_000  # This keeps each statement short, however large the history is.
 
 
 class Content(NamedTuple):
@@ -89,10 +89,7 @@ def copy_with_flags(content: Content, flags: str, warnings: str) -> Content:
 
 
 _WARNINGS_INDEX = Content._fields.index("warnings")
-VERSION_COLUMNS = tuple(
-    name for name in Content._fields if name not in (*FillKey._fields, "state", "revision", "said_at")
-)
-"""The columns in which the versions of one record can differ."""
+_get_version_values = attrgetter(*VERSION_COLUMNS)
 
 
 @dataclass(slots=True)
@@ -114,6 +111,17 @@ class Counts:
         """Return each count with its name."""
         return {name: getattr(self, name) for name in self.__slots__}
 
+    def add(self, verdict: Verdict | None) -> None:
+        """Count one record, unless it has no verdict."""
+        if verdict is not None:
+            setattr(self, verdict, getattr(self, verdict) + 1)
+
+
+def build_step(content: Content, status: Status, seq: int, run: int = 0) -> Step:
+    """Return a record of the message ``seq`` as a step for ``apply_steps``."""
+    columns = dict(zip(VERSION_COLUMNS, _get_version_values(content), strict=True))
+    return Step(content.identity, Version(status, content.said_at, seq, columns), run)
+
 
 async def store_new(tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int, counts: Counts) -> None:
     """Store the records that one dispenser sent as new, and add the results to ``counts`` (rules 48 and 49).
@@ -122,76 +130,14 @@ async def store_new(tx: Transaction, contents: Sequence[Content], *, now: dateti
     one is replaced.
     """
     seq_column = (seq,)
-    for start in range(0, len(contents), _SLICE_ROWS):
-        batch = contents[start : start + _SLICE_ROWS]
+    for start in range(0, len(contents), BATCH_RECORDS):
+        batch = contents[start : start + BATCH_RECORDS]
         stored_count = await tx.insert_all("dispensations.insert", [content + seq_column for content in batch])
-        if stored_count < len(batch):  # The insert skipped keys that exist already.
-            stored_count += await _store_existing(tx, batch, now=now, seq=seq)
+        if stored_count < len(batch):  # The insert skipped keys that exist already. The others now count as duplicates.
+            results = await apply_steps(tx, (build_step(content, "new", seq) for content in batch), now=now, seq=seq)
+            stored_count += sum(result.verdict == "stored" for result in results)
         counts.stored += stored_count
         counts.duplicates += len(batch) - stored_count
-
-
-@dataclass(frozen=True, slots=True)
-class _StoredRecord:
-    """The current state of a record in the database."""
-
-    is_active: bool
-    seq: int
-    """The message that brought the current version."""
-    last_message: MessageStamp
-    """The last message that contained the record, even if it only repeated it."""
-    original: str
-    """The record's text as it was sent."""
-    is_older: bool = True
-    """Whether all of its versions certainly take effect before the message that is being processed (rule 49)."""
-
-    @property
-    def is_imported(self) -> bool:
-        """Whether it came with an extract, and no pharmacy has sent a version of it."""
-        return is_imported(self.last_message.at)
-
-
-async def _store_existing(tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int) -> int:
-    """Handle a batch of new records in which some keys existed already. Return how many of those count as stored."""
-    stored_by_key = await _load_stored(tx, contents, seq)
-    stored_count = 0
-    confirmed_times: dict[RecordKey, str] = {}
-    for content in contents:
-        key = content.identity
-        stored = stored_by_key[key]
-        is_from_this_message = stored.seq == seq
-        if is_from_this_message and stored.is_active and stored.original == content.original:
-            continue  # It was just inserted, or this message contains it twice.
-        if not stored.is_older:  # This message may have arrived late, so it is sorted into the record's history.
-            version = _build_version(content, "new", seq)
-            was_active = await dispensation_history.insert_in_order(
-                tx, name_key_columns(key), version, now=now, by_seq=seq
-            )
-            if not was_active:
-                stored_count += 1
-            stored_by_key |= await _load_stored(tx, [content], seq)
-        elif not stored.is_active or stored.is_imported:
-            await _replace(tx, content, "new", now=now, seq=seq)
-            stored_by_key[key] = _StoredRecord(
-                is_active=True, seq=seq, last_message=MessageStamp(content.said_at, seq), original=content.original
-            )
-            stored_count += 1
-        elif not is_from_this_message:  # A duplicate. Its text goes into the history only if it differs.
-            if stored.original != content.original:
-                version = _build_version(content, "new", seq)
-                await dispensation_history.store_version(tx, name_key_columns(key), version, now=now, by_seq=stored.seq)
-            confirmed_times[key] = content.said_at
-    if confirmed_times:
-        confirmations = _encode_confirmations(confirmed_times, seq)
-        # The previous confirmation moves into the history before the new one overwrites it.
-        await tx.run("dispensations.keep_confirmed", identities=confirmations, superseded_at=format_db_timestamp(now))
-        await tx.run("dispensations.confirm", identities=confirmations)
-    return stored_count
-
-
-def _encode_confirmations(confirmed_times: Mapping[RecordKey, str], seq: int) -> str:
-    """Return a JSON list with the key of each repeated record, followed by the time and the message of the repetition."""
-    return json.dumps([[*key, said_at, seq] for key, said_at in confirmed_times.items()])
 
 
 async def store_imported(
@@ -212,80 +158,58 @@ async def store_imported(
     changed_count = await tx.insert_all("dispensations.insert", [(*content, seq) for content in contents])
     if changed_count == len(contents):
         return changed_count
-    stored_by_key = await _load_stored(tx, contents, seq)
-    just_inserted = {key for key, stored in stored_by_key.items() if stored.seq == seq}
-    confirmed_times: dict[RecordKey, str] = {}
+    batch = RecordBatch(tx, now=now)
+    await batch.load((content.identity for content in contents), seq=seq)
+    just_inserted = {key for key, stored in batch.records.items() if stored.said.seq == seq}
+    confirmations: dict[RecordKey, MessageStamp] = {}
     for index, content in enumerate(contents):
         key = content.identity
         # The insert took the first row with this key. Further rows with it are compared below.
         if key in just_inserted:
             just_inserted.remove(key)
             continue
-        stored = stored_by_key[key]
+        stored = batch.records[key]
+        last_message = confirmations.get(key, stored.last_message)
         this_message = MessageStamp(content.said_at, seq)
-        effect = _classify_imported_row(content, stored, this_message)
+        effect = _classify_imported_row(content, stored, last_message, this_message)
         if effect == "none":
             continue
         if effect == "confirms":  # Store its time, so that an extract dated between the two changes nothing.
-            confirmed_times[key] = content.said_at
-            stored_by_key[key] = _StoredRecord(
-                is_active=True, seq=stored.seq, last_message=this_message, original=stored.original
-            )
+            confirmations[key] = this_message
             continue
-        if effect == "replaces" and may_replace and not await may_replace(index, stored.last_message):
-            continue
-        is_active = content.state == "active"
-        confirmed_times.pop(key, None)
-        if is_active:
-            await _replace(tx, content, "new", now=now, seq=seq)
-        else:
-            await _void(tx, name_key_columns(key), content.said_at, now=now, seq=seq)
-        stored_by_key[key] = _StoredRecord(is_active, seq, last_message=this_message, original=content.original)
+        if effect == "replaces" and may_replace:
+            if batch.has_changed(key):  # The decision may read the stored versions.
+                await batch.save()
+            if not await may_replace(index, last_message):
+                continue
+        confirmations.pop(key, None)
+        batch.supersede(stored, build_step(content, "new" if content.state == "active" else "void", seq).version)
         if effect != "repeats_void":  # A repeated void stores its newer time, but does not count as a change.
             changed_count += 1
-    if confirmed_times:
-        await tx.run("dispensations.confirm", identities=_encode_confirmations(confirmed_times, seq))
+    for key, message in confirmations.items():
+        batch.confirm(batch.records[key], message)
+    await batch.save()
     return changed_count
 
 
 def _classify_imported_row(
-    content: Content, stored: _StoredRecord, this_message: MessageStamp
+    content: Content, stored: StoredRecord, last_message: MessageStamp, this_message: MessageStamp
 ) -> Literal["none", "confirms", "replaces", "repeats_void", "changes_state"]:
     """Return what a row of an extract does to the stored record with its key.
 
     It has no effect (``none``), repeats an active record (``confirms``), changes its content (``replaces``), voids a record
     that is already void (``repeats_void``), or voids or reactivates the record (``changes_state``).
     """
-    if not stored.is_imported or stored.last_message > this_message:
+    if not is_imported(last_message.at) or last_message > this_message:
         return "none"
     is_active = content.state == "active"
     if is_active != stored.is_active:
         return "changes_state"
-    if is_active and stored.original != content.original:
+    if is_active and stored.content["original"] != content.original:
         return "replaces"
-    if content.said_at == stored.last_message.at:  # The same extract is being imported again.
+    if content.said_at == last_message.at:  # The same extract is being imported again.
         return "none"
     return "confirms" if is_active else "repeats_void"
-
-
-async def _load_stored(tx: Transaction, contents: Sequence[Content], seq: int) -> dict[RecordKey, _StoredRecord]:
-    """Load and lock the stored records that have the same keys as these records of message ``seq``."""
-    times_by_key = {content.identity: content.said_at for content in contents}
-    rows = await tx.rows("dispensations.known", identities=json.dumps(list(times_by_key)))
-    if not rows:
-        return {}
-    order = await MessageOrder.among(tx, {seq, *(_read_last_message(row).seq for row in rows)})
-    surely_follows = cache(order.surely_follows)  # Most records share the same pair of messages.
-    stored_by_key: dict[RecordKey, _StoredRecord] = {}
-    for row in rows:
-        key = read_fill_key(row)
-        last_message = _read_last_message(row)
-        # This is true if the new message certainly takes effect after the record's last one.
-        is_older = surely_follows(MessageStamp(times_by_key[key], seq), last_message)
-        stored_by_key[key] = _StoredRecord(
-            row["state"] == "active", row["seq"], last_message, row["original"], is_older
-        )
-    return stored_by_key
 
 
 def _read_last_message(row: Row) -> MessageStamp:
@@ -310,7 +234,11 @@ async def lock_last_versions(tx: Transaction, identities: Collection[RecordKey])
 
 async def void_stored(tx: Transaction, identity: RecordKey, said: MessageStamp, *, now: datetime) -> None:
     """Void a stored record. The caller has checked that the message ``said`` comes after all of its versions."""
-    await _void(tx, name_key_columns(identity), said.at, now=now, seq=said.seq)
+    batch = RecordBatch(tx, now=now)
+    await batch.load([identity], seq=said.seq)
+    if record := batch.records.get(identity):
+        batch.void(record, said)
+        await batch.save()
 
 
 async def revise(
@@ -321,32 +249,10 @@ async def revise(
     If there is no active record, the revision is stored as a new one, unless ``stores_unknown`` is false: then it is neither
     stored nor counted. Return whether the revision is outdated, because a newer message overrides it.
     """
-    content, stored = await _find_target(tx, content, seq)
-    has_nothing_to_revise = stored is None or (stored.is_older and not stored.is_active)
-    if has_nothing_to_revise and not stores_unknown:
-        return False
-    if stored is None:
-        await _insert(tx, content, seq)
-        await tx.run("dispensations.basis", **build_key_parameters(content))  # Records that it began as a revision.
-        result = VersionResult(was_active=False)
-    elif stored.is_older:
-        await _replace(tx, _remove_late_flag(content), "revise", now=now, seq=seq)
-        result = VersionResult(was_active=stored.is_active)
-    else:
-        version = _build_version(_remove_late_flag(content), "revise", seq)
-        result = await dispensation_history.place_version(
-            tx, build_key_parameters(content), version, now=now, by_seq=seq, only_if_active=not stores_unknown
-        )
-    if result.was_active:
-        counts.revised += 1
-    elif stores_unknown:
-        counts.stored += 1
+    step = build_step(content, "revise", seq)
+    (result,) = await apply_steps(tx, [step], now=now, seq=seq, stores_unknown=stores_unknown)
+    counts.add(result.verdict)
     return result.is_outdated
-
-
-def _remove_late_flag(content: Content) -> Content:
-    """Remove the flag ``late`` from a revision. Only the first version decides whether a record was late (rule 40)."""
-    return content._replace(marks="") if content.marks == "late" else content
 
 
 async def void(tx: Transaction, content: Content, *, now: datetime, seq: int, counts: Counts) -> bool:
@@ -355,22 +261,8 @@ async def void(tx: Transaction, content: Content, *, now: datetime, seq: int, co
     The void of an unknown record is stored too, because the record may arrive later and must then be void. Return whether
     the void is outdated, because a newer message keeps the record active.
     """
-    content, stored = await _find_target(tx, content, seq)
-    if stored is None:
-        await _insert(tx, content._replace(state="voided"), seq)
-        result = VersionResult(was_active=False)
-    elif stored.is_older:
-        await _void(tx, build_key_parameters(content), content.said_at, now=now, seq=seq)
-        result = VersionResult(was_active=stored.is_active)
-    else:
-        version = _build_version(content, "void", seq)
-        result = await dispensation_history.place_version(
-            tx, build_key_parameters(content), version, now=now, by_seq=seq
-        )
-    if result.was_active:
-        counts.voided += 1
-    else:
-        counts.voids_not_found += 1
+    (result,) = await apply_steps(tx, [build_step(content, "void", seq)], now=now, seq=seq)
+    counts.add(result.verdict)
     return result.is_outdated
 
 
@@ -402,69 +294,38 @@ async def withdraw_message(
 
     ``by`` is the message that voids the whole transaction (rule 49). Return the result for each record.
     """
-    all_rows = await tx.rows("dispensations.brought_by", seq=brought_by_seq)
-    rows = [row for row in all_rows if row["dispenser"] not in except_dispensers]
-    order = await MessageOrder.among(tx, {by.seq, *(row["confirmed_seq"] for row in rows)})
-    surely_follows = cache(order.surely_follows)
+    rows = await tx.rows("dispensations.brought_by", seq=brought_by_seq)
+    keys = sorted(read_fill_key(row) for row in rows if row["dispenser"] not in except_dispensers)
     results = []
-    for row in rows:
-        key_columns = {name: row[name] for name in FillKey._fields}
-        if not row["confirmed_at"] or surely_follows(by, _read_last_message(row)):
-            await _void(tx, key_columns, by.at, now=now, seq=by.seq)
-            results.append(VersionResult(was_active=True))
-        else:  # Another file contains the record too, and may be newer than the void.
-            current, *_earlier_versions = await tx.rows("dispensations.said", **key_columns)
-            version = Version("void", by.at, by.seq, {name: current[name] for name in VERSION_COLUMNS})
-            results.append(await dispensation_history.place_version(tx, key_columns, version, now=now, by_seq=by.seq))
+    for start in range(0, len(keys), BATCH_RECORDS):
+        batch = RecordBatch(tx, now=now)
+        await batch.load(keys[start : start + BATCH_RECORDS], seq=by.seq)
+        # Another file may contain a record too, and may be newer than the void.
+        repeated = {
+            key: record
+            for key, record in batch.records.items()
+            if record.confirmed.at and not batch.is_in_order(record, by)
+        }
+        await batch.load_histories(repeated.values())
+        for key, record in batch.records.items():
+            if key in repeated:
+                results.append(await batch.place(record, Version("void", *by, record.content), by_seq=by.seq))
+            else:
+                batch.void(record, by)
+                results.append(VersionResult(was_active=True))
+        await batch.save()
     return results
 
 
-async def _store_current_version(tx: Transaction, identity: dict[str, Value], *, now: datetime, seq: int) -> None:
-    """Copy a record's current version and its last confirmation into its history. A late version may fall between them."""
-    await tx.run("dispensations.keep", **identity, by_seq=seq, superseded_at=format_db_timestamp(now))
-    identities = json.dumps([[*identity.values()]])
-    await tx.run("dispensations.keep_confirmed", identities=identities, superseded_at=format_db_timestamp(now))
-
-
-async def _void(tx: Transaction, identity: dict[str, Value], said_at: str, *, now: datetime, seq: int) -> None:
-    await _store_current_version(tx, identity, now=now, seq=seq)
-    await tx.run("dispensations.void", **identity, said_at=said_at, seq=seq)
-
-
-async def _find_target(tx: Transaction, change: Content, seq: int) -> tuple[Content, _StoredRecord | None]:
-    """Return a revision or void under the key of the record that it refers to, and that record if it is stored.
-
-    The two keys can differ in the pharmacy's number, and in leading zeros of the prescription number.
-    """
-    record = await _load_one(tx, change, seq)
-    if record is not None and record.is_active:
-        return change, record
-    equivalent = await find_equivalent(
-        tx, build_key_parameters(change), last_name=change.patient_last_name, born_on=change.patient_born_on
-    )
-    if equivalent is None:
-        return change, record
-    change = change._replace(dispenser=equivalent.dispenser, prescription_number=equivalent.prescription_number)
-    return change, await _load_one(tx, change, seq)
-
-
-async def _load_one(tx: Transaction, content: Content, seq: int) -> _StoredRecord | None:
-    return (await _load_stored(tx, [content], seq)).get(content.identity)
-
-
-async def _insert(tx: Transaction, content: Content, seq: int) -> None:
-    if not await tx.insert_all("dispensations.insert", [(*content, seq)]):
-        raise Conflict("Another transaction stored this record first.")
-
-
-async def _replace(tx: Transaction, content: Content, status: Status, *, now: datetime, seq: int) -> None:
-    identity = build_key_parameters(content)
-    await _store_current_version(tx, identity, now=now, seq=seq)
-    await dispensation_history.update_record(tx, identity, RecordState(_build_version(content, status, seq)))
-
-
-def _build_version(content: Content, status: Status, seq: int) -> Version:
-    return Version(status, content.said_at, seq, {name: getattr(content, name) for name in VERSION_COLUMNS})
+async def count_audited_versions(tx: Transaction) -> int:
+    """Return the number of earlier versions that the audit trail has counted."""
+    count = 0
+    last_no = 0
+    while last_no is not None:
+        (page,) = await tx.rows("dispensations.counted_versions", after=last_no, most=_VERSIONS_COUNTED_AT_ONCE)
+        count += page["number"]
+        last_no = page["last_no"]
+    return count
 
 
 def build_key_parameters(content: Content) -> dict[str, Value]:

@@ -12,10 +12,10 @@ from datetime import datetime
 from itertools import takewhile
 
 from store.contract import Row, Transaction, Value
-from store.dispensing import dispensations
-from store.dispensing.dispensation_history import Version, place_version
+from store.dispensing.dispensation_history import Version
 from store.dispensing.equivalent_keys import list_other_spellings
 from store.dispensing.order import MessageStamp
+from store.dispensing.record_batch import VERSION_COLUMNS, RecordBatch
 from store.fill_rows import FillKey, read_fill_key
 
 
@@ -39,11 +39,14 @@ async def _move_changes(
     changes = list(takewhile(lambda version: version.status != "new", versions))
     if not changes or changes[0].said_at < recovered.at:
         return
+    batch = RecordBatch(tx, now=now)
+    await batch.load([source, target], seq=recovered.seq)
     for change in changes:
-        await place_version(tx, target._asdict(), change, now=now, by_seq=recovered.seq)
+        await batch.place(batch.records[target], change, by_seq=recovered.seq)
     if len(changes) == len(versions):  # Nothing is left under the other key.
-        await dispensations.void_stored(tx, source, MessageStamp(changes[-1].said_at, recovered.seq), now=now)
-        await tx.run("other_numbers.mark_moved", **source._asdict())
+        batch.void(batch.records[source], MessageStamp(changes[-1].said_at, recovered.seq))
+        batch.mark_moved(batch.records[source])
+    await batch.save()
 
 
 def _sort_distinct_versions(rows: Sequence[Row]) -> list[Version]:
@@ -55,6 +58,6 @@ def _sort_distinct_versions(rows: Sequence[Row]) -> list[Version]:
 
 
 def _read_content(row: Row) -> Mapping[str, Value]:
-    content = {name: row[name] for name in dispensations.VERSION_COLUMNS}
+    content = {name: row[name] for name in VERSION_COLUMNS}
     # Only the first version decides whether a record was late (rule 40).
     return content | {"marks": ""} if content["marks"] == "late" else content

@@ -7,13 +7,14 @@ leading zeros or drop them. The stored record keeps its key.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from store.contract import Transaction, Value
 from store.dispensing.number_holders import StoredFill
-from store.fields import build_from_row
+from store.fill_rows import FillKey, RecordKey
 
 _PADDED_LENGTH_MAX: Final = 25
 """The maximum length of a prescription number (field DSP02) in ASAP, the format in which pharmacies report."""
@@ -35,6 +36,73 @@ class EquivalentRecord:
     """The patient's date of birth, which a void may leave empty."""
 
 
+async def load_equivalent_keys(tx: Transaction, keys: Sequence[RecordKey]) -> dict[RecordKey, list[RecordKey]]:
+    """Return the keys of the stored records that are equivalent to each of these keys, including the key itself."""
+    equivalent_keys = defaultdict(list)
+    for key, record in await _load_all_equivalents(tx, keys):
+        equivalent_keys[key].append((record.dispenser, record.prescription_number, *key[2:]))
+    return equivalent_keys
+
+
+async def list_other_spellings(
+    tx: Transaction, key: Mapping[str, Value], *, last_name: str, born_on: str
+) -> list[EquivalentRecord]:
+    """Return the stored records of the same patient whose keys are equivalent to ``key``, but not equal to it."""
+    return [
+        record
+        for record in await _load_equivalents(tx, key)
+        if not _has_key(record, key) and not is_other_patient(record, last_name, born_on)
+    ]
+
+
+def _has_key(record: EquivalentRecord, key: Mapping[str, Value]) -> bool:
+    return (record.dispenser, record.prescription_number) == (key["dispenser"], key["prescription_number"])
+
+
+async def _load_equivalents(tx: Transaction, key: Mapping[str, Value]) -> list[EquivalentRecord]:
+    return [record for _key, record in await _load_all_equivalents(tx, [read_key_columns(key)])]
+
+
+def read_key_columns(key: Mapping[str, Any]) -> FillKey:
+    """Return the key that a mapping from column name to value describes."""
+    return FillKey._make(key[name] for name in FillKey._fields)
+
+
+async def _load_all_equivalents(tx: Transaction, keys: Sequence[RecordKey]) -> list[tuple[RecordKey, EquivalentRecord]]:
+    asked = [(*key, _list_spellings(key[1]), index) for index, key in enumerate(keys)]
+    rows = await tx.rows("other_numbers.equivalents", asked=json.dumps(asked)) if keys else ()
+    return [(keys[index], EquivalentRecord(*values)) for index, *values in rows]
+
+
+def _list_spellings(prescription_number: str) -> list[str]:
+    """Return the number with each possible count of leading zeros. Only a number made of digits is ever padded."""
+    if not prescription_number.isdecimal():
+        return [prescription_number]
+    digits = prescription_number.lstrip("0") or "0"
+    padded = {digits.zfill(length) for length in range(len(digits), _PADDED_LENGTH_MAX + 1)}
+    return sorted(padded | {prescription_number})
+
+
+def is_other_patient(record: EquivalentRecord | StoredFill, last_name: str, born_on: str) -> bool:
+    """Return whether both the name and the date of birth differ. A revision may correct one of them."""
+    return _differ_in_both(last_name, born_on, record.patient_last_name, record.patient_born_on)
+
+
+def names_other_patient(content: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
+    """Compare the columns of two versions as ``is_other_patient`` does."""
+    return _differ_in_both(*_get_patient(content), *_get_patient(other))
+
+
+def _get_patient(content: Mapping[str, Any]) -> tuple[str, str]:
+    return content["patient_last_name"], content["patient_born_on"]
+
+
+def _differ_in_both(last_name: str, born_on: str, other_last_name: str, other_born_on: str) -> bool:
+    if not (born_on and other_born_on):
+        return False
+    return born_on != other_born_on and last_name.casefold() != other_last_name.casefold()
+
+
 async def find_equivalent(
     tx: Transaction, key: Mapping[str, Value], *, last_name: str, born_on: str
 ) -> EquivalentRecord | None:
@@ -54,49 +122,6 @@ async def find_equivalent(
     if len(candidates) != 1:
         return None
     # A pharmacy that reported a fill under two keys voids one of them. Repeating that void must not remove the other.
-    if is_key_stored and await _was_ever_active(tx, key):
+    if is_key_stored and any(row["state"] == "active" for row in await tx.rows("dispensations.said", **key)):
         return None
     return candidates[0]
-
-
-async def list_other_spellings(
-    tx: Transaction, key: Mapping[str, Value], *, last_name: str, born_on: str
-) -> list[EquivalentRecord]:
-    """Return the stored records of the same patient whose keys are equivalent to ``key``, but not equal to it."""
-    return [
-        record
-        for record in await _load_equivalents(tx, key)
-        if not _has_key(record, key) and not is_other_patient(record, last_name, born_on)
-    ]
-
-
-def _has_key(record: EquivalentRecord, key: Mapping[str, Value]) -> bool:
-    return (record.dispenser, record.prescription_number) == (key["dispenser"], key["prescription_number"])
-
-
-async def _load_equivalents(tx: Transaction, key: Mapping[str, Value]) -> list[EquivalentRecord]:
-    parameters = dict(key)
-    spellings = _list_spellings(str(parameters.pop("prescription_number")))
-    rows = await tx.rows("other_numbers.equivalent", **parameters, prescription_numbers=json.dumps(spellings))
-    return [build_from_row(EquivalentRecord, row) for row in rows]
-
-
-def _list_spellings(prescription_number: str) -> list[str]:
-    """Return the number with each possible count of leading zeros. Only a number made of digits is ever padded."""
-    if not prescription_number.isdecimal():
-        return [prescription_number]
-    digits = prescription_number.lstrip("0") or "0"
-    padded = {digits.zfill(length) for length in range(len(digits), _PADDED_LENGTH_MAX + 1)}
-    return sorted(padded | {prescription_number})
-
-
-def is_other_patient(record: EquivalentRecord | StoredFill, last_name: str, born_on: str) -> bool:
-    """Return whether both the name and the date of birth differ. A revision may correct one of them."""
-    if not (born_on and record.patient_born_on):
-        return False
-    return born_on != record.patient_born_on and last_name.casefold() != record.patient_last_name.casefold()
-
-
-async def _was_ever_active(tx: Transaction, key: Mapping[str, Value]) -> bool:
-    versions = await tx.rows("dispensations.said", **key)  # The current version and all earlier ones.
-    return any(version["state"] == "active" for version in versions)

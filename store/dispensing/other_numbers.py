@@ -14,10 +14,11 @@ from datetime import datetime
 
 from store.contract import Transaction
 from store.dispensing import dispensations
-from store.dispensing.dispensations import Content, LastVersion, name_key_columns
+from store.dispensing.dispensations import Content, LastVersion
 from store.dispensing.extracts import is_imported
 from store.dispensing.order import MessageStamp
-from store.fill_rows import FillKey, RecordKey, read_fill_key
+from store.dispensing.record_batch import BATCH_RECORDS, RecordBatch, StoredRecord
+from store.fill_rows import FillKey, RecordKey
 
 
 async def move_imported_twins(
@@ -31,15 +32,32 @@ async def move_imported_twins(
     other_numbers = await _load_other_numbers(tx, dispensers)
     if not other_numbers:
         return
+    contents_by_seq: dict[int, list[Content]] = defaultdict(list)
     for contents, seq in batches:
-        twins_by_key = await _load_twins(tx, contents, other_numbers)
-        for key, twins in twins_by_key.items():
-            for twin_key, twin in twins.items():
-                if twin.is_active and is_imported(twin.said.at):
-                    number_in_use = read_fill_key(key).dispenser
-                    # This copies the twin to the number in use, unless a record with that key already exists.
-                    await tx.run("other_numbers.copy", **name_key_columns(twin_key), number=number_in_use)
-                    await _void_twin(tx, twin_key, MessageStamp(twin.said.at, seq), now)
+        contents_by_seq[seq] += (content for content in contents if content.dispenser in other_numbers)
+    for seq, contents in contents_by_seq.items():
+        for start in range(0, len(contents), BATCH_RECORDS):
+            twins_by_key = await _load_twins(tx, contents[start : start + BATCH_RECORDS], other_numbers)
+            await _move_twins(tx, twins_by_key, now=now, seq=seq)
+
+
+async def _move_twins(
+    tx: Transaction, twins_by_key: Mapping[RecordKey, Mapping[FillKey, LastVersion]], *, now: datetime, seq: int
+) -> None:
+    moves = [
+        (key, twin_key)
+        for key, twins in twins_by_key.items()
+        for twin_key, twin in twins.items()
+        if twin.is_active and is_imported(twin.said.at)
+    ]
+    batch = RecordBatch(tx, now=now)
+    await batch.load((key for move in moves for key in move), seq=seq)
+    for key, twin_key in moves:
+        twin = batch.records[twin_key]
+        if key not in batch.records:
+            batch.copy(twin, key)
+        _void_twin(batch, twin, MessageStamp(twin.last_message.at, seq))
+    await batch.save()
 
 
 async def replace_twins(tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int) -> Sequence[Content]:
@@ -51,6 +69,8 @@ async def replace_twins(tx: Transaction, contents: Sequence[Content], *, now: da
     if not other_numbers:
         return contents
     twins_by_key = await _load_twins(tx, contents, other_numbers)
+    batch = RecordBatch(tx, now=now)
+    await batch.load((twin_key for twins in twins_by_key.values() for twin_key in twins), seq=seq)
     rows_to_store = []
     for content in contents:
         key = content.identity
@@ -62,7 +82,8 @@ async def replace_twins(tx: Transaction, contents: Sequence[Content], *, now: da
         twins_by_key.pop(key, None)  # A later row with the same key must not void them again.
         for twin_key, twin in twins.items():
             if twin.is_active:
-                await _void_twin(tx, twin_key, this_message, now)
+                _void_twin(batch, batch.records[twin_key], this_message)
+    await batch.save()
     return rows_to_store
 
 
@@ -99,7 +120,6 @@ async def _load_twins(
     return twins_by_key
 
 
-async def _void_twin(tx: Transaction, twin_key: RecordKey, message: MessageStamp, now: datetime) -> None:
-    """Void a twin, and flag it as moved, so that exports leave its void out."""
-    await dispensations.void_stored(tx, twin_key, message, now=now)
-    await tx.run("other_numbers.mark_moved", **name_key_columns(twin_key))
+def _void_twin(batch: RecordBatch, twin: StoredRecord, message: MessageStamp) -> None:
+    batch.void(twin, message)
+    batch.mark_moved(twin)

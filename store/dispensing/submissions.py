@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple
 from messages.asap.validation_errors import pharmacy_label
 from messages.dispenser import Problem
 from store.contract import Row, Transaction, format_db_timestamp
-from store.dispensing import number_holders
+from store.dispensing import correctable_errors, number_holders
 from store.dispensing.dispensations import Content
 from store.dispensing.order import MessageStamp
 from store.fields import build_from_row, read_count
@@ -274,10 +274,12 @@ async def store_errors(
     """
     if not errors:
         return
+    records = [(sender, *error[_CORRECTION_KEY_FIELDS]) for error in errors]
+    first_days = await correctable_errors.find_first_report_days(tx, records, seq=seq)
+    await close_corrected(tx, records, now=now, seq=seq)
     day = reported_on.isoformat()
-    await tx.insert_all("submissions.keep_error", [(seq, sender, *error, day) for error in errors])
-    await tx.run("submissions.told_before", seq=seq)  # Copies the day from earlier errors of the same records.
-    await close_corrected(tx, [(sender, *error[_CORRECTION_KEY_FIELDS]) for error in errors], now=now, seq=seq)
+    rows = [(seq, sender, *error, first_day or day) for error, first_day in zip(errors, first_days, strict=True)]
+    await tx.insert_all("submissions.keep_error", rows)
 
 
 async def count_open_errors(tx: Transaction) -> int:
@@ -331,10 +333,10 @@ async def close_corrected(tx: Transaction, records: Sequence[tuple[str, ...]], *
     """
     aliases = await number_holders.load_aliases(tx, {number for _, number, *_rest in records})
     under_aliases = [(sender, alias, *rest) for sender, number, *rest in records for alias in aliases.get(number, ())]
-    records = [*records, *under_aliases]
-    for start in range(0, len(records), _SLICE_ROWS):
-        batch = json.dumps(records[start : start + _SLICE_ROWS])
-        await tx.run("submissions.correct", records=batch, corrected_at=format_db_timestamp(now), seq=seq)
+    error_numbers = await correctable_errors.find_corrected(tx, [*records, *under_aliases], seq=seq)
+    for start in range(0, len(error_numbers), _SLICE_ROWS):
+        batch = json.dumps(error_numbers[start : start + _SLICE_ROWS])
+        await tx.run("submissions.close_corrected", numbers=batch, corrected_at=format_db_timestamp(now))
 
 
 async def page_uncorrected(

@@ -178,7 +178,9 @@ class PostgresTransaction(Transaction):
             raise StoreUnusable(JOURNAL_RIGHTS) from None
 
     async def _insert_through_staging(self, compiled: Statement, table: str, rows: Sequence[Sequence[Value]]) -> int:
-        staging = f"staging_{table}"
+        staging = (
+            f"staging_{compiled.name.replace('.', '_')}"  # The statements of one table may fill different columns.
+        )
         if staging in self._staging_tables:
             await self._connection.execute(f"TRUNCATE {staging}")
         else:

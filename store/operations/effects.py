@@ -21,6 +21,7 @@ from typing import NamedTuple
 from pydantic_core import from_json
 
 from store.contract import Row, Transaction
+from store.dispensing.dispensations import count_audited_versions
 from store.operations.audit import AuditKeys, KeyStart, count_bulk_rows, key_starts, keyed_hash
 from store.operations.cross_check import CrossCheck, open_cross_check
 from store.paging import SortColumn, count_rows, iter_table, paged
@@ -102,7 +103,7 @@ async def find_missing_rows(tx: Transaction, keys: AuditKeys) -> AsyncIterator[M
         first_key, *older_keys = keys.by_id.values()
         await _confirm_rows(tx, expected, first_key)
         for table, expected_count in expected.numbers.items():
-            stored_count = await count_rows(tx, table, page=_PAGE)
+            stored_count = await _count_audited_rows(tx, table)
             if stored_count < expected_count:
                 yield Missing(table, number=expected_count - stored_count, entry=None)
         for key in older_keys:
@@ -112,6 +113,12 @@ async def find_missing_rows(tx: Transaction, keys: AuditKeys) -> AsyncIterator[M
         shapes = list(expected.labels)
         async for label, entry_number in signatures.iter_unconfirmed():
             yield Missing(shapes[label].table, number=1, entry=await tx.row("audit.entry", no=entry_number))
+
+
+async def _count_audited_rows(tx: Transaction, table: str) -> int:
+    if table == "dispensation_versions":  # Earlier releases added uncounted ones, which would make up for deleted rows.
+        return await count_audited_versions(tx)
+    return await count_rows(tx, table, page=_PAGE)
 
 
 async def _confirm_rows(tx: Transaction, expected: _ExpectedRows, key: bytes) -> None:

@@ -29,27 +29,76 @@ FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value) JOIN dispe
   ON {d.fill_key = asked.value}
 FOR UPDATE OF d
 
--- name: keep
--- Rule 49: Stores the present version of a record before the record changes.
-INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
-    seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    {fill_patient}, payment_type, original, warnings, marks, ingredients)
-SELECT {fill_key}, revision, state,
-    CASE state WHEN 'voided' THEN 'void' ELSE basis END, said_at, seq, CAST(:by_seq AS BIGINT), CAST(:superseded_at AS TEXT),
-    received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    {fill_patient}, payment_type, original, warnings, marks, ingredients
-FROM dispensations
-WHERE {fill_key = parameters}
+-- name: current sqlite
+-- The whole records with these keys.
+SELECT {d.fill_key}, d.received_on, d.written_on, d.days_supply, d.product_id, d.prescriber_dea, d.prescriber_npi,
+    {d.fill_patient}, d.payment_type, d.original, d.warnings, d.marks, d.ingredients, d.state, d.basis, d.revision,
+    d.said_at, d.seq, d.confirmed_at, d.confirmed_seq
+FROM json_each(:identities) AS asked CROSS JOIN dispensations AS d WHERE {d.fill_key = asked.value}
 
--- name: log
--- Rules 48 and 49: Stores a version that does not change the record, because it is a duplicate or the record is newer.
-INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
-    seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    {fill_patient}, payment_type, original, warnings, marks, ingredients)
-VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :quantity, :partial_fill, 0, :state, :status, :said_at,
-    :seq, :by_seq, :superseded_at, :received_on, :written_on, :days_supply, :product_id, :prescriber_dea, :prescriber_npi,
-    :patient_last_name, :patient_first_name, :patient_born_on, :patient_gender, :patient_zip, :species, :payment_type,
-    :original, :warnings, :marks, :ingredients)
+-- name: current postgres
+-- Locks the rows, as ``known`` does.
+SELECT {d.fill_key}, d.received_on, d.written_on, d.days_supply, d.product_id, d.prescriber_dea, d.prescriber_npi,
+    {d.fill_patient}, d.payment_type, d.original, d.warnings, d.marks, d.ingredients, d.state, d.basis, d.revision,
+    d.said_at, d.seq, d.confirmed_at, d.confirmed_seq
+FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value)
+CROSS JOIN LATERAL (SELECT * FROM dispensations WHERE {fill_key = asked.value} FOR UPDATE) AS d
+
+-- name: earlier_versions sqlite
+SELECT {d.fill_key}, d.received_on, d.written_on, d.days_supply, d.product_id, d.prescriber_dea, d.prescriber_npi,
+    {d.fill_patient}, d.payment_type, d.original, d.warnings, d.marks, d.ingredients, d.status, d.said_at, d.seq, d.no
+FROM json_each(:identities) AS asked CROSS JOIN dispensation_versions AS d WHERE {d.fill_key = asked.value}
+
+-- name: earlier_versions postgres
+SELECT {d.fill_key}, d.received_on, d.written_on, d.days_supply, d.product_id, d.prescriber_dea, d.prescriber_npi,
+    {d.fill_patient}, d.payment_type, d.original, d.warnings, d.marks, d.ingredients, d.status, d.said_at, d.seq, d.no
+FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value)
+CROSS JOIN LATERAL (SELECT * FROM dispensation_versions WHERE {fill_key = asked.value} OFFSET 0) AS d
+
+-- name: insert_version
+-- Stores a record that may have begun as a revision or void, or may already have changed.
+INSERT INTO dispensations ({fill_key}, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients, state, basis, revision, said_at, seq, confirmed_at,
+    confirmed_seq)
+VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :quantity, :partial_fill, :received_on, :written_on,
+    :days_supply, :product_id, :prescriber_dea, :prescriber_npi, :patient_last_name, :patient_first_name, :patient_born_on,
+    :patient_gender, :patient_zip, :species, :payment_type, :original, :warnings, :marks, :ingredients, :state, :basis,
+    :revision, :said_at, :seq, :confirmed_at, :confirmed_seq)
+ON CONFLICT ({fill_key}) DO NOTHING
+
+-- name: put_version
+-- Rule 49: Changes a stored record. It is an INSERT because PostgreSQL can then take many rows at once.
+INSERT INTO dispensations ({fill_key}, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients, state, basis, revision, said_at, seq, confirmed_at,
+    confirmed_seq)
+VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :quantity, :partial_fill, :received_on, :written_on,
+    :days_supply, :product_id, :prescriber_dea, :prescriber_npi, :patient_last_name, :patient_first_name, :patient_born_on,
+    :patient_gender, :patient_zip, :species, :payment_type, :original, :warnings, :marks, :ingredients, :state, :basis,
+    :revision, :said_at, :seq, :confirmed_at, :confirmed_seq)
+ON CONFLICT ({fill_key}) DO UPDATE
+SET written_on = excluded.written_on, days_supply = excluded.days_supply, product_id = excluded.product_id,
+    prescriber_dea = excluded.prescriber_dea, prescriber_npi = excluded.prescriber_npi,
+    patient_last_name = excluded.patient_last_name, patient_first_name = excluded.patient_first_name,
+    patient_born_on = excluded.patient_born_on, patient_gender = excluded.patient_gender, patient_zip = excluded.patient_zip,
+    species = excluded.species, payment_type = excluded.payment_type, original = excluded.original,
+    warnings = excluded.warnings, marks = excluded.marks, ingredients = excluded.ingredients, state = excluded.state,
+    basis = excluded.basis, revision = excluded.revision, said_at = excluded.said_at, seq = excluded.seq,
+    confirmed_at = excluded.confirmed_at, confirmed_seq = excluded.confirmed_seq
+
+-- name: add_to_history
+-- Rules 49 and 50: Stores a version that is superseded, or that does not change the record.
+INSERT INTO dispensation_versions ({fill_key}, received_on, written_on, days_supply, product_id, prescriber_dea,
+    prescriber_npi, {fill_patient}, payment_type, original, warnings, marks, ingredients, revision, state, status, said_at,
+    seq, superseded_by_seq, superseded_at, is_counted)
+VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :quantity, :partial_fill, :received_on, :written_on,
+    :days_supply, :product_id, :prescriber_dea, :prescriber_npi, :patient_last_name, :patient_first_name, :patient_born_on,
+    :patient_gender, :patient_zip, :species, :payment_type, :original, :warnings, :marks, :ingredients, :revision, :state,
+    :status, :said_at, :seq, :superseded_by_seq, :superseded_at, :is_counted)
+
+-- name: counted_versions
+-- The end of the next page of versions, and how many on it the audit trail has counted.
+SELECT max(no) AS last_no, count(*) FILTER (WHERE is_counted = 1) AS number
+FROM (SELECT no, is_counted FROM dispensation_versions WHERE no > :after ORDER BY no LIMIT :most) AS page
 
 -- name: said
 -- All versions of a record. The present one has the number 0.
@@ -64,40 +113,6 @@ SELECT no, status, state, said_at, '' AS confirmed_at, CAST(0 AS BIGINT) AS conf
 FROM dispensation_versions
 WHERE {fill_key = parameters}
 ORDER BY no
-
--- name: void
--- Rule 49: Marks the record as voided.
-UPDATE dispensations SET state = 'voided', revision = revision + 1, said_at = :said_at, confirmed_at = '',
-    confirmed_seq = 0, seq = :seq
-WHERE {fill_key = parameters}
-
--- name: basis
--- The record began with a revision. A new record with the same time does not come before it.
-UPDATE dispensations SET basis = 'revise'
-WHERE {fill_key = parameters}
-
--- name: keep_confirmed sqlite
--- Rules 49 and 50: Stores that a record was repeated. A late version may belong between the first message and the repetition.
-INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
-    seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    {fill_patient}, payment_type, original, warnings, marks, ingredients)
-SELECT {d.fill_key}, 0, d.state, 'new', d.confirmed_at,
-    d.confirmed_seq, d.seq, CAST(:superseded_at AS TEXT), d.received_on, d.written_on, d.days_supply, d.product_id, d.prescriber_dea, d.prescriber_npi,
-    {d.fill_patient}, d.payment_type, d.original, d.warnings, d.marks, d.ingredients
-FROM json_each(:identities) AS asked CROSS JOIN dispensations AS d
-WHERE d.confirmed_at <> '' AND d.dispenser = json_extract(asked.value, '$[0]') AND d.prescription_number = json_extract(asked.value, '$[1]')
-  AND d.filled_on = json_extract(asked.value, '$[2]') AND d.fill_number = json_extract(asked.value, '$[3]')
-  AND d.quantity = json_extract(asked.value, '$[4]') AND d.partial_fill = json_extract(asked.value, '$[5]')
-
--- name: keep_confirmed postgres
-INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
-    seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    {fill_patient}, payment_type, original, warnings, marks, ingredients)
-SELECT {d.fill_key}, 0, d.state, 'new', d.confirmed_at,
-    d.confirmed_seq, d.seq, CAST(:superseded_at AS TEXT), d.received_on, d.written_on, d.days_supply, d.product_id, d.prescriber_dea, d.prescriber_npi,
-    {d.fill_patient}, d.payment_type, d.original, d.warnings, d.marks, d.ingredients
-FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value) CROSS JOIN dispensations AS d
-WHERE d.confirmed_at <> '' AND {d.fill_key = asked.value}
 
 -- name: confirm sqlite
 -- Rule 48: The same record was repeated. An older void no longer affects it. Each item of the JSON list has the identity, the
@@ -114,20 +129,6 @@ UPDATE dispensations AS d SET confirmed_at = asked.value->>6,
     confirmed_seq = CAST(asked.value->>7 AS BIGINT)
 FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value)
 WHERE {d.fill_key = asked.value}
-
--- name: replace
--- Rule 49: Replaces the content of a record. The caller has stored the earlier version. A revision does not remove the mark of
--- a late record (rule 40). Indexed columns are left out, because it costs ten times as much to write them, even with the same
--- value.
-UPDATE dispensations SET state = 'active', written_on = :written_on, days_supply = :days_supply, product_id = :product_id,
-    prescriber_dea = :prescriber_dea, prescriber_npi = :prescriber_npi, patient_last_name = :patient_last_name,
-    patient_first_name = :patient_first_name, patient_born_on = :patient_born_on, patient_gender = :patient_gender,
-    patient_zip = :patient_zip, species = :species, payment_type = :payment_type, original = :original,
-    warnings = :warnings, ingredients = :ingredients,
-    marks = CASE WHEN CAST(:basis AS TEXT) = 'revise' AND state = 'active' AND marks IN ('late', 'late returned') AND CAST(:marks AS TEXT) = ''
-        THEN marks ELSE CAST(:marks AS TEXT) END, said_at = :said_at, basis = CAST(:basis AS TEXT), confirmed_at = :confirmed_at,
-    confirmed_seq = :confirmed_seq, revision = revision + 1, seq = :seq
-WHERE {fill_key = parameters}
 
 -- name: dispensers_of
 -- The dispensers of the active records that came with one message.
@@ -194,3 +195,75 @@ WHERE EXISTS (
       ))
       AND other.prescriber_dea = d.prescriber_dea AND (d.prescriber_dea <> '' OR other.prescriber_npi = d.prescriber_npi)
 )
+
+-- Earlier releases changed records one by one with the statements below. `pmp prove` needs them to check their audit entries.
+
+-- name: keep
+-- Rule 49: Stores the present version of a record before the record changes.
+INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
+    seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients)
+SELECT {fill_key}, revision, state,
+    CASE state WHEN 'voided' THEN 'void' ELSE basis END, said_at, seq, CAST(:by_seq AS BIGINT), CAST(:superseded_at AS TEXT),
+    received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients
+FROM dispensations
+WHERE {fill_key = parameters}
+
+-- name: log
+-- Rules 48 and 49: Stores a version that does not change the record, because it is a duplicate or the record is newer.
+INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
+    seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients)
+VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :quantity, :partial_fill, 0, :state, :status, :said_at,
+    :seq, :by_seq, :superseded_at, :received_on, :written_on, :days_supply, :product_id, :prescriber_dea, :prescriber_npi,
+    :patient_last_name, :patient_first_name, :patient_born_on, :patient_gender, :patient_zip, :species, :payment_type,
+    :original, :warnings, :marks, :ingredients)
+
+-- name: void
+-- Rule 49: Marks the record as voided.
+UPDATE dispensations SET state = 'voided', revision = revision + 1, said_at = :said_at, confirmed_at = '',
+    confirmed_seq = 0, seq = :seq
+WHERE {fill_key = parameters}
+
+-- name: basis
+-- The record began with a revision. A new record with the same time does not come before it.
+UPDATE dispensations SET basis = 'revise'
+WHERE {fill_key = parameters}
+
+-- name: keep_confirmed sqlite
+-- Rules 49 and 50: Stores that a record was repeated. A late version may belong between the first message and the repetition.
+INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
+    seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients)
+SELECT {d.fill_key}, 0, d.state, 'new', d.confirmed_at,
+    d.confirmed_seq, d.seq, CAST(:superseded_at AS TEXT), d.received_on, d.written_on, d.days_supply, d.product_id, d.prescriber_dea, d.prescriber_npi,
+    {d.fill_patient}, d.payment_type, d.original, d.warnings, d.marks, d.ingredients
+FROM json_each(:identities) AS asked CROSS JOIN dispensations AS d
+WHERE d.confirmed_at <> '' AND d.dispenser = json_extract(asked.value, '$[0]') AND d.prescription_number = json_extract(asked.value, '$[1]')
+  AND d.filled_on = json_extract(asked.value, '$[2]') AND d.fill_number = json_extract(asked.value, '$[3]')
+  AND d.quantity = json_extract(asked.value, '$[4]') AND d.partial_fill = json_extract(asked.value, '$[5]')
+
+-- name: keep_confirmed postgres
+INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
+    seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients)
+SELECT {d.fill_key}, 0, d.state, 'new', d.confirmed_at,
+    d.confirmed_seq, d.seq, CAST(:superseded_at AS TEXT), d.received_on, d.written_on, d.days_supply, d.product_id, d.prescriber_dea, d.prescriber_npi,
+    {d.fill_patient}, d.payment_type, d.original, d.warnings, d.marks, d.ingredients
+FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value) CROSS JOIN dispensations AS d
+WHERE d.confirmed_at <> '' AND {d.fill_key = asked.value}
+
+-- name: replace
+-- Rule 49: Replaces the content of a record. The caller has stored the earlier version. A revision does not remove the mark of
+-- a late record (rule 40). Indexed columns are left out, because it costs ten times as much to write them, even with the same
+-- value.
+UPDATE dispensations SET state = 'active', written_on = :written_on, days_supply = :days_supply, product_id = :product_id,
+    prescriber_dea = :prescriber_dea, prescriber_npi = :prescriber_npi, patient_last_name = :patient_last_name,
+    patient_first_name = :patient_first_name, patient_born_on = :patient_born_on, patient_gender = :patient_gender,
+    patient_zip = :patient_zip, species = :species, payment_type = :payment_type, original = :original,
+    warnings = :warnings, ingredients = :ingredients,
+    marks = CASE WHEN CAST(:basis AS TEXT) = 'revise' AND state = 'active' AND marks IN ('late', 'late returned') AND CAST(:marks AS TEXT) = ''
+        THEN marks ELSE CAST(:marks AS TEXT) END, said_at = :said_at, basis = CAST(:basis AS TEXT), confirmed_at = :confirmed_at,
+    confirmed_seq = :confirmed_seq, revision = revision + 1, seq = :seq
+WHERE {fill_key = parameters}

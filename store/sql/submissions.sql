@@ -88,19 +88,6 @@ UPDATE open_errors SET corrected_at = :corrected_at WHERE seq = :seq AND correct
 INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, checks, reported_on)
 VALUES (:seq, :sender, :dispenser, :prescription_number, :filled_on, :fill_number, :partial_fill, :checks, :reported_on)
 
--- name: told_before
--- Rule 47: If an error is reported again, it keeps the day of its first report.
-UPDATE open_errors AS told SET reported_on = first.reported_on
-FROM (SELECT n.no, min(e.reported_on) AS reported_on
-    FROM open_errors AS n JOIN open_errors AS e
-      ON e.dispenser IN ('', n.dispenser) AND e.prescription_number IN ('', n.prescription_number)
-    WHERE n.seq = :seq AND n.corrected_at IS NULL AND e.corrected_at IS NULL AND e.seq <> n.seq
-      AND n.problem = 'records' AND e.problem = 'records'
-      AND e.filled_on IN ('', n.filled_on) AND e.fill_number IN ('', n.fill_number) AND e.partial_fill IN ('', n.partial_fill)
-      AND (e.dispenser <> '' OR e.sender = n.sender)
-    GROUP BY n.no) AS first
-WHERE told.no = first.no
-
 -- name: open_problems sqlite
 -- What the open errors of these dispensers are about. If the dispenser is unknown, the open errors of these senders count.
 SELECT DISTINCT problem FROM open_errors
@@ -112,27 +99,29 @@ SELECT DISTINCT problem FROM open_errors
 WHERE corrected_at IS NULL AND dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb))))
   AND (dispenser <> '' OR sender IN (SELECT jsonb_array_elements_text(CAST(:senders AS jsonb))))
 
--- name: correct sqlite
--- Closes the open errors of corrected records. An empty field of an error matches any value. Each item of the JSON list has
--- sender, dispenser, prescription number, day, fill number, partial fill and time of creation as texts. A record does not
--- correct a version that was created in a later second. Fractions do not count, because AMQP's timestamps have none.
-UPDATE open_errors SET corrected_at = :corrected_at WHERE no IN (
-    SELECT e.no FROM json_each(:records) AS r CROSS JOIN open_errors AS e
-    WHERE e.corrected_at IS NULL AND e.problem = 'records' AND e.seq <> :seq
-      AND e.dispenser IN ('', json_extract(r.value, '$[1]')) AND e.prescription_number IN ('', json_extract(r.value, '$[2]'))
-      AND e.filled_on IN ('', json_extract(r.value, '$[3]')) AND e.fill_number IN ('', json_extract(r.value, '$[4]'))
-      AND e.partial_fill IN ('', json_extract(r.value, '$[5]'))
-      AND (e.dispenser <> '' OR e.sender = json_extract(r.value, '$[0]'))
-      AND ((SELECT substr(max(s.created_at), 1, 19) FROM submissions AS s WHERE s.seq = e.seq) > r.value ->> 6) IS NOT TRUE)
+-- name: correctable sqlite
+-- The open errors of other messages with one of these dispensers and one of these prescription numbers. Times lose their
+-- fractions, because AMQP's timestamps have none.
+SELECT no, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, reported_on,
+    (SELECT substr(max(s.created_at), 1, 19) FROM submissions AS s WHERE s.seq = e.seq) AS created_at
+FROM open_errors AS e WHERE corrected_at IS NULL AND problem = 'records' AND seq <> :seq
+    AND dispenser IN (SELECT value FROM json_each(:dispensers))
+    AND +prescription_number IN (SELECT value FROM json_each(:prescriptions))
 
--- name: correct postgres
-UPDATE open_errors SET corrected_at = :corrected_at WHERE no IN (
-    SELECT e.no FROM jsonb_array_elements(CAST(:records AS jsonb)) AS r(value) JOIN open_errors AS e
-      ON e.dispenser IN ('', r.value->>1) AND e.prescription_number IN ('', r.value->>2)
-    WHERE e.corrected_at IS NULL AND e.problem = 'records' AND e.seq <> :seq AND e.filled_on IN ('', r.value->>3)
-      AND e.fill_number IN ('', r.value->>4) AND e.partial_fill IN ('', r.value->>5)
-      AND (e.dispenser <> '' OR e.sender = r.value->>0)
-      AND ((SELECT substr(max(s.created_at), 1, 19) FROM submissions AS s WHERE s.seq = e.seq) > r.value->>6) IS NOT TRUE)
+-- name: correctable postgres
+-- IS TRUE makes PostgreSQL hash the numbers. With a join, it could compare each error with all of them.
+SELECT no, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, reported_on,
+    (SELECT substr(max(s.created_at), 1, 19) FROM submissions AS s WHERE s.seq = e.seq) AS created_at
+FROM open_errors AS e WHERE corrected_at IS NULL AND problem = 'records' AND seq <> :seq
+    AND dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb))))
+    AND (prescription_number IN (SELECT jsonb_array_elements_text(CAST(:prescriptions AS jsonb)))) IS TRUE
+
+-- name: close_corrected sqlite
+UPDATE open_errors SET corrected_at = :corrected_at WHERE no IN (SELECT value FROM json_each(:numbers))
+
+-- name: close_corrected postgres
+UPDATE open_errors SET corrected_at = :corrected_at
+WHERE no = ANY (ARRAY(SELECT CAST(value AS bigint) FROM jsonb_array_elements_text(CAST(:numbers AS jsonb))))
 
 -- name: count_uncorrected
 SELECT count(*) AS number FROM open_errors WHERE corrected_at IS NULL AND problem = 'records'
@@ -263,3 +252,36 @@ WHERE d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->
 SELECT {d.fill_key}, greatest(d.said_at, d.confirmed_at) AS said_at
 FROM jsonb_array_elements(CAST(:prescriptions AS jsonb)) AS asked(value) JOIN dispensations AS d
   ON d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1
+
+-- Only the audit entries of earlier releases name the statements below.
+
+-- name: told_before
+UPDATE open_errors AS told SET reported_on = first.reported_on
+FROM (SELECT n.no, min(e.reported_on) AS reported_on
+    FROM open_errors AS n JOIN open_errors AS e
+      ON e.dispenser IN ('', n.dispenser) AND e.prescription_number IN ('', n.prescription_number)
+    WHERE n.seq = :seq AND n.corrected_at IS NULL AND e.corrected_at IS NULL AND e.seq <> n.seq
+      AND n.problem = 'records' AND e.problem = 'records'
+      AND e.filled_on IN ('', n.filled_on) AND e.fill_number IN ('', n.fill_number) AND e.partial_fill IN ('', n.partial_fill)
+      AND (e.dispenser <> '' OR e.sender = n.sender)
+    GROUP BY n.no) AS first
+WHERE told.no = first.no
+
+-- name: correct sqlite
+UPDATE open_errors SET corrected_at = :corrected_at WHERE no IN (
+    SELECT e.no FROM json_each(:records) AS r CROSS JOIN open_errors AS e
+    WHERE e.corrected_at IS NULL AND e.problem = 'records' AND e.seq <> :seq
+      AND e.dispenser IN ('', json_extract(r.value, '$[1]')) AND e.prescription_number IN ('', json_extract(r.value, '$[2]'))
+      AND e.filled_on IN ('', json_extract(r.value, '$[3]')) AND e.fill_number IN ('', json_extract(r.value, '$[4]'))
+      AND e.partial_fill IN ('', json_extract(r.value, '$[5]'))
+      AND (e.dispenser <> '' OR e.sender = json_extract(r.value, '$[0]'))
+      AND ((SELECT substr(max(s.created_at), 1, 19) FROM submissions AS s WHERE s.seq = e.seq) > r.value ->> 6) IS NOT TRUE)
+
+-- name: correct postgres
+UPDATE open_errors SET corrected_at = :corrected_at WHERE no IN (
+    SELECT e.no FROM jsonb_array_elements(CAST(:records AS jsonb)) AS r(value) JOIN open_errors AS e
+      ON e.dispenser IN ('', r.value->>1) AND e.prescription_number IN ('', r.value->>2)
+    WHERE e.corrected_at IS NULL AND e.problem = 'records' AND e.seq <> :seq AND e.filled_on IN ('', r.value->>3)
+      AND e.fill_number IN ('', r.value->>4) AND e.partial_fill IN ('', r.value->>5)
+      AND (e.dispenser <> '' OR e.sender = r.value->>0)
+      AND ((SELECT substr(max(s.created_at), 1, 19) FROM submissions AS s WHERE s.seq = e.seq) > r.value->>6) IS NOT TRUE)
