@@ -344,6 +344,10 @@ _FINDINGS: Final = {
 class Replay:
     """Processes the messages of the journal that the store lacks, each at the time when it was sent.
 
+    They follow a gap after a restored backup, or no queue got them because a binding was missing. In the second case the
+    store has later work, which they must not undo. So the journal is read twice: first to place them among the stored
+    messages, and then to process them.
+
     Requests for patient data are left out: a new search would record a release that never happened.
 
     Args:
