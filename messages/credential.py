@@ -72,11 +72,12 @@ ListedStatus = Literal[Status, "active_in_renewal"]
 class CredentialChanged(Message):
     """Reports a status change for a license, DEA registration or state controlled substance registration (rule 21).
 
-    ``number`` is the license or registration number. If you also send ``account_id``, the number is assigned to that account.
-    If you omit ``number``, the change applies to the number already on the account. ``expires_on`` is the first day on which
-    the credential is no longer valid. The message with the latest ``as_of`` takes precedence, regardless of the order of
-    arrival, but ``lapsed`` never replaces a suspension, surrender or revocation. ``as_of`` defaults to the time of receipt.
-    An active credential without ``expires_on`` never expires, and the reply warns if that erases a date.
+    ``number`` is the license or registration number. If you also send ``account_id``, the number is assigned to that account,
+    unless its current number is under a sanction. If you omit ``number``, the change applies to the number already on the
+    account. ``expires_on`` is the first day on which the credential is no longer valid. The message with the latest ``as_of``
+    takes precedence, regardless of the order of arrival, but ``lapsed`` never replaces a suspension, surrender or revocation.
+    ``as_of`` defaults to the time of receipt. An active credential without ``expires_on`` never expires, and the reply warns if
+    that erases a date.
 
     Different boards issue the same license numbers, so a license's status with ``account_id`` applies only to that account.
 

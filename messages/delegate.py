@@ -75,13 +75,14 @@ class DelegateUnlinked(Message):
 class DelegateConfirmed(Message):
     """Records a supervisor's confirmation that their list of approved delegates is complete and current (rule 23).
 
-    Set ``delegates`` to the approved delegates that ``list.requested`` returns for the ``delegates`` list.
+    Set ``delegates`` to the approved delegates that ``list.requested`` returns for the ``delegates`` list. Omitting a
+    delegate whose account is closed removes that delegate.
     """
 
     about = "supervisor"
     rights = allow(supervisor="supervisor")
     refusals = codes("not_a_supervisor", "roster_differs", "supervisor_unknown")
-    events = publishes("delegate.confirmed")
+    events = publishes("delegate.confirmed", "delegate.unlinked")
 
     supervisor: Email
     delegates: Annotated[tuple[Email, ...], Items(500)]

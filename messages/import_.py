@@ -87,6 +87,7 @@ __all__ = [
     "PharmacyMonth",
     "PlannedInvitations",
     "RefusedRow",
+    "RejectedLicense",
     "StartedImport",
     "TableBatch",
     "WithdrawnFills",
@@ -426,6 +427,13 @@ class FinishedLicenses(Result):
     """Whether the message must be sent again for the next step."""
 
 
+class RejectedLicense(Part):
+    """A row of a license list that cannot be imported, because its ``status`` is unknown or missing."""
+
+    csp_number: Number
+    status: ShortLine | None = None
+
+
 class ImportLicensesFinished(Message):
     """Ends a license list, so that its expirations suspend accounts, or are put on hold if there are too many (rule 21).
 
@@ -440,6 +448,8 @@ class ImportLicensesFinished(Message):
 
     confirmed: Annotated[int, Field(ge=0, lt=SEQ_MAX)] | None = None
     """If this is the number of accounts that are on hold, their rows take effect."""
+    rejected: Annotated[tuple[RejectedLicense, ...], Items(ROWS_MAX)] | None = None
+    """Administrators get a task for each active account that has one of these numbers."""
 
 
 class ImportedDocument(Part):

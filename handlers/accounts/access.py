@@ -20,7 +20,7 @@ from handlers.accounts.suspensions import (
     reinstate,
     set_account_state,
 )
-from handlers.accounts.validity import assess_validity
+from handlers.accounts.validity import find_blocking_kinds
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
@@ -91,10 +91,12 @@ async def _remove_access(context: HandlerContext[Closing], account: Account, sta
         actor=message.administrator,
         reason=message.reason,
     )
-    # This decision also settles any open question of whether the user is still eligible (rule 22).
-    await suspensions.decide_eligibility(
-        context.tx, account.account_id, state="closed", by=message.administrator, now=context.now
-    )
+    # The decision also settles whether the user is still eligible (rule 22), unless access will return by itself.
+    is_temporary = getattr(message, "until", None) is not None
+    if not is_temporary:
+        await suspensions.decide_eligibility(
+            context.tx, account.account_id, state="closed", by=message.administrator, now=context.now
+        )
     await set_account_state(context, account, state)
     reason_lines = filter(None, (REASON_TEXTS[message.ground], message.reason))
     return "\n".join(reason_lines)
@@ -153,14 +155,14 @@ async def _sync_credential_suspensions(context: Context, account: Account) -> bo
 
     Credentials are not checked while an account is closed, so they may have expired or been renewed in the meantime.
     """
-    unneeded_causes = list_unneeded_causes(context, account)
-    for cause in unneeded_causes:
-        await suspensions.end(context.tx, account.account_id, cause=cause, now=context.now)
-    for credential in await credentials.list_for_account(context.tx, account.account_id):
-        cause = CREDENTIAL_CAUSES[credential.kind]
-        validity = assess_validity(context, credential)
-        if validity == "lapsed" and cause not in unneeded_causes:
-            await suspensions.begin(context.tx, account.account_id, cause=cause, until_on=None, now=context.now)
-        elif validity == "valid":
-            await suspensions.end(context.tx, account.account_id, cause=cause, now=context.now)
-    return bool(await suspensions.list_causes(context.tx, account.account_id))
+    tx, account_id = context.tx, account.account_id
+    role = context.programme.roles.named(account.role)
+    held = await credentials.list_for_account(tx, account_id)
+    causes = await suspensions.list_causes(tx, account_id)
+    blocking_kinds = find_blocking_kinds(role, held, causes, context.today, context.policy)
+    for kind, cause in CREDENTIAL_CAUSES.items():
+        if kind in blocking_kinds:
+            await suspensions.begin(tx, account_id, cause=cause, until_on=None, now=context.now)
+        else:
+            await suspensions.end(tx, account_id, cause=cause, now=context.now)
+    return bool(blocking_kinds)

@@ -13,7 +13,7 @@ from typing import Final, cast
 from pydantic import JsonValue
 
 from handlers.accounts.states import CREDENTIAL_NAMES, REASON_TEXTS
-from handlers.accounts.validity import assess_validity, describe_license_list
+from handlers.accounts.validity import describe_license_list, find_blocking_kinds
 from handlers.context import Context
 from handlers.program.dates import format_long_date
 from messages.credential import SANCTIONS
@@ -78,14 +78,12 @@ async def _list_obstacles(context: Context, account: Account, end_dates: dict[Ca
     held = {
         credential.kind: credential for credential in await credentials.list_for_account(context.tx, account.account_id)
     }
+    role = context.programme.roles.named(account.role)
     obstacles = []
-    for kind in sorted(context.programme.roles.named(account.role).credentials):
-        cause = cast("Cause", f"credential:{kind}")
-        validity = assess_validity(context, held[kind]) if kind in held else "unconfirmed"
-        if validity == "lapsed" or (validity == "unconfirmed" and cause in end_dates):
-            # An account that was imported as suspended may have no status on file.
-            credential = held.get(kind) or HeldCredential(account.account_id, kind, lapses_on=context.today)
-            obstacles.append(_Obstacle(cause, credential))
+    for kind in sorted(find_blocking_kinds(role, held.values(), end_dates, context.today, context.policy)):
+        # An account that was imported as suspended may have no status on file.
+        credential = held.get(kind) or HeldCredential(account.account_id, kind, lapses_on=context.today)
+        obstacles.append(_Obstacle(cast("Cause", f"credential:{kind}"), credential))
     if "administrator" in end_dates:
         obstacles.append(_Obstacle("administrator", until_on=end_dates["administrator"]))
     return obstacles

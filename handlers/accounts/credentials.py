@@ -38,7 +38,8 @@ from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder, PartlyReadHolder
 from messages.values.identifiers import dea_is_valid
 from messages.values.typed import normalize_identifier, read_npi, split_dea
-from store.accounts import accounts, credentials, main_numbers
+from store.accounts import accounts, credentials, known_numbers, main_numbers
+from store.accounts.accounts import Account
 from store.accounts.credentials import UNDATED, CredentialStatus
 from store.registration import registrations
 from store.reviews import additional_dea_numbers
@@ -48,14 +49,19 @@ _ERASED_TEXT: Final = (
     "The message has no expires_on, so the expiration date on file was erased and the credential never expires. "
     "If it does expire, send the message again with expires_on."
 )
-_NUMBER_KEPT_TEXT: Final = (
-    "The status was stored, but the account keeps its current number, because the information about that one is more recent. "
-    "If the account should have this number, send the message again with a current as_of."
-)
+_NUMBER_KEPT_TEXTS: Final = {
+    "outdated": "The status was stored, but the account keeps its current number, because the information about that one is "
+    "more recent. If the account should have this number, send the message again with a current as_of.",
+    "sanctioned": "The status was stored, but the account keeps its current number, because that one is under a sanction. "
+    "If the sanction has ended, report that number as active. Otherwise, only administrators can correct the number.",
+}
 _SANCTION_KEPT_TEXT: Final = (
     "Several people have this license number, so a sanction that was reported for one of them remains. "
     "To end it, send the message with that person's account_id."
 )
+
+_Assignment = Literal["confirmed", "new", "outdated", "sanctioned"]
+"""A message confirms the account's main number or gives it a new one, or else why the account keeps its number."""
 
 
 @handles(CredentialChanged)
@@ -63,32 +69,19 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
     """Store the status of one credential, and apply it to the accounts that need it (rule 21)."""
     message = context.message
     account = await accounts.get_for_update(context.tx, message.account_id) if message.account_id else None
-    is_for_applicant = message.account_id is not None and account is None
-    number = await (_find_applicants_number(context) if is_for_applicant else _resolve_number(context))
-    status = _build_reported_status(context, number)
+    status = await _read_status(context, account)
     assignment = await _judge_assignment(context, account.account_id, status) if account else None
-
     reach = await find_reach(context, status, message.account_id)
     reports = await _store_status(context, status, reach)
-    is_accepted = any(report.is_accepted for report in reports)
-    if not is_accepted and assignment != "new" and not await _repeats_main_number(context, reports[0]):
-        raise Refuse("superseded", _SUPERSEDED_TEXT, field="as_of", superseded_by=reports[0].overtaken_by)
-
-    if account is not None and assignment in ("new", "confirmed"):
-        if assignment == "new":
-            await _set_main_number(context, account.account_id, status)
-        await main_numbers.confirm(context.tx, account.account_id, status.kind, as_of=status.as_of)
+    await _refuse_if_superseded(context, reports, assignment)
+    if account and assignment:
+        await _assign_number(context, account.account_id, status, assignment)
     await share_license_status(context, reach)
-
-    changed_count = 0
-    if account is not None:
-        held_credentials = await credentials.list_for_account(context.tx, account.account_id)
-        changed_count += await update_credential_suspensions(context, held_credentials)
-    changed_count += await _apply_changed_statuses(context)
+    changed_count = await _update_accounts(context, account)
     context.publish("credential.changed", {"credential": message.credential, "account_id": message.account_id})
     reply = _reply({"accounts_changed": changed_count}, _list_warnings(reports, reach))
-    if assignment == "outdated":
-        return replace(reply, status="partly_accepted", code="superseded", text=_NUMBER_KEPT_TEXT)
+    if text := _NUMBER_KEPT_TEXTS.get(assignment or ""):
+        return replace(reply, status="partly_accepted", code="superseded", text=text)
     return reply
 
 
@@ -114,8 +107,10 @@ def _reply(result: dict[str, JsonValue], warnings: Sequence[str]) -> Done:
     return Done(result | {"warnings": list(warnings)} if warnings else result)
 
 
-def _build_reported_status(context: HandlerContext[CredentialChanged], number: str) -> CredentialStatus:
+async def _read_status(context: HandlerContext[CredentialChanged], account: Account | None) -> CredentialStatus:
     message = context.message
+    is_for_applicant = message.account_id is not None and account is None
+    number = await (_find_applicants_number(context) if is_for_applicant else _resolve_number(context))
     as_of = get_reported_at(context)
     lapses_on = compute_lapse_date(message.status, message.expires_on, context.policy.local_date(as_of))
     status = CredentialStatus(message.credential, number, message.status, lapses_on, as_of)
@@ -147,31 +142,53 @@ async def _find_applicants_number(context: HandlerContext[CredentialChanged]) ->
     return message.number or number
 
 
-async def _is_main_number(context: AnyContext, account_id: str, status: CredentialStatus) -> bool:
-    main_number = await credentials.get_number(context.tx, account_id, status.kind)
-    return main_number is not None and credentials.match_key(status.kind, main_number) == status.key
-
-
 async def _judge_assignment(
     context: HandlerContext[CredentialChanged], account_id: str, status: CredentialStatus
-) -> Literal["confirmed", "new", "outdated"] | None:
+) -> _Assignment | None:
     """Return what the message says about the account's main number, if anything. Refuse another account's DEA number."""
     if await _is_main_number(context, account_id, status):
         # The end of a number does not confirm it, because the message with its successor may still be on its way.
         return "confirmed" if context.message.number is not None and status.status == "active" else None
     if status.kind == "dea":
         await check_numbers_unused(context.tx, account_id, [status.number], field="number")
-    if await _remains_additional_number(context, status):
-        return None
-    return "outdated" if await is_assignment_outdated(context, account_id, status) else "new"
+    is_additional = status.kind == "dea" and await is_additional_dea_number(context.tx, account_id, status.number)
+    if is_additional and not (status.lapses_on > context.today and await has_lapsed_dea(context, account_id)):
+        return None  # It takes over only if it is valid, and the main number is not.
+    if not await is_assignment_outdated(context, account_id, status):
+        return "new"
+    if status.kind not in await credentials.list_sanctioned_kinds(context.tx, account_id):
+        return "outdated"
+    return None if is_additional else "sanctioned"
 
 
-async def _repeats_main_number(context: HandlerContext[CredentialChanged], report: Report) -> bool:
-    """Return whether the message assigns the number that the account has. That is accepted even with an old status."""
-    message = context.message
-    if message.account_id is None or message.number is None or report.overtaken_by is not None:
-        return False
-    return await _is_main_number(context, message.account_id, report.status)
+async def _is_main_number(context: AnyContext, account_id: str, status: CredentialStatus) -> bool:
+    main_number = await credentials.get_number(context.tx, account_id, status.kind)
+    return main_number is not None and credentials.match_key(status.kind, main_number) == status.key
+
+
+async def _refuse_if_superseded(
+    context: HandlerContext[CredentialChanged], reports: Sequence[Report], assignment: _Assignment | None
+) -> None:
+    """Refuse a message with an old status, unless it assigns a number, which may be the one that the account has."""
+    if assignment == "new" or any(report.is_accepted for report in reports):
+        return
+    message, report = context.message, reports[0]
+    is_assignment = message.account_id and message.number and report.overtaken_by is None
+    if not (is_assignment and await _is_main_number(context, message.account_id or "", report.status)):
+        raise Refuse("superseded", _SUPERSEDED_TEXT, field="as_of", superseded_by=report.overtaken_by)
+
+
+async def _assign_number(
+    context: AnyContext, account_id: str, status: CredentialStatus, assignment: _Assignment
+) -> None:
+    """Set or confirm the main number. Any other number is noted, so that a sanction on it can be traced to the user."""
+    if assignment == "new":
+        await _set_main_number(context, account_id, status)
+        await _record_number(context, account_id, status, change_type="number")
+    if assignment in ("new", "confirmed"):
+        await main_numbers.confirm(context.tx, account_id, status.kind, as_of=status.as_of)
+    elif not await known_numbers.is_noted(context.tx, account_id, status.kind, status.number):
+        await _record_number(context, account_id, status, change_type="other_number")
 
 
 async def _set_main_number(context: AnyContext, account_id: str, status: CredentialStatus) -> None:
@@ -187,28 +204,22 @@ async def _set_main_number(context: AnyContext, account_id: str, status: Credent
             await additional_dea_numbers.add(tx, account_id, number, counts_as=previous_number)
     if kind == "dea":
         await flag_patients_for_recount(tx, account_id)
+
+
+async def _record_number(context: AnyContext, account_id: str, status: CredentialStatus, *, change_type: str) -> None:
+    number = normalize_identifier(status.number)
     await record_account_change(
-        context,
-        account_id,
-        change_type="number",
-        ground=CREDENTIAL_CAUSES[kind],
-        actor=LICENSING_ACTOR,
-        reason=normalize_identifier(status.number),
+        context, account_id, change_type, CREDENTIAL_CAUSES[status.kind], LICENSING_ACTOR, number
     )
 
 
-async def _remains_additional_number(context: HandlerContext[CredentialChanged], status: CredentialStatus) -> bool:
-    """Return whether the reported number is one of the account's additional DEA numbers, and should remain one.
-
-    It is promoted to the main number only if it is valid and the current main number has lapsed without a sanction.
-    """
-    tx = context.tx
-    account_id = context.message.account_id
-    assert account_id is not None
-    if status.kind != "dea" or not await is_additional_dea_number(tx, account_id, status.number):
-        return False
-    is_sanctioned = "dea" in await credentials.list_sanctioned_kinds(tx, account_id)
-    return is_sanctioned or not await has_lapsed_dea(context, account_id) or status.lapses_on <= context.today
+async def _update_accounts(context: AnyContext, named_account: Account | None) -> int:
+    """Apply the message to the account that it names and to the number's holders. Count the suspensions that begin or end."""
+    held = await credentials.list_for_account(context.tx, named_account.account_id) if named_account else ()
+    changed_count = await update_credential_suspensions(context, held)
+    async for page in credentials.changed_by_message(context.tx, context.seq):
+        changed_count += await update_credential_suspensions(context, page)
+    return changed_count
 
 
 async def _resolve_number(context: HandlerContext[CredentialChanged]) -> str:
@@ -282,9 +293,3 @@ def _parse_roster_row(
     if "status" not in holder.model_fields_set:
         status = replace(status, active_as_of=UNDATED)
     return replace(status, holder_name=holder.name, holder_email=holder.email or "", npi=npi), unreadable_cells
-
-
-async def _apply_changed_statuses(context: AnyContext) -> int:
-    """Apply the credentials that this message changed. Return how many suspensions began or ended."""
-    pages = credentials.changed_by_message(context.tx, context.seq)
-    return sum([await update_credential_suspensions(context, page) async for page in pages])

@@ -200,7 +200,8 @@ async def find_links_for_message(
 async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
     """Confirm a supervisor's roster for another 180 days. Refuse a list that differs from the current roster (rule 23).
 
-    The supervisor may leave out delegates who are still applicants or whose accounts are closed.
+    The supervisor may leave out delegates who are still applicants. Leaving out a closed account ends its link, which a
+    reinstatement would otherwise revive.
     """
     message = context.message
     supervisor = await check_supervisor(context, message.supervisor, field="supervisor")
@@ -226,6 +227,13 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
         text = "Your delegate list has changed. Please review it again and then confirm it (rule 23)."
         raise Refuse("roster_differs", text, field=errors[0].field, faults=tuple(errors))
 
+    # If an open account has the address of a closed one by now, the confirmation is about the open one.
+    confirmed_closed_addresses = set(confirmed_addresses) - required_addresses
+    for link in roster:
+        is_closed = link.delegate_state in ("revoked", "deactivated")
+        if is_closed and normalize_address(link.delegate_email) not in confirmed_closed_addresses:
+            await delegates.end(context.tx, link.delegate_id, link.supervisor_id, now=context.now, reason=None)
+            _publish_link_event(context, "delegate.unlinked", link.delegate_id, link.supervisor_id, state="ended")
     await delegates.confirm(context.tx, supervisor.account_id, now=context.now)
     await roster_reminders.delete(context.tx, supervisor.account_id)
     delegate_count = len(set(confirmed_addresses))

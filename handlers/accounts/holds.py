@@ -14,9 +14,10 @@ from typing import Final, Literal
 
 from handlers.accounts.precedence import Report
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, update_credential_suspensions
-from handlers.accounts.validity import assess_validity
+from handlers.accounts.validity import assess_validity, find_blocking_kinds
 from handlers.context import AnyContext, Context
 from handlers.program.expiration_limits import HELD_ACCOUNTS_MIN, is_implausible
+from handlers.rights.users import lock_account
 from messages.credential import SANCTIONS
 from store.accounts import accounts, credentials, license_holds, license_lists, suspensions
 from store.accounts.credentials import HeldCredential
@@ -115,15 +116,14 @@ async def count_prescribers(context: Context, *, reported_since: date | None = N
 
 
 async def _apply_now(context: Context, credential: HeldCredential, apply: Apply) -> Effect | None:
-    await accounts.get_for_update(context.tx, credential.account_id)
-    was_suspended = await _is_suspended(context, credential)
-    validity = assess_validity(context, credential)
-    if validity == "unconfirmed":
-        return None if was_suspended else "unconfirmed"
-    if was_suspended == (validity == "lapsed"):
-        return None
-    await apply(context, [credential])
-    return "reinstated" if was_suspended else "suspended"
+    account = await lock_account(context, credential.account_id)
+    role = context.programme.roles.named(account.role)
+    causes = await suspensions.list_causes(context.tx, account.account_id)
+    is_blocking = "csp" in find_blocking_kinds(role, [credential], causes, context.today, context.policy)
+    if is_blocking != (_CAUSE in causes):
+        await apply(context, [credential])
+        return "suspended" if is_blocking else "reinstated"
+    return "unconfirmed" if not is_blocking and assess_validity(context, credential) == "unconfirmed" else None
 
 
 async def put_on_hold(context: Context, credential: HeldCredential, hold: Hold, *, ended_sanction: str = "") -> None:

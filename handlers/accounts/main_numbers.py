@@ -1,6 +1,6 @@
-"""Keep outdated information from giving an account another main number (rules 20, 21).
+"""Decide when an account keeps its main number, although a message or an approval names another (rules 20, 21).
 
-A status belongs to its number, so a late message with another number could end a sanction that its author never saw.
+A status belongs to its number, so replacing the number could end a sanction that nobody has lifted.
 """
 
 from __future__ import annotations
@@ -22,17 +22,11 @@ def get_reported_at(context: HandlerContext[CredentialChanged]) -> datetime:
 
 
 async def is_assignment_outdated(context: AnyContext, account_id: str, status: CredentialStatus) -> bool:
-    """Return whether the account's main number was confirmed, or put under a sanction, after this status."""
+    """Return whether the account's main number was confirmed after this status, or is under a sanction of any date."""
     main_number = await main_numbers.get(context.tx, account_id, status.kind)
     if main_number is not None and (main_number.confirmed_as_of or UNDATED) > status.as_of:
         return True
-    sanction = await _lock_sanction(context.tx, status.kind, main_number)
-    if sanction is None:
-        return False
-    # Every list repeats a sanction, so its date does not count if the number had ended before the day of this status.
-    had_ended = sanction.status.lapses_on < context.policy.local_date(status.as_of)
-    reported_at = sanction.message_as_of if had_ended and sanction.status.source == "list" else sanction.status.as_of
-    return (reported_at or UNDATED, sanction.seq) > (status.as_of, context.seq)
+    return await _lock_sanction(context.tx, status.kind, main_number) is not None
 
 
 async def check_no_later_sanction(context: AnyContext, account_id: str, kind: Kind) -> None:

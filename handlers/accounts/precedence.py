@@ -2,6 +2,13 @@
 
 The newer status wins, but the sources differ in delay and in detail. A license list can be days behind a message, and may call a
 revoked registration merely inactive. So weaker information never ends a sanction, in whichever order the reports arrive.
+
+The order of arrival matters in these cases, which the next current list corrects:
+
+- An undated lapse replaces an undated active row that was loaded earlier, unless it concerns an earlier term.
+- A row without an expiration date keeps the date that is on file when it arrives. Older reports do not change that date.
+- A row that was ignored in the week after a message stays ignored. A renewal that arrives after a newer row is superseded.
+- If the stored status is a lapse, an older sanction that arrives late counts, even if a list in between had ended it.
 """
 
 from __future__ import annotations
@@ -19,11 +26,11 @@ from store.accounts import credentials
 from store.accounts.credentials import UNDATED, CredentialStatus, Source, StoredStatus
 
 _LIST_DELAY_MAX: Final = timedelta(days=7)
-"""A state that makes its list every week can take this long to show a sanction."""
+"""A state that makes its list every week can take this long to show a sanction or a renewal."""
 
-_Rejection = Literal["older", "outranked", "sanctioned", "no_expiration"]
-"""The status is older than the stored one, gives way to another row of the same time, is too weak to end a sanction, or is an
-active row that lacks the expiration date which is on file."""
+_Rejection = Literal["older", "outranked", "sanctioned", "renewed", "no_expiration"]
+"""The status is older than the stored one, gives way to another row of the same time, is too weak to end a sanction, does not
+show a recent renewal yet, or is an active row that lacks the expiration date which is on file."""
 _Verdict = Literal["stored", "unchanged", _Rejection]
 
 
@@ -236,7 +243,7 @@ def _find_rejection(stored: CredentialStatus, row: CredentialStatus, today: date
     """Return why a list's row does not count, although it is not older than the stored status."""
     is_sanctioned = stored.status in SANCTIONS
     if stored.source == "message":
-        return "sanctioned" if is_sanctioned and row.as_of < stored.as_of + _LIST_DELAY_MAX else None
+        return _find_lag(stored, row) if row.as_of < stored.as_of + _LIST_DELAY_MAX else None
     if stored.source == "administrator":
         is_later = (row.listed_on or date.min) > (stored.listed_on or date.min)
         return None if is_later or row.status in SANCTIONS else "older"
@@ -247,6 +254,19 @@ def _find_rejection(stored: CredentialStatus, row: CredentialStatus, today: date
     # An undated row may be from a later list. Its lapse counts, unless it is that of an earlier term.
     is_current_lapse = row.status == "lapsed" and row.lapses_on >= min(stored.lapses_on - timedelta(days=1), today)
     return None if row.as_of == UNDATED and is_current_lapse else "outranked"
+
+
+def _find_lag(message: CredentialStatus, row: CredentialStatus) -> _Rejection | None:
+    """Return what a row of the week after a message does not show yet: its sanction, or its renewal."""
+    if message.status in SANCTIONS:
+        return "sanctioned"
+    if message.status != "active" or row.status in SANCTIONS or row.expiration is None:
+        return None
+    # If the renewal has no date, only a term that has ended is known to be an earlier one.
+    is_earlier = (
+        row.expiration < message.expiration if message.expiration else row.expiration <= (row.listed_on or date.min)
+    )
+    return "renewed" if is_earlier else None
 
 
 def _rank(status: CredentialStatus) -> tuple[int, date, str]:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from handlers.accounts.access_notices import notify_of_access
 from handlers.accounts.change_requests import end_request
 from handlers.accounts.states import CREDENTIAL_NAMES, State
-from handlers.accounts.validity import assess_validity
+from handlers.accounts.validity import find_blocking_kinds
 from handlers.context import Context
 from store.accounts import accounts, change_requests, delegates, prescriber_numbers, sessions, suspensions
 from store.accounts.accounts import Account
@@ -145,26 +145,26 @@ async def update_credential_suspensions(context: Context, held_credentials: Iter
     """Suspend accounts that need an expired credential, and reinstate them after its renewal (rule 21).
 
     Return how many suspensions began or ended. A second run changes nothing.
-
-    A role's ``credentials`` are the kinds that it needs.
     """
     changed_count = 0
     for credential in held_credentials:
         account = await accounts.get_for_update(context.tx, credential.account_id)
         if account is None or not account.is_open:
             continue
-        if credential.kind not in context.programme.roles.named(account.role).credentials:
-            changed_count += await end_unneeded_suspension(context, account, credential.kind, actor=ROLES_ACTOR)
+        kind, cause = credential.kind, CREDENTIAL_CAUSES[credential.kind]
+        role = context.programme.roles.named(account.role)
+        causes = await suspensions.list_causes(context.tx, account.account_id)
+        is_blocking = kind in find_blocking_kinds(role, [credential], causes, context.today, context.policy)
+        if is_blocking == (cause in causes):
             continue
-        cause = CREDENTIAL_CAUSES[credential.kind]
-        validity = assess_validity(context, credential)
-        if validity == "valid":
-            reason = f"We received the renewal of your {CREDENTIAL_NAMES[credential.kind]}."
-            if await end_suspension(context, account, cause, reason, actor=LICENSING_ACTOR):
-                changed_count += 1
-        elif validity == "lapsed" and cause not in await suspensions.list_causes(context.tx, credential.account_id):
+        if is_blocking:
             await _suspend(context, account, cause)
-            changed_count += 1
+        elif kind in role.credentials:
+            reason = f"We received the renewal of your {CREDENTIAL_NAMES[kind]}."
+            await end_suspension(context, account, cause, reason, actor=LICENSING_ACTOR)
+        else:
+            await end_unneeded_suspension(context, account, kind, actor=ROLES_ACTOR)
+        changed_count += 1
     return changed_count
 
 

@@ -6,6 +6,7 @@ renewed on February 20. From March 1 on, that registration is *unconfirmed*, whi
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from datetime import date, datetime, timedelta
 from typing import Final, Literal
@@ -14,8 +15,10 @@ from pydantic import JsonValue
 
 from handlers.accounts.states import compute_lapse_date
 from handlers.context import Context, HandlerContext
+from handlers.program.policy import Policy
+from handlers.program.roles import Role
 from messages.credential import IN_RENEWAL
-from store.accounts.credentials import UNDATED, CredentialHolder, CredentialStatus, HeldCredential, Source
+from store.accounts.credentials import UNDATED, CredentialHolder, CredentialStatus, HeldCredential, Kind, Source
 
 Validity = Literal["valid", "lapsed", "unconfirmed"]
 ACTIVE_STATUSES: Final = ("active", IN_RENEWAL)
@@ -24,14 +27,28 @@ _DAY: Final = timedelta(days=1)
 
 def assess_validity(context: Context, credential: HeldCredential | CredentialStatus) -> Validity:
     """Return whether a credential is valid today. A list's row that is on hold counts as unconfirmed."""
+    return _assess(credential, context.today, context.policy)
+
+
+def _assess(credential: HeldCredential | CredentialStatus, today: date, policy: Policy) -> Validity:
     if isinstance(credential, HeldCredential) and credential.hold and credential.source == "list":
         return "unconfirmed"
-    if credential.lapses_on > context.today or credential.status == IN_RENEWAL:
+    if credential.lapses_on > today or credential.status == IN_RENEWAL:
         return "valid"
-    if credential.status != "active" or credential.source == "message" or context.policy.renewals_by_message:
+    if credential.status != "active" or credential.source == "message" or policy.renewals_by_message:
         return "lapsed"
     is_listed_after_expiration = credential.listed_on is not None and credential.listed_on >= credential.lapses_on
     return "lapsed" if is_listed_after_expiration else "unconfirmed"
+
+
+def find_blocking_kinds(
+    role: Role, held: Iterable[HeldCredential], causes: Collection[str], today: date, policy: Policy
+) -> set[Kind]:
+    """Return which credentials block an account. Without a confirmed status, an open cause of suspension stays as it is."""
+    validities = {credential.kind: _assess(credential, today, policy) for credential in held}
+    lapsed = {kind for kind in role.credentials if validities.get(kind) == "lapsed"}
+    suspended = {kind for kind in role.credentials if f"credential:{kind}" in causes}
+    return lapsed | {kind for kind in suspended if validities.get(kind) != "valid"}
 
 
 def compute_day_after(expires_on: date) -> date:

@@ -15,8 +15,10 @@ from handlers.lists import owners
 from handlers.lists.changes import describe_change_request
 from handlers.lists.reading import newest_first, row_to_model
 from handlers.lists.word_patterns import build_search_parameters
+from handlers.registration.access_conflicts import list_open_conflicts
 from messages.list import ListRequested
 from messages.lists.accounts import (
+    AccessConflict,
     AccountChange,
     ListedAccount,
     ListedChange,
@@ -98,9 +100,11 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     open_requests = await _list_open_requests(context, account_id, is_for_staff=is_for_staff) if is_single else []
     delisted_by = None
     shared_numbers = None
+    conflicts = None
     if is_single and is_for_staff:
         delisted_by = await _find_delisting_agency(context, row)
         shared_numbers = await _list_shared_numbers(context, account_id) or None
+        conflicts = await _list_conflicts(context, account_id) or None
 
     # Fields that are not passed here come from the columns of ``row``. Fields that are None are left out of the reply.
     return row_to_model(
@@ -121,6 +125,7 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
         requests=open_requests or None,
         delisted_by=delisted_by,
         shared_numbers=shared_numbers,
+        conflicts=conflicts,
         last_used_on=await last_uses.get(tx, account_id) if is_for_staff else None,
     )
 
@@ -187,6 +192,15 @@ async def _list_shared_numbers(context: AnyContext, account_id: str) -> list[Sha
                     )
                 )
     return shared
+
+
+async def _list_conflicts(context: AnyContext, account_id: str) -> list[AccessConflict]:
+    conflicts = []
+    for entry in await list_open_conflicts(context, account_id):
+        other = await registrations.get(context.tx, entry.by) if entry.by else None
+        text = f"This account is {entry.text_with(other.name if other else '')}."
+        conflicts.append(AccessConflict(text=text, other_id=entry.by or None))
+    return conflicts
 
 
 def _describe_credential(context: AnyContext, row: Row) -> ListedCredential:

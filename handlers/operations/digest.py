@@ -71,7 +71,9 @@ async def _load_unverified(context: DigestContext, among: Sequence[DigestEntry] 
     )
     return format_on_demand(
         accounts,
-        lambda account: DigestEntry(account.reason, account.account_id, separator=":", task=account.account_id),
+        lambda account: DigestEntry(
+            account.reason, account.account_id, separator=":", task=account.task or account.account_id
+        ),
     )
 
 

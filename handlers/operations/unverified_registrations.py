@@ -23,7 +23,7 @@ from store.operations import follow_ups
 
 FOLLOW_UP: Final = "unverified-registrations"
 ABSENT_AFTER: Final = timedelta(days=30)
-"""This spans four weekly lists, so one short file or one rejected row causes no task."""
+"""This spans four weekly lists, so one short file causes no task."""
 _RENEWAL_MAX: Final = timedelta(days=90)
 """A licensing office may need some weeks for the renewals that arrive just before a common expiration date."""
 
@@ -36,6 +36,8 @@ class UnverifiedAccount:
     reason: str
     is_absent: bool = False
     """Whether the reason is that the lists lack its registration."""
+    task: str = ""
+    """The key of its task, if that is more than the account's ID."""
 
 
 async def find_accounts(
@@ -66,6 +68,11 @@ async def find_accounts(
     found = []
     for registration in registrations:
         account_id = registration.account_id
+        if registration.rejected_status is not None:
+            rejection = _describe_rejection(account_id, registration.rejected_status)
+            if rejection.task not in done:
+                found.append(rejection)
+            continue
         if registration.role not in required_roles or account_id in done or _is_overdue(registration, overdue):
             continue
         if registration.hold == "held" and are_few_held:
@@ -75,6 +82,14 @@ async def find_accounts(
         elif (began_on := _find_renewal_start(registration)) and began_on <= today - _RENEWAL_MAX:
             found.append(UnverifiedAccount(account_id, f"in renewal since {format_date(began_on)}"))
     return found
+
+
+def _describe_rejection(account_id: str, status: str) -> UnverifiedAccount:
+    """Return a task that has the status in its key, so that a check of ``PENDING`` does not hide a later sanction."""
+    finding = f"the unknown status “{status}”" if status else "no status"
+    return UnverifiedAccount(
+        account_id, f"has {finding} on a license list", task=f"{account_id} status {status}".strip()
+    )
 
 
 def _choose_absence_start(newest: LicenseList, policy: Policy, today: date) -> date | None:

@@ -12,14 +12,14 @@ from typing import Final
 
 from handlers.accounts.license_scopes import inherit_license_status
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, end_unneeded_suspension, update_credential_suspensions
-from handlers.accounts.validity import assess_validity
+from handlers.accounts.validity import find_blocking_kinds
 from handlers.context import Context
 from handlers.outcomes import Refuse
 from handlers.registration.form import validate_form
 from handlers.rights.users import lock_account
 from messages.errors import FieldFault
 from messages.registration import Applicant
-from store.accounts import credentials
+from store.accounts import credentials, suspensions
 from store.accounts.accounts import Account
 from store.accounts.credentials import Kind
 from store.registration import registrations
@@ -94,22 +94,15 @@ def describe_differences(old: Mapping[str, object], new: Mapping[str, object]) -
 async def recheck_credentials(context: Context, account_id: str, changed: Collection[Kind], *, by: str) -> None:
     """Suspend or reinstate an account after its role, or the numbers of the ``changed`` credentials, have changed (rule 21).
 
-    ``by`` is the administrator who made the change. ``CREDENTIAL_CAUSES`` has the cause of suspension for each kind of
-    credential.
+    The number of a ``changed`` credential does not inherit the suspension for its predecessor. ``by`` is the administrator
+    who made the change.
     """
-    account = await lock_account(context, account_id)
+    role = context.programme.roles.named((await lock_account(context, account_id)).role)
     await inherit_license_status(context, account_id)
-    required_kinds = context.programme.roles.named(account.role).credentials
-    reported_credentials = await credentials.list_for_account(context.tx, account_id)
-    await update_credential_suspensions(
-        context, [credential for credential in reported_credentials if credential.kind in required_kinds]
-    )
-    reported_kinds = {
-        credential.kind for credential in reported_credentials if assess_validity(context, credential) != "unconfirmed"
-    }
-    for kind in CREDENTIAL_CAUSES:
-        # A new number for which the licensing system has reported no current status counts as valid.
-        has_unreported_number = kind in changed and kind not in reported_kinds
-        if kind not in required_kinds or has_unreported_number:
-            account = await lock_account(context, account_id)  # its state may have changed above
-            await end_unneeded_suspension(context, account, kind, actor=by)
+    held = await credentials.list_for_account(context.tx, account_id)
+    await update_credential_suspensions(context, [one for one in held if one.kind in role.credentials])
+    causes = set(await suspensions.list_causes(context.tx, account_id)) - {CREDENTIAL_CAUSES[kind] for kind in changed}
+    blocking_kinds = find_blocking_kinds(role, held, causes, context.today, context.policy)
+    for kind in sorted(CREDENTIAL_CAUSES.keys() - blocking_kinds):
+        account = await lock_account(context, account_id)  # Its state may have changed above.
+        await end_unneeded_suspension(context, account, kind, actor=by)

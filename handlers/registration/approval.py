@@ -12,7 +12,7 @@ from handlers.accounts.delegates import notify_delegate
 from handlers.accounts.license_scopes import inherit_license_status
 from handlers.accounts.passwords import compute_password_expiry
 from handlers.accounts.suspensions import update_credential_suspensions
-from handlers.accounts.validity import assess_validity
+from handlers.accounts.validity import find_blocking_kinds
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registration import notices
@@ -133,11 +133,8 @@ async def _approve(context: HandlerContext[ApprovalAdministratorDecided], regist
     supervisor_names = [link.name for link in links if link.state == "approved"]
     await inherit_license_status(context, account_id)
     held_credentials = await credentials.list_for_account(context.tx, account_id)
-    required_kinds = get_requested_role(context, registration).credentials
-    is_suspended = any(
-        credential.kind in required_kinds and assess_validity(context, credential) == "lapsed"
-        for credential in held_credentials
-    )
+    role = get_requested_role(context, registration)
+    is_suspended = bool(find_blocking_kinds(role, held_credentials, causes=(), today=today, policy=context.policy))
     notices.send_approval(context, registration, supervisor_names, is_limited=is_limited, is_suspended=is_suspended)
     access = "limited" if is_limited else "full"
     context.publish("account.approved", {"account_id": account_id, "role": registration.role, "access": access})

@@ -50,6 +50,7 @@ from handlers.rights.administrators import is_administrator
 from handlers.rights.second_administrator import are_independent
 from handlers.rights.users import has_full_access
 from messages.account import AccountChangeDecided, AccountProfileChanged
+from messages.credential import SANCTIONS
 from messages.registration import Applicant
 from messages.values.role_titles import role_title
 from store.accounts import accounts, change_requests, credentials, delegates, main_numbers, numbers, reset_links
@@ -73,6 +74,7 @@ async def decide_change(context: _DecisionContext) -> Done:
     replaced_kinds = await list_replaced_credentials(context, request)
     for kind in replaced_kinds:
         await check_no_later_sanction(context, account.account_id, kind)
+    lapsed_numbers = await _load_lapsed_numbers(context, account.account_id)
     await end_request(context, account, request, "approved")
     details = await _apply_change(context, account, request)
     await _confirm_main_numbers(context, request, replaced_kinds)
@@ -91,9 +93,25 @@ async def decide_change(context: _DecisionContext) -> Done:
         if reason := _explain_if_outdated(context, other, approved=request):
             await _reject(context, account, other, reason)
     if request.started_by is None:  # a new role or DEA number can start or end a suspension
-        # ``changed`` lists the credentials whose new number counts as valid without a reported status. There are none here.
-        await recheck_credentials(context, account.account_id, changed=(), by=message.administrator)
+        replaced_lapses = [
+            kind
+            for kind, number in lapsed_numbers.items()
+            if number != await credentials.get_number(context.tx, account.account_id, kind)
+        ]
+        await recheck_credentials(context, account.account_id, changed=replaced_lapses, by=message.administrator)
     return DONE
+
+
+async def _load_lapsed_numbers(context: _DecisionContext, account_id: str) -> dict[Kind, str | None]:
+    """Return the main numbers whose suspension ends if the user's request for another number is approved.
+
+    These have lapsed without a sanction. A CSP number is never among them, because a list may call a revoked one lapsed.
+    """
+    return {
+        held.kind: await credentials.get_number(context.tx, account_id, held.kind)
+        for held in await credentials.list_for_account(context.tx, account_id)
+        if held.kind != "csp" and held.status not in SANCTIONS and held.lapses_on <= context.today
+    }
 
 
 async def _confirm_main_numbers(context: _DecisionContext, request: ChangeRequest, replaced_kinds: list[Kind]) -> None:

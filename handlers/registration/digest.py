@@ -12,16 +12,19 @@ from handlers.digest import (
     SectionRows,
     collect_rows,
     digest_section,
+    filter_open_tasks,
     first_rows,
     follow_up_section,
 )
+from handlers.registration.access_conflicts import ACCESS_TO_VERIFY, ConflictFinder
 from handlers.registration.change_requests import list_requirements_for_user, may_approve
 from handlers.registration.states import Lateness, classify_lateness
 from messages.values.date_display import format_date
 from messages.values.role_titles import role_title
-from store.accounts import accounts, change_requests, numbers
+from store.accounts import accounts, bans, change_requests, numbers
 from store.accounts.change_requests import ChangeRequest
 from store.contract import format_db_timestamp
+from store.operations import digest_sections
 from store.registration import agencies, registrations, trainings
 from store.registration.registrations import WaitingRegistration
 
@@ -33,6 +36,7 @@ _CHANGE_LABELS = {
     "address": "email address change",
     "numbers": "license or ID number correction",
 }
+_ACCESS_PLACE = 33
 _TRAINING_DAYS = 7
 """A user who calls promptly has had the training or its appointment by then."""
 
@@ -195,3 +199,35 @@ async def _list_competing_accounts(context: DigestContext, suspects: Sequence[st
                 DigestEntry(text, reference=account.registration_id, by=other.registration_id, separator=":")
             )
     return first_rows(list(dict.fromkeys(entries)))
+
+
+async def _recheck_access(context: DigestContext, entries: Sequence[DigestEntry]) -> SectionRows:
+    """Examine only the accounts that have changed since the day of the last email, or whose user's other account has."""
+    stored = await digest_sections.load(context.tx, _ACCESS_PLACE) if entries else None
+    if stored is None:
+        return SectionRows()
+    checked_on, _rows = stored
+    involved_ids = {account_id for entry in entries for account_id in (entry.reference, entry.by)}
+    changed_ids = await bans.list_changed(context.tx, involved_ids, since=context.policy.day_begins(checked_on))
+    stale_ids = {entry.reference for entry in entries if changed_ids & {entry.reference, entry.by}}
+    current = await (await ConflictFinder.load(context)).list_conflicts(stale_ids) if stale_ids else []
+    current += [entry for entry in entries if entry.reference not in stale_ids]
+    return await filter_open_tasks(context, ACCESS_TO_VERIFY, current, stays_done=True)
+
+
+@digest_section(
+    _ACCESS_PLACE,
+    "Access to verify",
+    "The access of these accounts disagrees with a sanction, an administrator’s decision or another number on file. Open "
+    "each one, and check it with the licensing office if necessary. Then suspend the account, correct its number, or mark "
+    "the task as done.",
+    key=ACCESS_TO_VERIFY,
+    page="admin_account",
+    follow_up=ACCESS_TO_VERIFY,
+    recheck=_recheck_access,
+)
+async def access_to_verify(context: DigestContext) -> SectionRows:
+    """Return the accounts that a ban may have missed, and those that may be suspended for the wrong number (rule 21)."""
+    finder = await ConflictFinder.load(context)
+    conflicts = await finder.list_conflicts(await finder.list_suspects())
+    return await filter_open_tasks(context, ACCESS_TO_VERIFY, conflicts, stays_done=True)

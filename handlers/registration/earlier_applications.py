@@ -1,16 +1,17 @@
-"""Warn the administrator of an applicant's earlier revocation, suspension or rejection, in any role (rule 6).
+"""Warn the administrator of an applicant's other accounts and earlier rejections, in any role (rule 6).
 
 The warnings block nothing, and the applicant never sees them.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Container
+from collections.abc import AsyncIterator, Container, Mapping
 from typing import Final
 
 from handlers.context import Context
 from handlers.patients.name_variants import normalize_phone
 from handlers.registration.applicant_names import is_same_name
+from handlers.registration.license_spellings import may_be_same_license
 from messages.lists.registrations import FormWarning, WarningCode
 from messages.message import normalize_address
 from messages.registration import Applicant
@@ -24,34 +25,44 @@ from store.registration.registrations import Registration
 
 _AGREEMENTS_MIN: Final = 2
 _PHONE_DIGITS: Final = 10
+_CODES_BY_STATE: Final[Mapping[str, WarningCode]] = {"rejected": "open_registration", "active": "open_account"}
+"""Released clients would reject a new code. These tell them which page ``other_id`` belongs to."""
 
 
 async def find_earlier_warnings(
     context: Context, registration: Registration, *, already_linked: Container[str | None]
 ) -> AsyncIterator[FormWarning]:
-    """Yield one warning for each barred account or rejected registration that appears to be the applicant's.
+    """Yield one warning for each open or barred account, and each rejected registration, that appears to be the applicant's.
 
     ``already_linked`` has the accounts whose current state another warning gives.
     """
-    form = registration.applicant
-    phone_digits = _read_phone_digits(form.phone)
-    candidates = await earlier_applications.list_candidates(
-        context.tx, registration.email, form, phone_digits=phone_digits
-    )
-    for earlier in candidates:
-        if earlier.registration_id == registration.registration_id or not _is_same_person(registration, earlier):
-            continue
+    for earlier in await list_same_person(context, registration, includes_active=True):
         if earlier.registration_id in already_linked and earlier.state != "deactivated":
             continue
         is_sanctioned = bool(await credentials.list_sanctioned_kinds(context.tx, earlier.registration_id))
         if description := await _describe_outcome(context, earlier, is_sanctioned=is_sanctioned):
-            # Released clients would reject a new code. These two tell them which page ``other_id`` belongs to.
-            code: WarningCode = "open_registration" if earlier.state == "rejected" else "own_closed_account"
+            code = _CODES_BY_STATE.get(earlier.state, "own_closed_account")
             name = format_full_name(earlier.first_name, earlier.last_name)
             text = f"The {description} of {name} ({earlier.email}) appears to belong to the same person."
             if is_sanctioned:
                 text += " That account has a suspended, surrendered or revoked license or registration."
             yield FormWarning(field="last_name", code=code, text=text, other_id=earlier.registration_id)
+
+
+async def list_same_person(
+    context: Context, registration: Registration, *, includes_active: bool
+) -> list[EarlierApplication]:
+    """Return the other accounts and rejected registrations that appear to belong to the person on a form."""
+    form = registration.applicant
+    candidates = await earlier_applications.list_candidates(
+        context.tx,
+        registration.email,
+        form,
+        phone_digits=_read_phone_digits(form.phone),
+        includes_active=includes_active,
+    )
+    others = [candidate for candidate in candidates if candidate.registration_id != registration.registration_id]
+    return [other for other in others if _is_same_person(registration, other)]
 
 
 def _is_same_person(registration: Registration, earlier: EarlierApplication) -> bool:
@@ -64,7 +75,7 @@ def _is_same_person(registration: Registration, earlier: EarlierApplication) -> 
         has_same_name and _has_same_workplace(form, earlier),  # Colleagues and twins share it under other names.
         normalize_address(registration.email) in map(normalize_address, (earlier.email, earlier.form_email)),
         form.date_of_birth is not None and form.date_of_birth == earlier.form.date_of_birth,
-        _is_same_number(form.license_number, earlier.form.license_number),
+        may_be_same_license(form.license_number or "", earlier.form.license_number or ""),
         _is_same_number(form.badge_number, earlier.form.badge_number),
     )
     return agreements.count(True) >= _AGREEMENTS_MIN
@@ -98,7 +109,7 @@ async def _describe_outcome(context: Context, earlier: EarlierApplication, *, is
     """Return what became of an earlier application, or None if that is no reason for a warning."""
     if earlier.state == "rejected":
         return "rejected registration"
-    if earlier.state in ("suspended", "revoked"):
+    if earlier.state != "deactivated":
         return f"{earlier.state} account"
     if await earlier_applications.has_unlifted_sanction(context.tx, earlier.registration_id):
         return "suspended and then deactivated account"

@@ -20,8 +20,8 @@ from handlers.switching.accounts import apply_silently
 from handlers.switching.tally import Tally
 from messages.import_ import FinishedLicenses, ImportedLicense, ImportLicenses, ImportLicensesFinished
 from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_cells
-from store.accounts import license_holds
-from store.accounts.credentials import CredentialStatus
+from store.accounts import license_holds, license_lists
+from store.accounts.credentials import CredentialStatus, match_key
 from store.accounts.license_holds import Hold
 
 _RELEASED_MAX: Final = 100
@@ -29,6 +29,20 @@ _RELEASED_MAX: Final = 100
 
 _Warning = tuple[str, str]
 """A column, and what is said about it."""
+_FIXED_WARNINGS: Final[dict[str, _Warning]] = {
+    "outranked": (
+        "csp_number",
+        "has another row with the same date, which counts because it has a sanction or expires later",
+    ),
+    "no_expiration": (
+        "expires_on",
+        "is missing, so the expiration date on file was kept, and the account was not changed",
+    ),
+    "renewed": (
+        "expires_on",
+        "was not applied, because a message reported a renewal less than a week before this list",
+    ),
+}
 
 
 @handles(ImportLicenses, bulk=True)
@@ -83,13 +97,8 @@ def _describe_effect(context: AnyContext, row: CredentialStatus, effect: holds.E
 
 def _describe_rejection(report: Report) -> _Warning | None:
     row, previous = report.status, report.previous
-    if report.verdict == "outranked":
-        return (
-            "csp_number",
-            "has another row with the same date, which counts because it has a sanction or expires later",
-        )
-    if report.verdict == "no_expiration":
-        return "expires_on", "is missing, so the expiration date on file was kept, and the account was not changed"
+    if report.verdict in _FIXED_WARNINGS:
+        return _FIXED_WARNINGS[report.verdict]
     if report.is_accepted or previous is None:
         return None
     is_active, was_active = row.status in ACTIVE_STATUSES, previous.status in ACTIVE_STATUSES
@@ -109,6 +118,9 @@ def _describe_rejection(report: Report) -> _Warning | None:
 async def finish_licenses(context: HandlerContext[ImportLicensesFinished]) -> Done:
     """Judge the pending rows, and let some of them take effect. Then do the same for held rows that the operator confirms."""
     tx = context.tx
+    if rejected := context.message.rejected:
+        status_by_key = {match_key("csp", row.csp_number): row.status or "" for row in rejected}
+        await license_lists.record_rejections(tx, status_by_key, context.seq)
     pending = await license_holds.get_pending(tx)
     if pending and await holds.must_hold(context, pending):
         await license_holds.hold_pending(tx, pending)

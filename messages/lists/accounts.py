@@ -93,6 +93,13 @@ class SharedNumber(Shown):
     is_other_open: bool
 
 
+class AccessConflict(Shown):
+    """An open task under "Access to verify" (rule 21). ``other_id`` is the same user's other account, if the task has one."""
+
+    text: str
+    other_id: str | None = None
+
+
 class ListedAccount(Shown):
     """An account with its profile, its status and its latest changes, newest first.
 
@@ -101,8 +108,8 @@ class ListedAccount(Shown):
     ``has_factor`` means that multi-factor authentication is set up. Administrators get ``last_used_on``, the last day on
     which the user signed in, searched or came from an EHR, unless no use is recorded.
 
-    A single account also has ``requests`` (its pending changes). For administrators, it has ``shared_numbers`` and
-    ``delisted_by``, the agency that no longer lists the user.
+    A single account also has ``requests`` (its pending changes). For administrators, it has ``shared_numbers``,
+    ``conflicts`` and ``delisted_by``, the agency that no longer lists the user.
     """
 
     account_id: str
@@ -132,5 +139,6 @@ class ListedAccount(Shown):
     requests: tuple[ListedChange, ...] | None = None
     delisted_by: str | None = None
     shared_numbers: tuple[SharedNumber, ...] | None = None
+    conflicts: tuple[AccessConflict, ...] | None = None
     specialty: str | None = None
     last_used_on: Day | None = None

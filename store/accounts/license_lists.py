@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 
@@ -52,6 +52,8 @@ class AccountRegistration:
     hold: str | None
     last_listed_on: date | None = None
     """The date of the last list that had the registration without its expiration date."""
+    rejected_status: str | None = None
+    """The status for which a list's row was rejected, unless another one was stored since."""
 
 
 async def get_newest(tx: Transaction) -> LicenseList | None:
@@ -86,7 +88,7 @@ async def count_active(tx: Transaction, roles: Collection[str], reported_since: 
 
 
 async def list_doubtful(tx: Transaction, *, unreported_since: date | None) -> list[AccountRegistration]:
-    """Return the registrations that are in renewal or held, and those that may not have been reported since a day."""
+    """Return the registrations that are in renewal, held or rejected, and those that may not have been reported since a day."""
     # A message's time is in UTC, where the day can already be the next one.
     since = (unreported_since + timedelta(days=1)).isoformat() if unreported_since else ""
     return [build_from_row(AccountRegistration, row) for row in await tx.rows("license_lists.doubtful", since=since)]
@@ -96,6 +98,11 @@ async def list_for_accounts(tx: Transaction, account_ids: Sequence[str]) -> list
     """Return the registrations of those accounts that are active."""
     rows = await tx.rows("license_lists.of_accounts", account_ids=json.dumps(account_ids))
     return [build_from_row(AccountRegistration, row) for row in rows]
+
+
+async def record_rejections(tx: Transaction, status_by_key: Mapping[str, str], seq: int) -> None:
+    """Store the statuses for which rows were rejected, by ``credentials.match_key``. Only accounts' numbers are stored."""
+    await tx.insert_all("license_lists.reject", [(status, seq, key) for key, status in status_by_key.items()])
 
 
 def _build_parameters(selection: AwaitingFilter) -> dict[str, Value]:

@@ -12,7 +12,7 @@ from store.fields import build_from_row
 
 @dataclass(frozen=True, slots=True)
 class EarlierApplication:
-    """An account that is not active, or a rejected registration."""
+    """An account, or a rejected registration."""
 
     registration_id: str
     state: str
@@ -27,7 +27,7 @@ class EarlierApplication:
 
 
 async def list_candidates(
-    tx: Transaction, email: str, form: Applicant, *, phone_digits: str
+    tx: Transaction, email: str, form: Applicant, *, phone_digits: str, includes_active: bool = False
 ) -> list[EarlierApplication]:
     """Return those with the same email address, phone number, date of birth, badge number or agency, oldest first."""
     rows = await tx.rows(
@@ -37,6 +37,8 @@ async def list_candidates(
         badge_number=form.badge_number,
         agency_name=form.agency_name,
         phone_digits=phone_digits or None,
+        includes_active=int(includes_active),
+        last_name=form.last_name,
     )
     return [
         build_from_row(EarlierApplication, row, form=Applicant.model_validate_json(row["applicant"])) for row in rows

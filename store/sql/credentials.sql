@@ -89,7 +89,8 @@ WHERE match_key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:match_keys A
 -- From now on, the account has the credential with this number.
 INSERT INTO held_credentials (account_id, credential, number_key) VALUES (:account_id, :credential, :number_key)
 ON CONFLICT (account_id, credential) DO UPDATE SET number_key = excluded.number_key,
-    scope = CASE WHEN held_credentials.number_key = excluded.number_key THEN held_credentials.scope ELSE '' END
+    scope = CASE WHEN held_credentials.number_key = excluded.number_key THEN held_credentials.scope ELSE '' END,
+    rejected_seq = CASE WHEN held_credentials.number_key = excluded.number_key THEN held_credentials.rejected_seq ELSE 0 END
 
 -- name: sanctioned
 -- A row on hold has not ended its sanction yet.

@@ -1,9 +1,13 @@
 -- name: candidates sqlite
--- Rule 6: The inactive accounts and rejected registrations that share a detail with an applicant, oldest first.
+-- Rule 6: The accounts and rejected registrations that share a detail with an applicant, oldest first. Thousands of active
+-- users can share a hospital's phone number, so they must also have the last name, or else a detail that is their own.
 SELECT r.registration_id, coalesce(a.state, r.state) AS state, r.email AS form_email, coalesce(a.email, r.email) AS email,
     coalesce(a.first_name, r.first_name) AS first_name, coalesce(a.last_name, r.last_name) AS last_name, a.phone, r.applicant
 FROM registrations AS r LEFT JOIN accounts AS a ON a.account_id = r.registration_id
-WHERE (r.state || '' = 'rejected' OR a.state || '' <> 'active') AND r.registration_id IN (
+WHERE (r.state || '' = 'rejected' OR a.state || '' <> 'active' OR (:includes_active = 1 AND a.state || '' = 'active' AND (
+        lower(:last_name) IN (lower(r.last_name), lower(a.last_name)) OR :email_key IN (r.email_key, a.email_key)
+        OR CAST(r.applicant AS TEXT) ->> 'date_of_birth' = :born_on OR CAST(r.applicant AS TEXT) ->> 'badge_number' = :badge_number
+    )) IS TRUE) AND r.registration_id IN (
     SELECT registration_id FROM registrations WHERE email_key = :email_key
     UNION SELECT account_id FROM accounts WHERE email_key = :email_key
     UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS TEXT) ->> 'date_of_birth' = :born_on
@@ -19,7 +23,10 @@ ORDER BY r.no
 SELECT r.registration_id, coalesce(a.state, r.state) AS state, r.email AS form_email, coalesce(a.email, r.email) AS email,
     coalesce(a.first_name, r.first_name) AS first_name, coalesce(a.last_name, r.last_name) AS last_name, a.phone, r.applicant
 FROM registrations AS r LEFT JOIN accounts AS a ON a.account_id = r.registration_id
-WHERE (r.state || '' = 'rejected' OR a.state || '' <> 'active') AND r.registration_id IN (
+WHERE (r.state || '' = 'rejected' OR a.state || '' <> 'active' OR (:includes_active = 1 AND a.state || '' = 'active' AND (
+        lower(:last_name) IN (lower(r.last_name), lower(a.last_name)) OR :email_key IN (r.email_key, a.email_key)
+        OR CAST(r.applicant AS jsonb) ->> 'date_of_birth' = :born_on OR CAST(r.applicant AS jsonb) ->> 'badge_number' = :badge_number
+    )) IS TRUE) AND r.registration_id IN (
     SELECT registration_id FROM registrations WHERE email_key = :email_key
     UNION SELECT account_id FROM accounts WHERE email_key = :email_key
     UNION SELECT registration_id FROM registrations WHERE CAST(applicant AS jsonb) ->> 'date_of_birth' = :born_on

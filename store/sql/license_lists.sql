@@ -66,18 +66,21 @@ WHERE state = 'active' AND (:since = '' OR (SELECT credentials.listed_on >= :sin
 GROUP BY role
 
 -- name: doubtful
--- Active accounts whose registration nobody has reported since a day, or is in renewal, or is held.
+-- Active accounts whose registration nobody has reported since a day, or is in renewal or held, or had its last row rejected.
 SELECT accounts.account_id, role, approved_at, status, lapses_on, as_of, source, listed_on, first_listed_on, hold,
-    last_listed_on FROM accounts
+    last_listed_on, CASE WHEN rejected_seq > coalesce(credentials.seq, 0) THEN rejected_status END AS rejected_status
+FROM accounts
 JOIN held_credentials AS held ON held.account_id = accounts.account_id AND (held.credential = 'csp') IS TRUE
 LEFT JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
 WHERE accounts.state = 'active' AND (coalesce(listed_on, '') < :since AND coalesce(as_of, '') < :since
-    AND coalesce(last_listed_on, '') < :since OR status = 'active_in_renewal' OR hold = 'held')
+    AND coalesce(last_listed_on, '') < :since OR status = 'active_in_renewal' OR hold = 'held'
+    OR rejected_seq > coalesce(credentials.seq, 0))
 ORDER BY accounts.account_id
 
 -- name: of_accounts sqlite
 SELECT accounts.account_id, role, approved_at, status, lapses_on, as_of, source, listed_on, first_listed_on, hold,
-    last_listed_on FROM accounts
+    last_listed_on, CASE WHEN rejected_seq > coalesce(credentials.seq, 0) THEN rejected_status END AS rejected_status
+FROM accounts
 JOIN held_credentials AS held ON held.account_id = accounts.account_id AND (held.credential = 'csp') IS TRUE
 LEFT JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
 WHERE accounts.account_id IN (SELECT value FROM json_each(:account_ids)) AND (accounts.state = 'active') IS TRUE
@@ -85,9 +88,14 @@ ORDER BY accounts.account_id
 
 -- name: of_accounts postgres
 SELECT accounts.account_id, role, approved_at, status, lapses_on, as_of, source, listed_on, first_listed_on, hold,
-    last_listed_on FROM accounts
+    last_listed_on, CASE WHEN rejected_seq > coalesce(credentials.seq, 0) THEN rejected_status END AS rejected_status
+FROM accounts
 JOIN held_credentials AS held ON held.account_id = accounts.account_id AND (held.credential = 'csp') IS TRUE
 LEFT JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
 WHERE accounts.account_id = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:account_ids AS jsonb))))
     AND (accounts.state = 'active') IS TRUE
 ORDER BY accounts.account_id
+
+-- name: reject
+UPDATE held_credentials SET rejected_status = :rejected_status, rejected_seq = :seq
+WHERE match_key = :match_key AND credential = 'csp' AND rejected_seq < :seq

@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, replace
+
+from pydantic import ValidationError
 
 from handlers.program.dates import format_count
 from handlers.program.expiration_limits import HELD_ACCOUNTS_MIN
-from messages.import_ import FinishedLicenses, ImportLicensesFinished
+from messages.import_ import ROWS_MAX, FinishedLicenses, ImportLicensesFinished, RejectedLicense
 from workers.command_support.terminal import print_notice
 from workers.data_import.batches import ReadBatch
 from workers.data_import.sending import BatchSender, send_import_message
 
+_STATUS_CHARS_MAX = 60
+"""The limit of ``RejectedLicense.status``."""
 
-@dataclass(slots=True)
+
+@dataclass
 class LicenseListRun:
     """What one run found out about its list."""
 
@@ -26,26 +32,47 @@ class LicenseListRun:
     held: int = 0
     """The accounts whose suspension or reinstatement is on hold."""
 
+    def __post_init__(self) -> None:
+        # This is not a field, because ``--json`` prints the fields.
+        self._rejected: list[RejectedLicense] = []
+
     @property
     def needs_operator(self) -> bool:
         """Return whether many suspensions are on hold, or the operator's confirmation did not match."""
         return self.held >= HELD_ACCOUNTS_MIN or (self.held > 0 and self.confirmed is not None)
 
+    def note_rejections(self, batch: ReadBatch) -> None:
+        """Keep the rows of a batch that were rejected for their status, which may be a sanction."""
+        for origin, fault in batch.faults:
+            if fault.field == "status":
+                words = " ".join(batch.cell_of(origin, "status").split())
+                status = "".join(filter(str.isprintable, words))[:_STATUS_CHARS_MAX].strip()
+                with suppress(ValidationError):  # Without a valid number, the row is about no account.
+                    number = batch.cell_of(origin, "csp_number")
+                    self._rejected.append(RejectedLicense(csp_number=number, status=status or None))
+
     async def settle(self, sender: BatchSender) -> None:
-        """Let the waiting rows take effect in steps, unless the list is implausible."""
+        """Report the rejected rows, and let the waiting ones take effect in steps, unless the list is implausible."""
+        for start in range(0, len(self._rejected), ROWS_MAX):
+            await self._take_step(
+                sender, ImportLicensesFinished(rejected=tuple(self._rejected[start : start + ROWS_MAX]))
+            )
         confirmed = self.confirmed
         while True:
-            message = ImportLicensesFinished(confirmed=confirmed)
-            answer = await send_import_message(sender.publisher, message, sender.timeout_seconds)
-            step = FinishedLicenses.model_validate(answer.result)
-            self.suspended += step.suspended
-            self.held = step.held
+            step = await self._take_step(sender, ImportLicensesFinished(confirmed=confirmed))
             if not step.has_more:
                 break
             if step.is_confirmed:
                 confirmed = step.held
         for notice in self._describe():
             print_notice(notice)
+
+    async def _take_step(self, sender: BatchSender, message: ImportLicensesFinished) -> FinishedLicenses:
+        answer = await send_import_message(sender.publisher, message, sender.timeout_seconds)
+        step = FinishedLicenses.model_validate(answer.result)
+        self.suspended += step.suspended
+        self.held = step.held
+        return step
 
     def _describe(self) -> Iterator[str]:
         if self.older:

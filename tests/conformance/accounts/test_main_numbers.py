@@ -41,9 +41,8 @@ async def read_account(office, kind):
 
 
 @every_kind
-@pytest.mark.parametrize("status", ["active", "revoked"])
-async def test_an_older_number_is_assigned_only_when_it_is_sent_again(office, kind, first, second, status):
-    await office.accept(report(kind, first, status, days_ago=5))
+async def test_an_older_number_is_assigned_only_when_it_is_sent_again(office, kind, first, second):
+    await office.accept(report(kind, first, days_ago=5))
     before = await read_account(office, kind)
     reply = await office.reply(await office.send(report(kind, second, days_ago=6)))
     assert (reply.status, reply.code, await read_account(office, kind)) == ("partly_accepted", "superseded", before)
@@ -99,11 +98,11 @@ def list_as_revoked(*, days_ago):
 
 
 @pytest.mark.parametrize("sanction", [report("csp", None, "revoked", days_ago=20), list_as_revoked(days_ago=20)])
-@pytest.mark.parametrize(("days_ago", "expected"), [(21, ("suspended", "CSP1")), (19, ("active", "CSP2"))])
-async def test_a_list_that_repeats_a_sanction_does_not_change_its_time(office, sanction, days_ago, expected):
+@pytest.mark.parametrize("days_ago", [21, 19])
+async def test_a_sanctioned_number_stays_whatever_the_date_of_the_other(office, sanction, days_ago):
     await office.accept(sanction, list_as_revoked(days_ago=0))
-    await office.send(report("csp", "CSP2", days_ago=days_ago))
-    assert await read_account(office, "csp") == expected
+    reply = await office.reply(await office.send(report("csp", "CSP2", days_ago=days_ago)))
+    assert (reply.status, await read_account(office, "csp")) == ("partly_accepted", ("suspended", "CSP1"))
 
 
 @pytest.mark.parametrize(("status", "state"), [("revoked", "suspended"), ("lapsed", "active")])
@@ -117,5 +116,5 @@ async def test_renewing_an_additional_dea_number_ends_no_sanction(office, status
 async def test_the_manuals_query_finds_a_reinstatement_by_another_number(office, number, account_ids):
     page = (Path(__file__).parents[3] / "docs/operations/upgrade-notes.md").read_text()
     query = re.search(r"## Reinstated by another number.*?```sql(.*?);", page, re.DOTALL)[1]
-    await office.accept(report("csp", None, "revoked"), report("csp", number))
+    await office.accept(report("csp", None, "lapsed"), report("csp", number))  # A sanction left the same history.
     assert [row[0] for row in await rows(office.store, query)] == account_ids

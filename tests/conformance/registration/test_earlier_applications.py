@@ -52,7 +52,6 @@ async def apply_again(bench, **given):
         ([suspension(), DEACTIVATED], "suspended and then deactivated"),
         ([DEACTIVATED], None),
         ([REVOKED, AccountReinstated(**ABOUT), DEACTIVATED], None),
-        ([], None),
     ],
 )
 async def test_a_sanctioned_account_is_shown_despite_a_new_address(bench, role, history, word):
@@ -61,6 +60,13 @@ async def test_a_sanctioned_account_is_shown_despite_a_new_address(bench, role, 
     warnings = await apply_again(bench, email=NEW_ADDRESS, role=role)
     assert [(warning.other_id, warning.code) for warning in warnings] == [("REG-1", "own_closed_account")] * bool(word)
     assert all(f"The {word} account" in warning.text for warning in warnings)
+
+
+@pytest.mark.parametrize("role", ["Pharmacist", "Local"])
+async def test_an_active_account_is_shown_too(bench, role):
+    await bench.open_account(role=role)
+    warnings = await apply_again(bench, email=NEW_ADDRESS, role=role)
+    assert [(warning.other_id, warning.code) for warning in warnings] == [("REG-1", "open_account")]
 
 
 def license_is(status):

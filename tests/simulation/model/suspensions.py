@@ -55,7 +55,8 @@ class Suspensions:
         if not self.book.is_administrator(message.administrator) or not account.is_open:
             return "refused"
         account.causes[ADMINISTRATOR] = message.until
-        self.in_question.discard(account.account_id)
+        if message.until is None:
+            self.in_question.discard(account.account_id)
         self._move(sent.at, account, "suspended")
         self.book.expect(sent.at, "account.suspended", account.email)
         return "done"

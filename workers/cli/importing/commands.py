@@ -99,6 +99,7 @@ async def licenses(
         list_time = _parse_time_option(as_of, "--as-of", settings)
         column_map = replace(column_map, defaults={**column_map.defaults, "as_of": list_time.isoformat()})
     reader = SheetReader(tables.LICENSES, column_map, settings.programme.zone)
+    license_list = LicenseListRun(confirm_suspensions)
     undated_count = 0
     files_with_rows: set[Path] = set()
 
@@ -106,6 +107,7 @@ async def licenses(
         nonlocal undated_count
         for batch in mark_continued(reader.batches(file), is_last_file=file == files[-1]):
             undated_count += batch.empty["as_of"]
+            license_list.note_rejections(batch)
             if batch.origins or batch.refused:
                 files_with_rows.add(file)
             yield batch
@@ -117,7 +119,7 @@ async def licenses(
         settings,
         survey=reader.survey,
         batches=read_batches,
-        license_list=LicenseListRun(confirm_suspensions),
+        license_list=license_list,
     )
     if undated_count and not settings.programme.renewals_by_message:
         print_notice(

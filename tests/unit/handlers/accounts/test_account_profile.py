@@ -66,6 +66,8 @@ async def test_rule_22_administrators_check_a_change_that_ends_eligibility(
     assert await listed(bench, ELIGIBILITY) == []
     assert _code(await bench.send(kept)) == "nothing_to_look_at"
     await bench.send(message)
+    await bench.send(suspension(until=bench.today + timedelta(days=3)))
+    assert len(await listed(bench, ELIGIBILITY)) == 1
     await bench.send(suspension())
     assert await listed(bench, ELIGIBILITY) == []
 

@@ -8,6 +8,7 @@ from typing import Literal
 import pytest
 
 from handlers.outcomes import DONE, Outcome, Refuse
+from messages.account import AccountDeactivated, AccountReinstated
 from messages.delegate import DelegateConfirmed, DelegateDecided, DelegateLinked, DelegateUnlinked
 from store.accounts import delegates
 from tests.unit.handlers.bench import Bench
@@ -134,6 +135,15 @@ async def test_rule_23_a_supervisor_confirms_the_present_list(
     assert isinstance(outcome, Refuse)
     assert [(fault.field, fault.code) for fault in outcome.faults] == faults
     assert await bench.send(DelegateConfirmed(supervisor=SAM, delegates=(ROBIN.upper(),))) == DONE
+
+
+@pytest.mark.parametrize(("confirmed", "may_act"), [((), False), ((ROBIN,), True)])
+async def test_rule_23_a_confirmation_counts_while_the_delegates_account_is_closed(bench, confirmed, may_act):
+    decision = {"account_id": "ROBIN", "administrator": "a@example.org"}
+    await bench.send(AccountDeactivated(**decision, ground="other"))
+    assert await bench.send(DelegateConfirmed(supervisor=SAM, delegates=confirmed)) == DONE
+    await bench.send(AccountReinstated(**decision))
+    assert await _may_act(bench, "SAM") == may_act
 
 
 async def test_rule_23_a_supervisor_must_confirm_the_list_every_180_days(bench: Bench) -> None:

@@ -1,0 +1,198 @@
+"""Find the accounts whose access disagrees with what is stored about their user (rule 21).
+
+A ban reaches one account or one number. This check reads the present state instead of any message, so it finds the user's
+other accounts and numbers however they came about. It suspends nobody, because people and numbers are only matched by likeness.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Final, Self
+
+from handlers.accounts.states import CREDENTIAL_NAMES
+from handlers.accounts.suspensions import CREDENTIAL_CAUSES
+from handlers.accounts.validity import assess_validity
+from handlers.context import Context
+from handlers.digest import DigestEntry, filter_open_tasks
+from handlers.registration.amending import load_approved_registration
+from handlers.registration.earlier_applications import list_same_person
+from handlers.registration.license_spellings import split_license
+from store.accounts import accounts, bans, credentials, known_numbers, license_scopes, suspensions
+from store.accounts.accounts import Account
+from store.accounts.bans import Sanction
+from store.accounts.credentials import UNDATED, Kind
+from store.accounts.known_numbers import KnownNumber
+from store.accounts.license_scopes import build_scope, get_owner_id
+from store.contract import format_db_timestamp
+
+ACCESS_TO_VERIFY: Final = "access-to-verify"
+_BOARD_ACCOUNTS_MIN: Final = 20
+"""Once this many accounts have a prefix, their roles show which professions its board licenses."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Ban:
+    """A reason why the user of an account should have no access."""
+
+    key: str
+    text: str
+    began_at: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class ConflictFinder:
+    """Compares accounts with the sanctions on file. Each conflict is a task of its own, so no decision hides another ban."""
+
+    _context: Context
+    _sanctions_by_serial: dict[tuple[Kind, str], list[Sanction]]
+    _sanctions_by_scope: dict[str, list[Sanction]]
+
+    @classmethod
+    async def load(cls, context: Context) -> Self:
+        """Return a finder for this transaction."""
+        finder = cls(context, defaultdict(list), defaultdict(list))
+        for sanction in await bans.list_sanctions(context.tx):
+            finder._sanctions_by_serial[_get_serial(sanction)].append(sanction)
+            if sanction.scope:
+                finder._sanctions_by_scope[sanction.scope].append(sanction)
+        return finder
+
+    async def list_suspects(self) -> set[str]:
+        """Return the few accounts of a state that may have a conflict."""
+        tx = self._context.tx
+        numbers_by_id = await known_numbers.load_all(tx)
+        sanctioned_ids = {get_owner_id(scope) for scope in self._sanctions_by_scope}
+        for account_id, numbers in numbers_by_id.items():
+            if any(_get_serial(number) in self._sanctions_by_serial for number in numbers):
+                sanctioned_ids.add(account_id)
+        suspects = set(sanctioned_ids)
+        for account_id in sanctioned_ids | await bans.list_barred_accounts(tx):
+            if account := await accounts.get(tx, account_id):
+                suspects.update(await self._list_other_accounts(account))
+        async for page in credentials.iter_recent_suspensions(tx, since=UNDATED):
+            for suspension in page:
+                kinds = [number.kind for number in numbers_by_id.get(suspension.account_id, ())]
+                if len(kinds) > len(set(kinds)):
+                    suspects.add(suspension.account_id)
+        return suspects
+
+    async def list_conflicts(self, account_ids: Iterable[str]) -> list[DigestEntry]:
+        """Return the conflicts of these accounts, even if they are marked as done. Those with access come first."""
+        with_access, without_access = [], []
+        for account_id in sorted(account_ids):
+            account = await accounts.get(self._context.tx, account_id)
+            if account and account.state == "active":
+                with_access += await self._list_missed_bans(account)
+            elif account and account.state == "suspended":
+                without_access += await self._list_doubtful_suspensions(account)
+        return [*with_access, *without_access]
+
+    async def _list_missed_bans(self, account: Account) -> list[DigestEntry]:
+        own_bans = await self._list_bans(account)
+        entries = [_build_entry(account, ban.key, f"active, although it {ban.text}", ban.began_at) for ban in own_bans]
+        own_keys = {ban.key for ban in own_bans}
+        for other_id in await self._list_other_accounts(account):
+            other = await accounts.get(self._context.tx, other_id)
+            for ban in await self._list_bans(other) if other else ():
+                if ban.key not in own_keys:
+                    text = f"active, but appears to have the same user as the account of {{by}}, which {ban.text}"
+                    entries.append(replace(_build_entry(account, ban.key, text, ban.began_at), by=other_id))
+                    own_keys.add(ban.key)
+        return entries
+
+    async def _list_other_accounts(self, account: Account) -> list[str]:
+        """Return the same person's other accounts, by the details on the form and by those of today."""
+        registered = await load_approved_registration(self._context, account)
+        current_form = registered.applicant.model_copy(
+            update={"first_name": account.first_name, "last_name": account.last_name}
+        )
+        current = replace(registered, email=account.email, applicant=current_form)
+        others = await list_same_person(self._context, registered, includes_active=True)
+        if current != registered:
+            others += await list_same_person(self._context, current, includes_active=True)
+        return list(dict.fromkeys(other.registration_id for other in others if other.state != "rejected"))
+
+    async def _list_bans(self, account: Account) -> list[_Ban]:
+        tx, account_id = self._context.tx, account.account_id
+        found = []
+        if account.state == "revoked" or "administrator" in await suspensions.list_causes(tx, account_id):
+            decision = "revoked" if account.state == "revoked" else "suspended"
+            barred_at = await bans.get_barred_at(tx, account_id) or UNDATED
+            found.append(_Ban(f"account {account_id}", f"an administrator has {decision}", barred_at))
+        # A sanction that names the account concerns its user, even if the number was corrected afterward.
+        sanctions = dict.fromkeys(self._sanctions_by_scope.get(build_scope(account_id), ()), True)
+        numbers = await known_numbers.load(tx, account_id)
+        for number in numbers:
+            for sanction in self._sanctions_by_serial.get(_get_serial(number), ()):
+                if sanction.key == number.key:
+                    scope, _status = await known_numbers.get_status(tx, account_id, number)
+                    if sanction.scope == scope:
+                        sanctions[sanction] = True
+                elif await self._may_be_misspelled(account, numbers, sanction):
+                    sanctions.setdefault(sanction, False)
+        return found + [self._describe(sanction, is_certain=is_certain) for sanction, is_certain in sanctions.items()]
+
+    async def _may_be_misspelled(self, account: Account, numbers: Sequence[KnownNumber], sanction: Sanction) -> bool:
+        """Return whether a license that has the digits of one of the account's may be that one, and not another board's."""
+        tx = self._context.tx
+        own_keys = [number.key for number in numbers if _get_serial(number) == _get_serial(sanction)]
+        if sanction.scope or sanction.key in own_keys:  # It is known whom it concerns.
+            return False
+        prefix = split_license(sanction.key).prefix
+        own_prefixes = {split_license(key).prefix for key in own_keys} - {""}
+        if not prefix or own_prefixes:
+            return not prefix or prefix in own_prefixes
+        if await license_scopes.list_holders(tx, sanction.key):  # A number with a prefix has only one holder.
+            return False
+        count_by_role = await known_numbers.count_roles_with_prefix(tx, prefix)
+        return account.role in count_by_role or sum(count_by_role.values()) < _BOARD_ACCOUNTS_MIN
+
+    def _describe(self, sanction: Sanction, *, is_certain: bool) -> _Ban:
+        credential = f"the {sanction.status} {CREDENTIAL_NAMES[sanction.kind]} {sanction.key}"
+        text = f"is linked to {credential}" if is_certain else f"has a number with the same digits as {credential}"
+        # A renewal that is on hold has a date in the future.
+        has_begun = sanction.lapses_on <= self._context.today
+        lapsed_at = self._context.policy.day_begins(sanction.lapses_on) if has_begun else UNDATED
+        began_at = max(lapsed_at, sanction.message_at or UNDATED)
+        return _Ban(f"{sanction.kind} {sanction.key} {sanction.status}", text, began_at)
+
+    async def _list_doubtful_suspensions(self, account: Account) -> list[DigestEntry]:
+        """Return the suspensions for a number that was replaced, or beside which the user has a valid one."""
+        tx, account_id = self._context.tx, account.account_id
+        numbers = await known_numbers.load(tx, account_id)
+        entries = []
+        for cause, since_at in (await bans.load_suspension_starts(tx, account_id)).items():
+            same_kind = [number for number in numbers if CREDENTIAL_CAUSES[number.kind] == cause]
+            for number in same_kind if len(same_kind) > 1 else ():
+                if text := await self._describe_doubt(account_id, number):
+                    entries.append(_build_entry(account, f"suspension {number.kind} {number.key}", text, since_at))
+        return entries
+
+    async def _describe_doubt(self, account_id: str, number: KnownNumber) -> str | None:
+        _scope, status = await known_numbers.get_status(self._context.tx, account_id, number)
+        validity = assess_validity(self._context, status) if status else "unconfirmed"
+        credential = f"{CREDENTIAL_NAMES[number.kind]} {number.key}"
+        if number.is_main:
+            return f"suspended until its new {credential} is reported as active" if validity == "unconfirmed" else None
+        is_valid = validity == "valid" or (number.is_additional and status is None)
+        return f"suspended, although its other {credential} may be valid" if is_valid else None
+
+
+async def list_open_conflicts(context: Context, account_id: str) -> Sequence[DigestEntry]:
+    """Return the conflicts of one account that nobody has marked as done."""
+    finder = await ConflictFinder.load(context)
+    conflicts = await finder.list_conflicts([account_id])
+    return (await filter_open_tasks(context, ACCESS_TO_VERIFY, conflicts, stays_done=True)).entries
+
+
+def _get_serial(number: KnownNumber | Sanction) -> tuple[Kind, str]:
+    """Return what all spellings of a number share."""
+    return number.kind, split_license(number.key).serial if number.kind == "license" else number.key
+
+
+def _build_entry(account: Account, key: str, text: str, began_at: datetime) -> DigestEntry:
+    task = f"{account.account_id} {key}"
+    return DigestEntry(text, account.account_id, separator=":", task=task, newest=format_db_timestamp(began_at))

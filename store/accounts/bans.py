@@ -1,0 +1,58 @@
+"""Find the bans that are in effect: the licensing offices' sanctions, and administrators' suspensions and revocations."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from dataclasses import dataclass
+from datetime import date, datetime
+
+from store.accounts.credentials import Kind
+from store.contract import Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
+
+
+@dataclass(frozen=True, slots=True)
+class Sanction:
+    """A credential that is suspended, surrendered or revoked, whether or not an account has its number."""
+
+    kind: Kind
+    key: str
+    scope: str
+    status: str
+    lapses_on: date
+    message_at: datetime | None
+    """The time of the last message about the number. Unlike a list's date, it does not change every week."""
+
+
+async def list_sanctions(tx: Transaction) -> list[Sanction]:
+    """Return all sanctions on file."""
+    sanctions = []
+    for row in await tx.rows("bans.sanctions"):
+        kind, colon, owner_id = row["credential"].partition(":")
+        lapses_on = date.fromisoformat(row["lapses_on"])
+        message_at = parse_optional_timestamp(row["message_at"] or None)
+        sanctions.append(Sanction(kind, row["match_key"], colon + owner_id, row["status"], lapses_on, message_at))
+    return sanctions
+
+
+async def list_barred_accounts(tx: Transaction) -> set[str]:
+    """Return the accounts that an administrator has revoked or suspended."""
+    return {row["account_id"] for row in await tx.rows("bans.barred")}
+
+
+async def get_barred_at(tx: Transaction, account_id: str) -> datetime | None:
+    """Return when an administrator last revoked or suspended an account."""
+    (row,) = await tx.rows("bans.barred_at", account_id=account_id)
+    return parse_optional_timestamp(row["changed_at"])
+
+
+async def load_suspension_starts(tx: Transaction, account_id: str) -> dict[str, datetime]:
+    """Return when each open suspension of an account began, by its cause."""
+    rows = await tx.rows("bans.suspension_starts", account_id=account_id)
+    return {row["cause"]: parse_timestamp(row["since_at"]) for row in rows}
+
+
+async def list_changed(tx: Transaction, account_ids: Collection[str], *, since: datetime) -> set[str]:
+    """Return those of the accounts that have an entry in their history since this time."""
+    rows = await tx.rows("bans.changed", account_ids=json.dumps(sorted(account_ids)), since=format_db_timestamp(since))
+    return {row["account_id"] for row in rows}
