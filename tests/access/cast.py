@@ -113,13 +113,20 @@ class Ticket:
 
 
 class Account:
-    """A registration, and the account that it may become. A person who applies again has two."""
+    """A registration, and the account that it may become. A person who applies again, or has a second job, has two."""
 
     def __init__(self, name: str, account_id: str, role: str, no: int, roles_file: RolesFile) -> None:
         self.name, self.account_id, self.roles_file = name, account_id, roles_file
         self.role = Decided(role)
         numbers = {"csp": f"CSP.{7000 + no}", "dea": with_check("AE", 1000 + no), "license": f"0123{no:02}"}
         self.credentials = {kind: MainNumber(Credential(numbers[kind])) for kind in ROLES[role].credentials}
+        self.other_credentials: list[tuple[str, Credential]] = []
+        """The user's former and additional numbers and the board's spellings of them, each with its kind."""
+        self.corrected_credentials: list[Credential] = []
+        """The numbers that administrators have found not to be the user's."""
+        self.is_second_job = False
+        self.verified_bans: set[Account | Credential] = set()
+        """The user's bans in spite of which an administrator has let this account keep its access."""
         self.npi = with_npi(2000 + no) if "dea" in self.credentials else None
         self.phone = Decided[str | None](None)
 
@@ -203,6 +210,10 @@ class Account:
         ]
         return {kind: self.credentials[kind].value.assess(today) for kind in required}
 
+    def list_credentials(self) -> list[Credential]:
+        main_credentials = [number.value for number in self.credentials.values()]
+        return main_credentials + [credential for _, credential in self.other_credentials]
+
     def list_supervisors(self, *states: str) -> list[Account]:
         return [supervisor for supervisor, link in self.links.items() if link.value in states]
 
@@ -212,7 +223,11 @@ class Account:
             return form | {"agency_name": AGENCY, "badge_number": "4711"}
         form |= {f"{kind}_number": self.credentials[kind].value.number for kind in ROLES[role].credentials}
         employer = {"employer_name": "Example Clinic", "employer_address": "1 Example Street, Hartford, CT"}
-        return form | employer | {"date_of_birth": date(1985, 5, 17), "npi": self.npi, "license_type": role}
+        return (
+            form
+            | employer
+            | {"date_of_birth": date(1985, 5, ord(self.name[0]) - 64), "npi": self.npi, "license_type": role}
+        )
 
     def update(self, today: date) -> None:
         """Apply what follows from the decisions so far, and from today's date."""
@@ -253,7 +268,7 @@ class Pharmacy:
 
 
 class Cast:
-    """Ten people, an agency and two pharmacies. Ada and Fay can apply a second time."""
+    """Ten people, an agency and two pharmacies. Ada and Fay can apply a second time, and Ben and Gus can take a second job."""
 
     def __init__(self) -> None:
         self.roles_file = RolesFile()
@@ -272,6 +287,8 @@ class Cast:
         self._add("Fay", PHARMACIST, account_id="Fay-2")
         # Two licensing boards have given out the same number.
         self.gus.credentials["license"].value.number = self.ben.credentials["license"].value.number
+        self._add_second_job(self.ben)
+        self._add_second_job(self.gus).credentials["license"].value.number = "12302"  # He omits the leading zero.
         for delegate in (self.dana, self.eli):
             delegate.links = {supervisor: Link("none") for supervisor in (self.ada, self.ben)}
         self.imported = [self.ada, self.ben, self.dana, self.fay, self.gus, self.ivan, self.jo]
@@ -285,9 +302,19 @@ class Cast:
         self.accounts.append(Account(name, account_id or name, role, len(self.accounts) + 1, self.roles_file))
         return self.accounts[-1]
 
+    def _add_second_job(self, first: Account) -> Account:
+        account = self._add(first.name, PHARMACIST, account_id=f"{first.name}-2")
+        account.is_second_job, account.address = True, Decided(f"{first.name.lower()}.evenings@example.org")
+        return account
+
+    def list_own_accounts(self, account: Account) -> list[Account]:
+        """Return all registrations of the account's user."""
+        return [other for other in self.accounts if other.name == account.name]
+
     def list_namesakes(self, account: Account) -> list[Account]:
-        """Return the same person's other registrations."""
-        return [other for other in self.accounts if other.name == account.name and other is not account]
+        """Return the same person's other registrations for the same job."""
+        same_job = (other for other in self.list_own_accounts(account) if other.is_second_job == account.is_second_job)
+        return [other for other in same_job if other is not account]
 
     def list_holders(self, address: str) -> list[Account | Pharmacy]:
         """Return the accounts and pharmacies that have or had an address."""

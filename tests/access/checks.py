@@ -12,6 +12,7 @@ from messages.dispensation import DispensationZeroReported
 from messages.history import HistoryReportReopened, HistoryRequested
 from messages.message import Message
 from tests.access import exceptions
+from tests.access.bans import check_bans
 from tests.access.cast import CASE_NUMBER, PATIENT, Account, Pharmacy
 from tests.access.email_checks import check_assurances, check_last_emails, check_links
 from tests.access.story import Story, Subjects
@@ -59,7 +60,15 @@ async def check_tasks(story: Story, subjects: Subjects) -> list[str]:
     ]
 
 
-CHECKS: Sequence[Check] = (check_access, check_tasks, check_waits, check_last_emails, check_links, check_assurances)
+CHECKS: Sequence[Check] = (
+    check_access,
+    check_bans,
+    check_tasks,
+    check_waits,
+    check_last_emails,
+    check_links,
+    check_assurances,
+)
 """These run after each step for those whom it has touched, and at the end for everyone."""
 
 

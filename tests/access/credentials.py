@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
-from datetime import date, datetime, timedelta
+from datetime import date, datetime
 from functools import reduce
 from typing import Literal
 
@@ -83,19 +83,26 @@ class Credential:
     def is_sanction_received_after(self, receipt: Receipt) -> bool:
         return any(no > receipt.no for no in self._statements) and self._combine().is_sanction
 
-    def is_sanction_newer_than(self, moment: datetime) -> bool:
-        """A list does not count if the credential had already ended on an earlier day."""
-        newer = [
-            other for other in self._statements.values() if other.as_of > moment and other.source != "undated list"
-        ]
-        if not newer or not self._combine().is_sanction:
+    @property
+    def digits(self) -> str:
+        return "".join(filter(str.isdecimal, self.number)).lstrip("0")
+
+    @property
+    def is_sanctioned(self) -> bool:
+        return bool(self._statements) and self._combine().is_sanction
+
+    @property
+    def was_ever_sanctioned(self) -> bool:
+        return any(statement.is_sanction for statement in self._statements.values())
+
+    @property
+    def is_plainly_sanctioned(self) -> bool:
+        """Return whether a sanction was both the last thing said and the last thing received, which needs no precedence."""
+        if not self._statements:
             return False
-        day_before = moment.astimezone(ZONE).date() - timedelta(days=1)
-        sanctions = (other for other in self._statements.values() if other.status == self._combine().status)
-        had_ended = any(
-            other.day <= day_before or (other.last_valid_on or date.max) < day_before for other in sanctions
-        )
-        return not had_ended or any(other.source == "message" for other in newer)
+        last = self._statements[max(self._statements)]
+        is_newest = all(other.as_of <= last.as_of for other in self._statements.values())
+        return last.is_sanction and is_newest and (last.source != "undated list" or len(self._statements) == 1)
 
     def assess(self, today: date) -> Validity:
         if not self._statements:
@@ -112,17 +119,17 @@ class Credential:
 
 @dataclass(eq=False)
 class MainNumber(Decided[Credential]):
-    """The credential on which an account depends. Older information does not replace it."""
+    """The credential on which an account depends. Older information does not replace it, and no message does under a sanction."""
 
     confirmed_at: datetime = UNDATED
     mention_no: int = 0
     """The position of the last message that gave the account this number or said that it has ended."""
 
-    def is_newer_than(self, statement: Statement, receipt: Receipt) -> bool:
+    def stays_despite(self, statement: Statement, receipt: Receipt) -> bool:
         as_of = statement.as_of or receipt.at
         goes_by_date = statement.is_sanction and self.confirmed_at != UNDATED
         is_overtaken = not goes_by_date and receipt.no < max(self.no, self.mention_no)
-        return is_overtaken or as_of < self.confirmed_at or self.value.is_sanction_newer_than(as_of)
+        return is_overtaken or as_of < self.confirmed_at or self.value.is_sanctioned
 
     def confirm(self, as_of: datetime) -> None:
         self.confirmed_at = max(self.confirmed_at, as_of)
@@ -145,7 +152,7 @@ class AccountsCredential:
         (self.named or self.current.value).decide(statement, receipt)
         current, as_of = self.current, statement.as_of or receipt.at
         is_other_number = self.named not in (None, current.value)
-        if is_other_number and current.is_newer_than(statement, receipt):
+        if is_other_number and current.stays_despite(statement, receipt):
             return
         if is_other_number:
             current.decide(self.named, receipt._replace(no=max(receipt.no, current.no)))

@@ -30,9 +30,16 @@ def is_too_weak(later: Statement, earlier: Statement) -> bool:
 
 
 def is_row_discarded(statement: Statement, on_file: Statement) -> bool:
-    """Rule 21: A list that gave way to a sanction is not applied afterward, when the message that ended it arrives late."""
+    """Rule 21: A list that gave way to a sanction or a renewal is not applied afterward, whichever message arrives late."""
     is_newer_row = statement.source == "list" and statement.as_of > on_file.as_of
-    return is_newer_row and on_file.is_sanction and is_too_weak(statement, on_file)
+    return is_newer_row and (
+        is_too_weak(statement, on_file) if on_file.is_sanction else _lacks_renewal(statement, on_file)
+    )
+
+
+def _lacks_renewal(row: Statement, on_file: Statement) -> bool:
+    is_fresh = on_file.source == "message" and on_file.is_active and row.as_of < on_file.as_of + timedelta(days=7)
+    return is_fresh and not row.is_sanction and (row.last_valid_on or date.max) < (on_file.last_valid_on or row.day)
 
 
 def is_date_too_late(statement: Statement, newer: Iterable[Statement], on_file: Statement) -> bool:

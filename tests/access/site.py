@@ -17,7 +17,7 @@ from structlog.testing import capture_logs
 
 from handlers.accounts.signed_in import describe_session_user
 from handlers.context import Context
-from handlers.digest import DigestContext, Section, sections
+from handlers.digest import DigestContext, DigestEntry, Section, sections
 from handlers.history.sealing import make_key, public_part
 from handlers.program.roles import load_roles
 from messages.answer import Answer
@@ -61,7 +61,8 @@ class _FaultyProcessor(Processor):
 class AccessSite(Site):
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
-        self._processor = _FaultyProcessor(*(getattr(self._processor, one.name) for one in fields(Processor)))
+        values = {one.name: getattr(self._processor, one.name) for one in fields(Processor) if one.init}
+        self._processor = _FaultyProcessor(**values)
         self._message_numbers = count(1)
         self.mail_server = self._mail.transport = MailServer(self.clock)
 
@@ -157,19 +158,23 @@ class AccessSite(Site):
 
     async def list_tasks(self, key: str) -> set[str]:
         """Return the IDs in one section of the administrators' Dashboard and daily email."""
-        return await self._read_sections([section for section in sections() if section.key == key], CHIEF)
+        return {entry.reference for entry in await self.list_entries(key)}
+
+    async def list_entries(self, key: str) -> Sequence[DigestEntry]:
+        """Return the rows of one section."""
+        return await self._read_entries([section for section in sections() if section.key == key], CHIEF)
 
     async def list_open_tasks(self, reader: str, page: str | None = None) -> set[str]:
         """Return the IDs in all of an administrator's tasks, or in those that open a page."""
         tasks = [section for section in sections() if section.needs_you and page in (None, section.page)]
-        return await self._read_sections(tasks, reader)
+        return {entry.reference for entry in await self._read_entries(tasks, reader)}
 
-    async def _read_sections(self, wanted: Sequence[Section], reader: str) -> set[str]:
-        async def read(tx: Transaction) -> set[str]:
+    async def _read_entries(self, wanted: Sequence[Section], reader: str) -> list[DigestEntry]:
+        async def read(tx: Transaction) -> list[DigestEntry]:
             context = DigestContext(
                 tx=tx, programme=self.programme, now=self.clock.now, includes_today=True, reader=reader
             )
-            return {entry.reference for section in wanted for entry in (await section.find(context)).entries}
+            return [entry for section in wanted for entry in (await section.find(context)).entries]
 
         return await self.store.read(read)
 

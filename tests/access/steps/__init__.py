@@ -34,7 +34,7 @@ _KINDS_BY_REASON = {
     ),
     "The terms of use do not restrict any request that the probes make.": "account.terms_accepted account.terms_published",
     "The stories' administrators come from the settings, and have no accounts.": "approval.admin_authorised",
-    "The tasks about eligibility cannot be marked as done.": "approval.followed_up",
+    "The step `verify_access` sends it only if there is a task.": "approval.followed_up",
     "It changes what a pharmacy owes or where its reports go, but not who may submit.": (
         "dispenser.closed dispenser.error_dismissed dispenser.errors_closed dispenser.exemption_declared "
         "dispenser.exemption_ended dispenser.sender_contact_set"

@@ -13,7 +13,9 @@ from messages.account import (
     AccountRevoked,
     AccountSuspended,
 )
+from messages.approval import ApprovalFollowedUp
 from messages.message import Message
+from tests.access.bans import ACCESS_TASKS, list_bans
 from tests.access.cast import Account
 from tests.access.steps.step import is_open, step
 from tests.access.story import Story
@@ -25,7 +27,7 @@ async def _withdraw_access(
     story: Story, account: Account, text: str, kind: type[Message], standing: Standing, **fields: Any
 ) -> None:
     def end_task() -> None:
-        account.has_reported_leaving.value = False
+        account.has_reported_leaving.value &= standing.until != date.max  # A short suspension decides nothing.
 
     message = story.site.write(kind, account_id=account.account_id, administrator=CHIEF, ground="other", **fields)
     await story.send(text, message, {account.standing: standing}, then=end_task)
@@ -80,3 +82,17 @@ async def keep_eligible(story: Story, account: Account) -> None:
     message = story.site.write(AccountEligibilityKept, account_id=account.account_id, administrator=CHIEF)
     decisions = {account.has_reported_leaving: False, account.is_kept_without_roster: True}
     await story.send(f"An administrator confirms that {account} is still eligible.", message, decisions)
+
+
+def _is_unverified(story: Story, account: Account) -> bool:
+    return account.is_active and bool(list_bans(story, account) - account.verified_bans)
+
+
+@step(when=_is_unverified, weight=3)
+async def verify_access(story: Story, account: Account) -> None:
+    entries = [entry for entry in await story.site.list_entries(ACCESS_TASKS) if entry.reference == account.account_id]
+    if entries:
+        tasks = tuple({"key": entry.task, "newest": entry.newest} for entry in entries)
+        message = story.site.write(ApprovalFollowedUp, section=ACCESS_TASKS, tasks=tasks, administrator=CHIEF)
+        await story.send(f"An administrator lets {account} keep the access.", message, is_prompt=True)
+        account.verified_bans = list_bans(story, account)

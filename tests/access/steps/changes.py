@@ -68,6 +68,7 @@ async def correct_license(story: Story, account: Account) -> None:
     message = story.site.write(AccountCorrected, **fields, license_number=credential.number)
     letter = await story.send(f"An administrator corrects {account}'s license number.", message, is_prompt=True)
     if "change_id" in letter.result:
+        account.corrected_credentials.append(account.credentials["license"].value)
         decisions = {account.credentials["license"]: credential}
         account.change.decide(ChangeRequest(letter.result["change_id"], "license number", decisions), letter.receipt)
 
@@ -97,8 +98,11 @@ async def approve_change(story: Story, account: Account) -> None:
 
 
 def _apply_consequences(story: Story, account: Account, request: ChangeRequest) -> None:
-    if request.dea_number and account.credentials["dea"].value.assess(story.site.today) in ("expired", "sanctioned"):
-        account.credentials["dea"].value = Credential(request.dea_number, unreported="unconfirmed")
+    if request.dea_number:
+        _add_dea_number(story, account, request.dea_number)
+    if request.text == "license number":
+        account.corrected_credentials += [one for kind, one in account.other_credentials if kind == "license"]
+        account.other_credentials = [(kind, one) for kind, one in account.other_credentials if kind != "license"]
     if account.role not in request.decisions:
         return
     if account.work == "officer" and account.report:
@@ -107,6 +111,16 @@ def _apply_consequences(story: Story, account: Account, request: ChangeRequest) 
         for delegate in story.cast.accounts:
             if account in delegate.links:
                 delegate.links[account].value = "none"
+
+
+def _add_dea_number(story: Story, account: Account, number: str) -> None:
+    """The number replaces a main one that is not valid. That ends a lapse, but not a sanction."""
+    main = account.credentials["dea"]
+    validity = main.value.assess(story.site.today)
+    other = Credential(number, unreported="unconfirmed" if validity == "sanctioned" else "valid")
+    if validity in ("expired", "sanctioned"):
+        main.value, other = other, main.value
+    account.other_credentials.append(("dea", other))
 
 
 def _can_be_withdrawn(story: Story, account: Account) -> bool:

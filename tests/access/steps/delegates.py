@@ -83,7 +83,20 @@ async def unlink(story: Story, account: Account) -> None:
 
 @step(DelegateConfirmed, when=lambda _, account: account.can_supervise)
 async def confirm_delegates(story: Story, account: Account) -> None:
-    delegates = [one for one in story.cast.accounts if account in one.list_supervisors("approved")]
-    addresses = tuple(delegate.address.value for delegate in delegates)
+    def list_delegates() -> list[Account]:
+        return [one for one in story.cast.accounts if account in one.list_supervisors("approved")]
+
+    def end_omitted_links() -> None:
+        for delegate in list_delegates():
+            if _is_closed(delegate) and delegate.address.value not in addresses:
+                delegate.links[account].value = "none"
+
+    omits_closed = story.choose(False, True)
+    addresses = tuple(one.address.value for one in list_delegates() if not (omits_closed and _is_closed(one)))
     message = story.site.write(DelegateConfirmed, supervisor=account.address.value, delegates=addresses)
-    await story.send(f"{account} confirms the list of delegates.", message, {account.confirmed_delegates: addresses})
+    text = f"{account} confirms the delegates {list(addresses)}."
+    await story.send(text, message, {account.confirmed_delegates: addresses}, then=end_omitted_links)
+
+
+def _is_closed(account: Account) -> bool:
+    return account.exists and not account.is_open

@@ -66,20 +66,54 @@ async def report_credential(story: Story, account: Account) -> None:
     )
 
 
-def _has_first_csp(story: Story, account: Account) -> bool:
-    return account.is_open and _has_csp(story, account) and account.credentials["csp"].received_at is None
+def _list_first_numbers(story: Story, account: Account) -> list[str]:
+    """Return the kinds of which the account still has the number on its form. Shared license numbers are left alone."""
+    has_own_license = account not in (story.cast.ben, story.cast.gus) and not story.cast.list_namesakes(account)
+    kinds = ("csp", "license") if has_own_license else ("csp",)
+    first_kinds = [
+        kind for kind in kinds if kind in account.credentials and account.credentials[kind].received_at is None
+    ]
+    return first_kinds if account.is_open else []
 
 
-@step(CredentialChanged, when=_has_first_csp, weight=2)
+@step(CredentialChanged, when=_list_first_numbers, weight=3)
 async def issue_number(story: Story, account: Account) -> None:
-    credential = Credential(f"CSP.{8000 + story.new_number()}")
+    """The user gets a new CSP number, or renews a second license."""
+    kind = story.choose(*_list_first_numbers(story, account))
+    credential = Credential(f"{'CSP' if kind == 'csp' else 'RN'}.{8000 + story.new_number()}")
     as_of = story.maybe(story.site.clock.now)
     fields = {"account_id": account.account_id, "number": credential.number, "as_of": as_of}
-    subject = AccountsCredential(account.credentials["csp"], credential, counts_while_waiting=False)
+    subject = AccountsCredential(account.credentials[kind], credential, counts_while_waiting=False)
+    account.other_credentials.append((kind, account.credentials[kind].value))
     await story.send(
-        f"The licensing system gives {account} a new csp number{' (with as_of)' if as_of else ''}.",
-        story.site.write(CredentialChanged, credential="csp", status="active", **fields),
+        f"The licensing system reports {account}'s other {kind} {credential.number}{' (with as_of)' if as_of else ''}.",
+        story.site.write(CredentialChanged, credential=kind, status="active", **fields),
         {subject: Statement("message", "active", as_of=as_of, names_account=True)},
+        then=lambda: account.other_credentials.append((kind, credential)),
+    )
+
+
+@step(CredentialChanged, when=lambda _, account: account.exists and account.other_credentials, weight=5)
+async def report_other_number(story: Story, account: Account) -> None:
+    await _report_by_number(story, account, *story.choose(*account.other_credentials))
+
+
+@step(CredentialChanged, when=lambda _, account: account.exists and "license" in account.credentials, weight=2)
+async def report_other_spelling(story: Story, account: Account) -> None:
+    """The board writes the number with more leading zeros than the user did."""
+    number = account.credentials["license"].value.number
+    zeros = "0" * (story.new_number() % 20 + 2)
+    credential = Credential(number.replace(".", f".{zeros}") if "." in number else zeros + number)
+    account.other_credentials.append(("license", credential))
+    await _report_by_number(story, account, "license", credential)
+
+
+async def _report_by_number(story: Story, account: Account, kind: str, credential: Credential) -> None:
+    status = story.choose("revoked", "suspended", "active", "lapsed")
+    await story.send(
+        f"The licensing system says that {account}'s {kind} {credential.number} is {status} (without the account).",
+        story.site.write(CredentialChanged, credential=kind, status=status, number=credential.number),
+        {credential: Statement("message", status)},
     )
 
 

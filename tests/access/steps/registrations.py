@@ -41,6 +41,16 @@ async def apply_again(story: Story, account: Account) -> None:
     await apply(story, account, loses_first_link=True)
 
 
+def _can_take_second_job(story: Story, account: Account) -> bool:
+    return account.is_second_job and account.stage.value == "unknown"
+
+
+@step(RegistrationSubmitted, ApprovalAdministratorDecided, when=_can_take_second_job, weight=12)
+async def take_second_job(story: Story, account: Account) -> None:
+    await apply(story, account)
+    await approve.play(story, account)
+
+
 async def apply(story: Story, account: Account, *, loses_first_link: bool = False) -> None:
     """Register, verify the address, and have the documents accepted."""
     site, account.applied_on = story.site, story.site.today
