@@ -28,6 +28,7 @@ def check_two_years(postgres_url: str) -> list[Check]:
 
 def _compare_with_target(measure: Measure) -> Check:
     count, total = measure.counts.total(), measure.totals.total()
-    wanted = total if measure.target == "all" else int(measure.target)
-    against = () if count == wanted else (f"{wanted} wanted, {count} found",)
+    wanted = total if measure.target == "all" else int(measure.target.removeprefix("at most "))
+    is_met = count <= wanted if measure.target.startswith("at most") else count == wanted
+    against = () if is_met else (f"{wanted} wanted, {count} found",)
     return Check("2 years", f"{measure.target}: {measure.title}", total, against)

@@ -38,7 +38,7 @@ def _run(version: Version, account_count: int, arguments: argparse.Namespace) ->
     print_measures(figures.measures)
     print(f"\nThe Dashboard takes {figures.dashboard_seconds * 1000:.1f} ms of CPU time.", flush=True)
     if database:
-        print(f"{database} has the data as of {to_date(LAST_DAY)}.", flush=True)
+        print(f"{database} has the data as of {to_date(LAST_DAY + 1)}.", flush=True)
     return figures.dashboard_seconds
 
 

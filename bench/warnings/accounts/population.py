@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import date, timedelta
 from random import Random
 from typing import Any, Literal
 
@@ -32,6 +33,9 @@ _LEAVE_IN_A_YEAR = 1 / 10
 _SUPERVISORS = 0.325
 _CONFIRM_DELEGATES = 0.9
 _RENEW = 0.95
+_BOARDS = {PRESCRIBER: "MD", "Pharmacist": "PCT", DELEGATE: "RN"}
+_BIRTH_DAYS = 45 * 365
+_USERS_PER_PHONE = 10
 
 
 @dataclass
@@ -49,6 +53,8 @@ class User:
     confirms_delegates: bool
     renews_registration: bool
     supervisor: User | None = None
+    license_serial: int = 0
+    """Each board counts its licensees from 1, and every second one has an account."""
 
     @property
     def account_id(self) -> str:
@@ -81,19 +87,44 @@ class User:
         """Return the number of the state registration."""
         return f"CSP.{self.number + 1:07}"
 
+    @property
+    def license(self) -> str:
+        """Return the license number as the board writes it."""
+        return f"{_BOARDS[self.role]}.{self.license_serial:07}"
+
+    @property
+    def neighboring_license(self) -> str:
+        """Return the same board's next number, whose holder has no account."""
+        return f"{_BOARDS[self.role]}.{self.license_serial + 1:07}"
+
+    def _type_license(self) -> str:
+        """Return the license number as it is on the form. Three in ten users abbreviate it."""
+        abbreviations = (
+            str(self.license_serial),
+            f"{self.license_serial:06}",
+            f"{_BOARDS[self.role]} {self.license_serial}",
+        )
+        habit = Random(f"typing {self.number}").randrange(10)
+        return abbreviations[habit] if habit < len(abbreviations) else self.license
+
     def as_import_row(self) -> dict[str, Any]:
         """Return the account as a row of ``import.accounts``."""
         first_name, last_name = self.name
         fields = {"email": self.email, "first_name": first_name, "last_name": last_name}
+        born_on = date(1955, 1, 1) + timedelta(days=Random(self.number).randrange(_BIRTH_DAYS))
+        fields |= {"date_of_birth": born_on.isoformat(), "phone": f"860-555-{self.number // _USERS_PER_PHONE:04}"}
         if self.role == PRESCRIBER:
             fields |= {"dea_number": self.dea, "npi": self.npi, "csp_number": self.csp}
-        return account(self.account_id, self.role, license_number=f"L.{self.number}", **fields)
+        return account(self.account_id, self.role, license_number=self._type_license(), **fields)
 
 
 def make_users(count: int, chance: Random) -> list[User]:
     """Return prescribers, pharmacists and delegates in the proportion 18 to 4 to 8, in random order."""
     roles = chance.choices((PRESCRIBER, "Pharmacist", DELEGATE), weights=(18, 4, 8), k=count)
     users = [_make_user(number, role, chance) for number, role in enumerate(roles)]
+    for role_index, role in enumerate(_BOARDS):
+        for position, user in enumerate(user for user in users if user.role == role):
+            user.license_serial = 2 * position + 1 + role_index % 2
     prescribers = [user for user in users if user.role == PRESCRIBER]
     supervisors = prescribers[: round(len(prescribers) * _SUPERVISORS)]
     for position, delegate in enumerate(user for user in users if user.role == DELEGATE):

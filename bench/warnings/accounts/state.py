@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
+from bench.warnings.accounts.bans import add_bans, measure_bans
 from bench.warnings.accounts.measures import describe_volume, measure
 from bench.warnings.accounts.population import make_users
 from bench.warnings.accounts.story import write_story
@@ -36,9 +37,10 @@ def play_state(version: Version, account_count: int, *, seed: int = 1, keep_as: 
     chance = Random(seed)
     story = write_story(make_users(account_count, chance), account_count // _ACCOUNTS_PER_EMAIL, chance)
     bounces = close_practices(story)
+    bans = add_bans(story.script, story.users, chance)
     transcript = version.play(story.script, player=PLAYER, keep_as=keep_as)
     return StateFigures(
-        [*measure(story, transcript), measure_bounces(bounces, transcript)],
+        [*measure(story, transcript), measure_bounces(bounces, transcript), *measure_bans(bans, transcript)],
         describe_volume(transcript.results[story.readings["mail"]], story.quota),
-        dashboard_seconds=transcript.results[story.readings["dashboard"]]["seconds"],
+        dashboard_seconds=transcript.results[bans.dashboard]["seconds"],
     )
