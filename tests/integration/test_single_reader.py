@@ -66,10 +66,10 @@ class OrderedQueue:
     deliveries: set = field(default_factory=set)
     published: int = 0
 
-    async def start(self, name):
+    async def start(self, name, **more):
         reader = Reader(name, self, await self.stack.enter_async_context(proxy_to(self.url)))
         reader.awake.set()
-        settings = ConsumerSettings(QUEUE, prefetch=6, reconnect_seconds=0.05, is_ordered=True)
+        settings = ConsumerSettings(QUEUE, prefetch=6, reconnect_seconds=0.05, is_ordered=True, **more)
         failures = FailureTracker(reader, lambda: datetime.now(UTC), name)
         reader.consumer = QueueConsumer(through(reader.line, self.url), settings, reader.handle, failures)
         running = asyncio.create_task(reader.consumer.run())
@@ -237,8 +237,21 @@ async def test_a_spare_name_replaces_a_stranded_lock_and_still_counts_when_the_n
         patch.setattr(reader_lock, "_declare", without_answer_from_the_lost_node)
         first = await queue.start("a")
     await queue.channel.queue_delete(LOCK)
-    first.awake.clear()
-    await queue.publish(30)
-    await until_probed(await queue.start("b"))
-    first.awake.set()
+    await queue.publish(3)
     assert await queue.readers_in_order() == ["a"]
+    newcomer = reader_lock.ReaderLock(queue.connection, queue.url, QUEUE)
+    assert not await newcomer.acquire()
+    first.consumer.stop()
+    await until(lambda: not first.line.open_connections, "the reader is gone")
+    await queue.start("b")
+    await queue.publish(3)
+    assert await queue.readers_in_order() == ["a", "b"]
+
+
+async def test_a_reader_gives_way_if_a_partition_has_left_two_holders_of_the_lock(queue):
+    await queue.start("a", watch_seconds=1.0)
+    await queue.until_consumers(1)
+    await queue.channel.declare_queue("pmp.doctor.reader.ticket.1", exclusive=True)
+    await (await queue.channel.get_queue(QUEUE)).consume(aio_pika.IncomingMessage.ack)
+    await queue.until_consumers(1)
+    assert await queue.doctor() == []

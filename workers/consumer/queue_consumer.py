@@ -25,6 +25,7 @@ from messages.codec import unpacked_size
 from messages.errors import BrokerAway, Misconfigured, StoreAway, StoreUnusable
 from workers.broker.connection import cancellation_as_broker_away, close_connection, open_connection
 from workers.broker.delivery_buffer import BodyBytesMax, Delivered, DeliveryBuffer
+from workers.broker.reader_lock import ReaderLock
 from workers.consumer.single_reader import QueueCounts, SingleReader, count_queue
 from workers.consumer.stalls import Progress
 from workers.infrastructure.retry import retrying
@@ -136,9 +137,6 @@ class QueueConsumer(Consumer):
         self._component = f"consumer {settings.queue} on {failures.machine}"
         """The name under which this consumer's failures are stored."""
         self.is_ordered = settings.is_ordered
-        self._single_reader = SingleReader(
-            amqp_url, settings.queue, failures.store, self._halted, settings.watch_seconds
-        )
         self._idle = asyncio.Event()
         """Set while no message waits to be handled."""
         self._current_batch: Sequence[Delivered] = ()
@@ -194,10 +192,8 @@ class QueueConsumer(Consumer):
         connection = await open_connection(self._url, name=f"pmp {self._settings.queue}", intake=buffer)
         with cancellation_as_broker_away():
             try:
-                if not self.is_ordered:
-                    await self._consume(connection, buffer)
-                elif await self._single_reader.stand_by(connection, self._report_standby):
-                    await self._consume_alone(connection, buffer)
+                consume = self._consume_alone if self.is_ordered else self._consume
+                await consume(connection, buffer)
             finally:
                 buffer.close()
                 await close_connection(connection)
@@ -212,23 +208,32 @@ class QueueConsumer(Consumer):
             self.deliveries.advance()
 
     async def _consume_alone(self, connection: AbstractConnection, buffer: DeliveryBuffer) -> None:
-        """Consume as the queue's only reader, and give way to a standby if the database is lost."""
+        """Stand by, and then consume as the queue's only reader until it is better to give way."""
+        lock = ReaderLock(connection, self._url, self.queue)
+        reader = SingleReader(lock, self._failures.store, self._halted, self._settings.watch_seconds)
+        if not await reader.stand_by(self._report_standby):
+            return
 
-        async def give_way() -> None:
-            await self._single_reader.until_store_is_lost(self._idle.is_set)
-            log.warning("reader_gives_way", queue=self.queue)
+        async def give_way_without_store() -> None:
+            await reader.until_store_is_lost(self._idle.is_set)
+            log.warning("reader_gives_way", queue=self.queue, reason="The database is not responding.")
             # This worker reads again only after it has committed the batch, so an outage costs a message one delivery.
             self._uncommitted_batch = self._current_batch
             self.deliveries.wait("The database is not responding.")
-            # Canceling the work would not free the queue, because a write runs to its end.
+            await close_connection(connection)  # Canceling the work would not free the queue: a write runs to its end.
+
+        async def give_way_to_rival() -> None:
+            await reader.until_rivaled(lambda: self.other_readers > 0)
+            log.warning("reader_gives_way", queue=self.queue, reason="Another worker holds the lock, too.")
             await close_connection(connection)
 
-        guard = asyncio.create_task(give_way())
+        guards = [asyncio.create_task(give_way_without_store()), asyncio.create_task(give_way_to_rival())]
         try:
             await self._consume(connection, buffer)
         finally:
-            guard.cancel()
-            await asyncio.gather(guard, return_exceptions=True)
+            for guard in guards:
+                guard.cancel()
+            await asyncio.gather(*guards, return_exceptions=True)
 
     async def _consume(self, connection: AbstractConnection, buffer: DeliveryBuffer) -> None:
         """Subscribe, and process batches until the consumer is halted, the channel closes or a task fails."""

@@ -10,15 +10,17 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
 
-from aio_pika.abc import AbstractChannel, AbstractConnection
+from aio_pika.abc import AbstractChannel
+from aio_pika.exceptions import AMQPError, ChannelInvalidStateError
 
-from messages.errors import StoreAway
+from messages.errors import BrokerAway, StoreAway
 from store.contract import Store
 from store.operations import paused
-from workers.broker.reader_lock import try_reader_lock
+from workers.broker.reader_lock import ReaderLock
 from workers.infrastructure.service_loop import wait_for_any
 
 _LOOK_SECONDS: Final = 2.0
@@ -50,23 +52,22 @@ async def count_queue(channel: AbstractChannel, queue: str, timeout_seconds: flo
 
 @dataclass(frozen=True, slots=True)
 class SingleReader:
-    """Decides when this worker begins to read a queue, and when it must give way."""
+    """Decides when one connection begins to read a queue, and when it must give way."""
 
-    amqp_url: str
-    queue: str
+    lock: ReaderLock
     store: Store
     halted: asyncio.Event
-    timeout_seconds: float
-    """The time limit of a request to the broker."""
+    watch_seconds: float
+    """The time limit of a request to the broker, and the time between two searches for a rival."""
 
-    async def stand_by(self, connection: AbstractConnection, report: Callable[[QueueCounts], None]) -> bool:
+    async def stand_by(self, report: Callable[[QueueCounts], None]) -> bool:
         """Wait until the connection may consume. Return False if halted first. ``report`` gets the counts meanwhile."""
-        channel = await connection.channel(publisher_confirms=False)  # It ends with the connection.
+        channel = await self.lock.connection.channel(publisher_confirms=False)  # It ends with the connection.
         suspect_at = None
         while not self.halted.is_set():
-            counts = await count_queue(channel, self.queue, self.timeout_seconds)
+            counts = await count_queue(channel, self.lock.queue, self.watch_seconds)
             if suspect_at is None or not counts.consumers or (counts.messages and time.monotonic() >= suspect_at):
-                if await self._try_to_take_over(connection, counts):
+                if await self._probe_store() == "ready" and await self.lock.acquire():
                     await self._wait_for_returns(channel, report)
                     return not self.halted.is_set()
                 suspect_at = time.monotonic() + _SUSPICION_SECONDS
@@ -76,16 +77,11 @@ class SingleReader:
             await wait_for_any(self.halted, seconds=_LOOK_SECONDS)
         return False
 
-    async def _try_to_take_over(self, connection: AbstractConnection, counts: QueueCounts) -> bool:
-        if await self._probe_store() != "ready":
-            return False
-        return await try_reader_lock(connection, self.amqp_url, self.queue, has_consumers=counts.consumers > 0)
-
     async def _wait_for_returns(self, channel: AbstractChannel, report: Callable[[QueueCounts], None]) -> None:
         """Wait until the former consumer is gone. RabbitMQ can free its lock before it has taken its messages back."""
         gives_up_at = time.monotonic() + _RETURN_SECONDS
         while not self.halted.is_set() and time.monotonic() < gives_up_at:
-            counts = await count_queue(channel, self.queue, self.timeout_seconds)
+            counts = await count_queue(channel, self.lock.queue, self.watch_seconds)
             if not counts.consumers:
                 return
             report(counts)
@@ -102,6 +98,14 @@ class SingleReader:
             if is_idle() or await self._probe_store() != "unreachable":
                 reached_at = time.monotonic()
 
+    async def until_rivaled(self, has_other_readers: Callable[[], bool]) -> None:
+        """Return when a second worker holds the lock, too. That can happen when a partition of the cluster ends."""
+        while True:
+            await asyncio.sleep(self.watch_seconds)
+            with suppress(BrokerAway, AMQPError, ChannelInvalidStateError, OSError):
+                if has_other_readers() and await self.lock.has_rival():
+                    return
+
     async def _probe_store(self) -> Literal["ready", "paused", "unreachable"]:
         """Read the pauses, because the former reader may have left for one that this process has not noticed yet."""
         try:
@@ -109,4 +113,4 @@ class SingleReader:
                 pauses = await self.store.read(paused.pauses)
         except (StoreAway, TimeoutError):
             return "unreachable"
-        return "paused" if any(pause.part == self.queue for pause in pauses) else "ready"
+        return "paused" if any(pause.part == self.lock.queue for pause in pauses) else "ready"
