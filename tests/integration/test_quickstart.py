@@ -92,7 +92,7 @@ def test_the_quickstart_runs(local_site: LocalSite) -> None:
     local_site.wait_for_mail("account.password_expiring", "pharmacist@example.org")
     local_site.wait_for_mail("review.due_digest", "prescriber@example.org")
     run_page(ROOT / "docs/quickstart.md", local_site)
-    local_site.wait_for_mail("submission.status_report", "pharmacy@example.org")
+    local_site.wait_for_mail("submission.status_report", "pharmacist@example.org")
 
 
 @pytest.mark.server

@@ -9,6 +9,7 @@ import http.client
 import json
 import os
 import pty
+import re
 import signal
 import socket
 import stat
@@ -99,6 +100,13 @@ def pmp(folder: Path, variables: Mapping[str, str], *argv: str) -> tuple[int, st
     return asyncio.run(run_pmp(argv, environment(folder, **variables), cwd=folder))[:2]
 
 
+def measured_queues(addresses):
+    """Return the queues whose length is in the metrics."""
+    with closing(http.client.HTTPConnection(addresses["PMP_HEALTH_LISTEN"], timeout=10)) as connection:
+        connection.request("GET", "/metrics")
+        return set(re.findall(r'pmp_queue_messages\{queue="(.+?)"', connection.getresponse().read().decode()))
+
+
 @pytest.mark.server
 def test_an_operator_works_beside_it_ends_it_and_starts_it_again(tmp_path: Path) -> None:
     """A gzipped file is taken, status and doctor answer, and nothing that was started outlives Ctrl-C.
@@ -134,6 +142,7 @@ def test_an_operator_works_beside_it_ends_it_and_starts_it_again(tmp_path: Path)
         code, out = pmp(tmp_path, {}, "status", "--json")
         queues = json.loads(out)["queues"]
         assert (code, {queue["consumers"] for queue in queues}) == (0, {1})
+        wait_until(lambda: measured_queues(addresses) == {queue["name"] for queue in queues}, "all queues are measured")
         assert pmp(tmp_path, variables, "reconcile")[0] == 0
         asyncio.run(publish_to_queue(variables["PMP_AMQP_URL"], b"before Ctrl-C"))
         assert pmp(tmp_path, {}, "up")[0] == 78
