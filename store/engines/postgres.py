@@ -257,7 +257,8 @@ class PostgresStore:
         except (asyncpg.QueryCanceledError, TimeoutError) as error:
             if not _is_from_driver(error):
                 raise
-            raise StoreTooSlow(f"{self._server} {_TOO_SLOW} ({type(error).__name__}).") from None
+            too_slow = StoreTooSlow(f"{self._server} {_TOO_SLOW} ({type(error).__name__}).")
+            raise too_slow.with_traceback(error.__traceback__) from None
 
     async def migrate(self) -> Sequence[str]:
         """Implement ``Store.migrate``."""
@@ -449,7 +450,9 @@ async def _translate_errors(work: Awaitable[T], server: str) -> T:
         return await work
     except asyncpg.IntegrityConstraintViolationError as error:
         # The text of the driver's error contains values.
-        raise Conflict(f"PostgreSQL reported a constraint violation: {error.constraint_name}.") from None
+        constraint = error.constraint_name or error.column_name  # NOT NULL may have no name.
+        conflict = Conflict(f"PostgreSQL reported a constraint violation: {constraint}.")
+        raise conflict.with_traceback(error.__traceback__) from None
     except _UNAVAILABLE as error:
         if isinstance(error, OSError) and not _is_from_driver(error):
             raise
