@@ -75,7 +75,8 @@ async def _describe_all(
             other_times.append(newest)
     if other_times:
         count = len(other_times)
-        text = f"{format_count(count, 'address', 'addresses')} belonging to an applicant or other contact{problem.others_suffix}"
+        text = f"{format_count(count, 'address', 'addresses')} belonging to a pharmacy, applicant, or other contact"
+        text += problem.others_suffix
         entries.append(DigestEntry(text, task=f"(others){problem.task_suffix}", newest=max(other_times), number=count))
     return entries
 

@@ -104,16 +104,16 @@ async def asks_without_and_with_a_case(system: RunningSystem) -> None:
 async def morning_digest(system: RunningSystem) -> ReadMail:
     """Return the administrators' email of the next day."""
     await system.day_comes(system.today + timedelta(days=1))
-    return await system.reads_one(ADMINISTRATOR, " your attention – ")
+    return await system.reads_one(ADMINISTRATOR, "tasks")
 
 
 async def is_dropped_from_the_list(system: RunningSystem) -> None:
     """The access does not end by itself. The email lists Jo until an administrator decides (rules 8, 20)."""
     assert "not on the roster" not in (await morning_digest(system)).text
     await the_agency_lists(system, MAX)
-    for _ in range(2):
-        assert f"Jo: not on the roster dated March 5, 2026 ({JO.agency})" in (await morning_digest(system)).text
+    assert f"Jo: not on the roster dated March 5, 2026 ({JO.agency})" in (await morning_digest(system)).text
+    assert "Users no longer on their agency's roster (1)" in (await morning_digest(system)).text
     await system.portal.does(AccountDeactivated, account_id=JO.name, administrator=ADMINISTRATOR, ground="not_eligible")
     await system.reads_one(JO.email, "Your account has been deactivated")
     assert await queries(system, case_number=CASE) == "account_not_active"
-    assert "not on the roster" not in (await morning_digest(system)).text
+    assert "roster" not in (await morning_digest(system)).text

@@ -22,6 +22,7 @@ from handlers.sweeps import can_skip
 from store.contract import Transaction
 from store.messaging import outbox
 from store.messaging.outbox import LeasedMessage, SendingOutcome
+from store.operations.audit import AuditKeys
 from workers.infrastructure.logs import list_frames
 
 log = structlog.get_logger("pmp.sending")
@@ -63,7 +64,9 @@ async def check_reminders(
     programme: Programme | None = None,
 ) -> CheckedEmail:
     """Check the parts of one email. Without ``programme``, the checks know only the policy and the roles."""
-    programme = programme or Programme(policy, Vault({}), administrators=(), roles=roles or standard_roles())
+    programme = programme or Programme(
+        policy, Vault({}), administrators=(), roles=roles or standard_roles(), audit_keys=AuditKeys()
+    )
     checked = CheckedEmail()
     for part in parts:
         key = _parse_key(part)
