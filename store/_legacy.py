@@ -17,13 +17,22 @@ from messages.ticket import Category
 from messages.values.typed import normalize_identifier
 from store.accounts import numbers
 from store.accounts.delegates import RosterEntry
-from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Row, Transaction, Value, format_db_timestamp, parse_timestamp
+from store.dispensing.dispensation_history import RecordState, Version, VersionResult
 from store.dispensing.dispensations import withdraw_message
 from store.dispensing.dispensers import load_incomplete, load_submitter_contacts
 from store.dispensing.drugs import Drug, DrugEntry, _by_number, _values, resolve_drug
+from store.dispensing.equivalent_keys import (
+    EquivalentRecord,
+    _has_key,
+    _load_equivalents,
+    is_other_patient,
+    read_key_columns,
+)
 from store.dispensing.failed_files import FailedFile, _read_failed_file
 from store.dispensing.order import MessageStamp
 from store.dispensing.program_numbers import request_check_of_programs
+from store.dispensing.record_batch import RecordBatch
 from store.dispensing.reporting_gaps import Gap, load_for_dispensers
 from store.engines.long_reads import long_reads
 from store.fields import build_from_row, collect_parameters, full_name, read_count, run_with_attribute_parameters
@@ -606,3 +615,97 @@ async def list_suppressed_with_accounts(tx: Transaction) -> list[tuple[str | Non
     """Return, for each suppressed address in use, the ID of its open account (or None) and the time of its bounce."""
     addresses = await bounces.list_suppressed_in_use(tx)
     return [(address.account_id, format_db_timestamp(address.since_at)) for address in addresses]
+
+
+async def store_version(
+    tx: Transaction, identity: Mapping[str, Value], version: Version, *, now: datetime, by_seq: int
+) -> None:
+    """Add a version to a record's history, without changing the record itself."""
+    await tx.run(
+        "dispensations.log",
+        **{name: value for name, value in version.content.items() if name not in identity},
+        **identity,
+        state="voided" if version.status == "void" else "active",
+        status=version.status,
+        said_at=version.said_at,
+        seq=version.seq,
+        by_seq=by_seq,
+        superseded_at=format_db_timestamp(now),
+    )
+
+
+async def insert_in_order(
+    tx: Transaction,
+    identity: Mapping[str, Value],
+    late: Version,
+    *,
+    now: datetime,
+    by_seq: int,
+    only_if_active: bool = False,
+) -> bool:
+    """Sort a version into a record's history like ``place_version``. Return whether the record was active just before it."""
+    return (await place_version(tx, identity, late, now=now, by_seq=by_seq, only_if_active=only_if_active)).was_active
+
+
+async def update_record(tx: Transaction, identity: Mapping[str, Value], state: RecordState) -> None:
+    """Change the record to this state. The caller has already copied its current version into the history."""
+    version = state.version
+    assert version is not None
+    if version.status == "void":
+        await tx.run("dispensations.void", **identity, said_at=version.said_at, seq=version.seq)
+        return
+    # The record keeps the day on which it was first received. ``basis`` stores whether it was sent as new or as a revision.
+    content = {name: value for name, value in version.content.items() if name not in identity and name != "received_on"}
+    confirmed_at, confirmed_seq = state.confirmed
+    await tx.run(
+        "dispensations.replace",
+        **identity,
+        **content,
+        said_at=version.said_at,
+        basis=version.status,
+        confirmed_at=confirmed_at,
+        confirmed_seq=confirmed_seq,
+        seq=version.seq,
+    )
+
+
+async def place_version(
+    tx: Transaction,
+    identity: Mapping[str, Value],
+    late_version: Version,
+    *,
+    now: datetime,
+    by_seq: int,
+    only_if_active: bool = False,
+) -> VersionResult:
+    """Sort a version that may have arrived late into a record's history, and correct the record if necessary."""
+    batch = RecordBatch(tx, now=now)
+    key = read_key_columns(identity)
+    await batch.load([key], seq=late_version.seq)
+    result = await batch.place(batch.records[key], late_version, by_seq=by_seq, only_if_active=only_if_active)
+    await batch.save()
+    return result
+
+
+async def find_equivalent(
+    tx: Transaction, key: Mapping[str, Value], *, last_name: str, born_on: str
+) -> EquivalentRecord | None:
+    """Return the only record with an equivalent key, or None if the change belongs to ``key`` itself.
+
+    ``key`` has the columns that identify a record. ``last_name`` and ``born_on`` describe the patient of the change.
+    """
+    candidates = []
+    is_key_stored = False
+    for record in await _load_equivalents(tx, key):
+        if _has_key(record, key):
+            is_key_stored = True
+        elif not is_other_patient(record, last_name, born_on):
+            candidates.append(record)
+    active = [record for record in candidates if record.state == "active"]
+    candidates = active or candidates
+    if len(candidates) != 1:
+        return None
+    # A pharmacy that reported a fill under two keys voids one of them. Repeating that void must not remove the other.
+    if is_key_stored and any(row["state"] == "active" for row in await tx.rows("dispensations.said", **key)):
+        return None
+    return candidates[0]

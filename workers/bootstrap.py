@@ -23,7 +23,7 @@ from workers.broker.connection import refuse_wrong_login
 from workers.broker.doctor import Examination, examine, refuse_to_start
 from workers.broker.topology import plan_topology
 from workers.broker.wake import WakeListener, publish_wake_signals
-from workers.consumer.deferred import DeferredProcessor
+from workers.consumer.deferred import DeferredProcessor, select_bulk_kinds
 from workers.consumer.processor import Processor
 from workers.consumer.queue_consumer import Consumer, until_consuming
 from workers.factory import build_management_client, build_renderer, build_transport
@@ -181,7 +181,10 @@ async def _start_relay(process: Process, renderer: Renderer) -> None:
     )
     process.stack.push_async_callback(publisher.close)
     deferred_processor = DeferredProcessor(
-        processor, lease_seconds=settings.lease_seconds, limit=process.watchdog.limit
+        processor,
+        lease_seconds=settings.lease_seconds,
+        limit=process.watchdog.limit,
+        kinds=select_bulk_kinds(is_wanted=False),
     )
     # Operators pause a loop by these names. With ``on_new_work``, a commit that creates work wakes it before its next poll.
     services = {"mail": mail_sender.run_once, "publish": publisher.run_once, "waiting": deferred_processor.run_once}

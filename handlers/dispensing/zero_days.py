@@ -65,7 +65,7 @@ async def find_zero_days(
 async def describe_zero_days(context: Context, history: OverdueDispenser) -> ZeroReportDays:
     """Return the days that a portal shows before the user confirms a zero report. Today is not over, so it is left out."""
     # A dead letter's days are not offered. They may still be confirmed, or a replayed zero report would hold its own days.
-    held = await load_held_submissions(context.tx, context.programme.vault)
+    held = await load_held_submissions(context.tx, context.programme.vault, [history.number])
     postponed = await load_postponed_periods(context.tx, [history], held, context.today, context.policy)
     yesterday = context.today - timedelta(days=1)
     days = await find_zero_days(context, history, yesterday, also_held=postponed.get(history.dispenser, ()))

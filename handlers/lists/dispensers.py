@@ -79,7 +79,7 @@ async def dispensers(context: AnyContext, rows: Sequence[Row]) -> Sequence[Liste
     reporting_statuses = await register.read_with_periods(context.tx, rows)
     # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
-    held = await load_held_submissions(context.tx, context.programme.vault)
+    held = await load_held_submissions(context.tx, context.programme.vault, dispensers_by_number)
     items = []
     for row, reporting_status in zip(rows, reporting_statuses, strict=True):
         item = await _describe_dispenser(

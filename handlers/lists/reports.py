@@ -164,7 +164,7 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
     distinct_rows = {row["dispenser"]: row for row in rows}  # A pharmacy has a row for each of its submitters.
     histories = await dispensers.read_with_periods(context.tx, list(distinct_rows.values()))
-    held = await load_held_submissions(context.tx, context.programme.vault)
+    held = await load_held_submissions(context.tx, context.programme.vault, [history.number for history in histories])
     postponed = await load_postponed_periods(context.tx, histories, held, context.today, context.policy)
     items = []
     for dispenser in histories:

@@ -207,7 +207,7 @@ def _check_retries(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterat
             "retries_overdue",
             "now",
             text,
-            "Retries and replays are run by the relay process. Check that a relay is running.",
+            "Workers retry and replay files and imports, and the relay all other messages. Check that both are running.",
             "pmp relay",
         )
 

@@ -22,8 +22,9 @@ from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.rights.administrators import list_administrator_addresses
 from handlers.rights.conduct_cases import report_cases_without_reviewer
 from handlers.rights.staff import list_support_staff_addresses
+from handlers.secrets.held_messages import find_missing_owner_keys
 from handlers.sweeps import ChoreSweep, change, daily, every
-from store.messaging import sealings
+from store.messaging import held_messages, sealings
 from store.operations import alarms, retention, sweep_runs
 from store.operations.flow import Process
 
@@ -190,3 +191,14 @@ def _email_operators(
             occasion=f"{name}:{state}:{context.now.isoformat()}",
             due_at=due_at,
         )
+
+
+_OWNERS_AT_ONCE = 2000  # Decrypting and decoding this many small messages takes a few seconds.
+
+
+@every(minutes=INTERVAL_MINUTES["dead_letter_owners"], is_slow=True)
+async def dead_letter_owners(context: Context) -> AsyncIterator[None]:
+    """Store whose submissions the dead letters of earlier releases are, so that pages need not decrypt them (rule 42)."""
+    if keys := await find_missing_owner_keys(context.tx, context.programme.vault, limit=_OWNERS_AT_ONCE):
+        await change(context, lambda writing: held_messages.store_owner_keys(writing.tx, keys))
+    yield

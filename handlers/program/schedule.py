@@ -34,6 +34,7 @@ DAILY_TIMES: Final[Mapping[str, str]] = {
 INTERVAL_MINUTES: Final[Mapping[str, int]] = {
     "operators_on_call": 1,
     "ticket_targets": 1,
+    "dead_letter_owners": 1,
     "authorisation_failures": 5,
     "license_lists": 5,
     "treatment_marks": 5,

@@ -1,7 +1,8 @@
 """Tell scheduled jobs whose messages we hold, so that they blame nobody for our delay (rules 12 and 42).
 
-A dead letter names its registration or pharmacy contact only in its encrypted body, which is opened here. A job loads the
-held messages once per run, because each body that names someone is decrypted and decoded.
+A dead letter names its registration or pharmacy contact only in its encrypted body. Pages need the held submissions too, so
+each of those is stored with an *owner key*: a keyed hash of its contact or, without one, of its sender. Only jobs need the held
+registrations. They load them once per run, because each body is decrypted and decoded.
 """
 
 from __future__ import annotations
@@ -12,12 +13,14 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final, Literal
 
+from handlers.patients.keys import keyed_hash
 from handlers.secrets import Vault
 from handlers.secrets.stored_bodies import open_body
 from messages.codec import Limits, decode
-from messages.errors import Permanent
-from messages.message import kinds, normalize_address
+from messages.envelope import Envelope
+from messages.message import Message, kinds, normalize_address
 from store.contract import Transaction
+from store.dispensing import dispensers
 from store.dispensing.dispensers import Dispenser
 from store.messaging import held_messages
 from store.messaging.held_messages import HeldMessage
@@ -25,7 +28,7 @@ from store.messaging.held_messages import HeldMessage
 POSTPONEMENT_MAX: Final = timedelta(days=7)
 """How long after a deadline a held message postpones its consequences. One vendor can report for 500 pharmacies."""
 
-_Owner = tuple[Literal["registration_id", "delegate", "contact", "sender"], str]
+_Owner = tuple[Literal["registration_id", "delegate", "owner_key"], str]
 """Whose message it is, as a field and its value."""
 
 
@@ -45,9 +48,7 @@ class HeldMessages:
 
     def of_submitters(self, senders: Collection[str], contacts: Collection[str] = ()) -> list[datetime]:
         """Return the times of the submissions of these broker users and portal users, oldest first."""
-        owners: list[_Owner] = [("sender", sender) for sender in senders]
-        owners += [("contact", normalize_address(contact)) for contact in contacts]
-        return self._collect(owners)
+        return self._collect(("owner_key", key) for key in _list_owner_keys(senders, contacts))
 
     def _collect(self, owners: Iterable[_Owner]) -> list[datetime]:
         return sorted(moment for owner in owners for moment in self._received_at.get(owner, ()))
@@ -64,16 +65,49 @@ async def load_held_registrations(tx: Transaction, vault: Vault) -> HeldMessages
     return HeldMessages(times)
 
 
-async def load_held_submissions(tx: Transaction, vault: Vault) -> HeldMessages:
-    """Return the held submissions. One that a portal sent for a contact belongs to that contact, and not to the portal."""
+async def load_held_submissions(tx: Transaction, vault: Vault, numbers: Collection[str] | None = None) -> HeldMessages:
+    """Return the held submissions. With ``numbers``, those that cannot belong to one of these dispensers may be left out."""
+    if numbers is None:
+        submissions = await held_messages.list_submissions(tx)
+    else:
+        register = (await dispensers.load_by_number(tx, numbers) or {}).values()
+        keys = {key for dispenser in register for key in _list_owner_keys(dispenser.submitters, dispenser.contacts)}
+        submissions = await held_messages.list_submissions(tx, keys)
     times: dict[_Owner, list[datetime]] = defaultdict(list)
-    async for held in _iter_held(tx, "dispensation"):
-        if kinds()[held.kind].after_failover != "submission":
-            continue
-        contact = await _read_field(tx, vault, held, "contact")
-        owner: _Owner = ("contact", normalize_address(contact)) if contact else ("sender", held.sender)
-        times[owner].append(held.received_at)
+    for held in submissions:
+        owner_key = await _load_owner_key(tx, vault, held.seq) if held.owner_key is None else held.owner_key
+        times["owner_key", owner_key].append(held.received_at)
     return HeldMessages(times)
+
+
+def compute_owner_key(envelope: Envelope, vault: Vault) -> str:
+    """Return a submission's owner key, or an empty text for any other message.
+
+    A submission that a portal sent for a contact belongs to that contact, and not to the portal.
+    """
+    model = kinds().get(envelope.kind)
+    if model is None or model.after_failover != "submission":
+        return ""
+    message = read_held_message(envelope, vault) if "contact" in model.model_fields else None
+    contact = getattr(message, "contact", None)
+    (key,) = _list_owner_keys((), [contact]) if contact else _list_owner_keys([envelope.sender], ())
+    return key
+
+
+async def find_missing_owner_keys(tx: Transaction, vault: Vault, *, limit: int) -> dict[int, str]:
+    """Return the owner keys of some messages that an earlier release stored without one, by sequence number."""
+    return {seq: await _load_owner_key(tx, vault, seq) for seq in await held_messages.list_ownerless(tx, limit=limit)}
+
+
+async def _load_owner_key(tx: Transaction, vault: Vault, seq: int) -> str:
+    envelope = await held_messages.load_envelope(tx, seq)
+    return "" if envelope is None else compute_owner_key(envelope, vault)
+
+
+def _list_owner_keys(senders: Iterable[str], contacts: Iterable[str]) -> list[str]:
+    owners = [("sender", sender) for sender in senders]
+    owners += [("contact", normalize_address(contact)) for contact in contacts]
+    return [keyed_hash(*owner) for owner in owners]
 
 
 async def _iter_held(tx: Transaction, *families: str) -> AsyncIterator[HeldMessage]:
@@ -89,11 +123,14 @@ async def _read_field(tx: Transaction, vault: Vault, held: HeldMessage, field: s
     if field not in kinds()[held.kind].model_fields:
         return None
     envelope = await held_messages.load_envelope(tx, held.seq)
-    if envelope is None:
-        return None
-    try:
-        message = decode(open_body(envelope, vault), Limits())
-    except Permanent:
-        return None
-    value: str | None = getattr(message, field)
+    message = None if envelope is None else read_held_message(envelope, vault)
+    value: str | None = getattr(message, field, None)
     return value
+
+
+def read_held_message(envelope: Envelope, vault: Vault) -> Message | None:
+    """Decrypt and decode a failed message, or return None if it cannot be read."""
+    try:
+        return decode(open_body(envelope, vault), Limits())
+    except Exception:  # noqa: BLE001 - This may be the very bug for which the message is held.
+        return None

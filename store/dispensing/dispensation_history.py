@@ -10,11 +10,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Final, Literal, NamedTuple
 
-from store.contract import Transaction, Value, format_db_timestamp
-from store.dispensing.equivalent_keys import read_key_columns
+from store.contract import Value
 from store.dispensing.extracts import is_imported
 from store.dispensing.order import MessageOrder, MessageStamp
 
@@ -95,75 +93,3 @@ def replay(versions: Sequence[Version], late: Version, order: MessageOrder) -> t
             was_active = state.is_active
         state = state.after(version)
     return was_active, state
-
-
-async def store_version(
-    tx: Transaction, identity: Mapping[str, Value], version: Version, *, now: datetime, by_seq: int
-) -> None:
-    """Add a version to a record's history, without changing the record itself."""
-    await tx.run(
-        "dispensations.log",
-        **{name: value for name, value in version.content.items() if name not in identity},
-        **identity,
-        state="voided" if version.status == "void" else "active",
-        status=version.status,
-        said_at=version.said_at,
-        seq=version.seq,
-        by_seq=by_seq,
-        superseded_at=format_db_timestamp(now),
-    )
-
-
-async def insert_in_order(
-    tx: Transaction,
-    identity: Mapping[str, Value],
-    late: Version,
-    *,
-    now: datetime,
-    by_seq: int,
-    only_if_active: bool = False,
-) -> bool:
-    """Sort a version into a record's history like ``place_version``. Return whether the record was active just before it."""
-    return (await place_version(tx, identity, late, now=now, by_seq=by_seq, only_if_active=only_if_active)).was_active
-
-
-async def update_record(tx: Transaction, identity: Mapping[str, Value], state: RecordState) -> None:
-    """Change the record to this state. The caller has already copied its current version into the history."""
-    version = state.version
-    assert version is not None
-    if version.status == "void":
-        await tx.run("dispensations.void", **identity, said_at=version.said_at, seq=version.seq)
-        return
-    # The record keeps the day on which it was first received. ``basis`` stores whether it was sent as new or as a revision.
-    content = {name: value for name, value in version.content.items() if name not in identity and name != "received_on"}
-    confirmed_at, confirmed_seq = state.confirmed
-    await tx.run(
-        "dispensations.replace",
-        **identity,
-        **content,
-        said_at=version.said_at,
-        basis=version.status,
-        confirmed_at=confirmed_at,
-        confirmed_seq=confirmed_seq,
-        seq=version.seq,
-    )
-
-
-async def place_version(
-    tx: Transaction,
-    identity: Mapping[str, Value],
-    late_version: Version,
-    *,
-    now: datetime,
-    by_seq: int,
-    only_if_active: bool = False,
-) -> VersionResult:
-    """Sort a version that may have arrived late into a record's history, and correct the record if necessary."""
-    from store.dispensing.record_batch import RecordBatch  # noqa: PLC0415 - It imports this module.
-
-    batch = RecordBatch(tx, now=now)
-    key = read_key_columns(identity)
-    await batch.load([key], seq=late_version.seq)
-    result = await batch.place(batch.records[key], late_version, by_seq=by_seq, only_if_active=only_if_active)
-    await batch.save()
-    return result

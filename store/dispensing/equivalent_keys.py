@@ -101,27 +101,3 @@ def _differ_in_both(last_name: str, born_on: str, other_last_name: str, other_bo
     if not (born_on and other_born_on):
         return False
     return born_on != other_born_on and last_name.casefold() != other_last_name.casefold()
-
-
-async def find_equivalent(
-    tx: Transaction, key: Mapping[str, Value], *, last_name: str, born_on: str
-) -> EquivalentRecord | None:
-    """Return the only record with an equivalent key, or None if the change belongs to ``key`` itself.
-
-    ``key`` has the columns that identify a record. ``last_name`` and ``born_on`` describe the patient of the change.
-    """
-    candidates = []
-    is_key_stored = False
-    for record in await _load_equivalents(tx, key):
-        if _has_key(record, key):
-            is_key_stored = True
-        elif not is_other_patient(record, last_name, born_on):
-            candidates.append(record)
-    active = [record for record in candidates if record.state == "active"]
-    candidates = active or candidates
-    if len(candidates) != 1:
-        return None
-    # A pharmacy that reported a fill under two keys voids one of them. Repeating that void must not remove the other.
-    if is_key_stored and any(row["state"] == "active" for row in await tx.rows("dispensations.said", **key)):
-        return None
-    return candidates[0]

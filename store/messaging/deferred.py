@@ -43,6 +43,17 @@ class Deferred:
     """Whether earlier messages with the same prerequisite must run first."""
 
 
+@dataclass(frozen=True, slots=True)
+class KindFilter:
+    """Selects the messages of the listed kinds, or of all others."""
+
+    listed: Collection[str]
+    is_wanted: bool
+
+
+ALL_KINDS = KindFilter(listed=(), is_wanted=False)
+
+
 def hash_cause(kind: str, code: str, field: str | None, code_location: str) -> str:
     """Return 8 hex digits that are the same for all messages that failed for the same reason.
 
@@ -92,12 +103,19 @@ async def put(
     await tx.run("deferred.put", **values)
 
 
-async def lease(tx: Transaction, *, now: datetime, leased_until: datetime, limit: int) -> list[Deferred]:
+async def lease(
+    tx: Transaction, *, now: datetime, leased_until: datetime, limit: int, kinds: KindFilter = ALL_KINDS
+) -> list[Deferred]:
     """Reserve the messages that are due for this process. If it dies, they are free again at ``leased_until``."""
     # First postpone the ordered messages that are due, but still wait behind an earlier one.
     await tx.run("deferred.postpone", now=format_db_timestamp(now), later=format_db_timestamp(now + CHECK_AGAIN))
     rows = await tx.rows(
-        "deferred.lease", now=format_db_timestamp(now), leased_until=format_db_timestamp(leased_until), most=limit
+        "deferred.lease",
+        now=format_db_timestamp(now),
+        leased_until=format_db_timestamp(leased_until),
+        most=limit,
+        kinds=json.dumps(sorted(kinds.listed)),
+        are_kinds_wanted=int(kinds.is_wanted),
     )
     # A log entry that is never ended shows that the attempt was lost with its process.
     for row in rows:

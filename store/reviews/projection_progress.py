@@ -127,7 +127,14 @@ async def mark_read(tx: Transaction, upto: int, *, late: Sequence[int]) -> None:
     """Store that all messages up to ``upto`` are read, except the late ones."""
     await tx.run("stream.pass_to", upto=upto)
     await tx.insert_all("stream.keep_late", [(seq,) for seq in late])
+    if late:
+        await tx.run("stream.park", seqs=json.dumps(late))
     await tx.run("unread.forget_read")  # Searches no longer need the temporary index of these messages' patients.
+
+
+async def set_parked(tx: Transaction, seq: int, *, is_parked: bool) -> None:
+    """Store after another attempt whether a late message is still without effect. Patient reports skip it as long as it is."""
+    await tx.run("stream.set_parked", is_parked=int(is_parked), seq=seq)
 
 
 async def load_settled_late(tx: Transaction, *, limit: int) -> list[int]:

@@ -38,7 +38,8 @@ ORDER BY 7, 8, 9, 10, 11, 12, d.filled_on DESC
 -- After an upgrade, unkeyed_seq is the first message with records until all records have their present patient keys.
 SELECT passed_seq, (SELECT coalesce(max(seq), 0) FROM inbox) AS newest_seq,
     (SELECT min(seq) FROM dispensations WHERE seq > passed_seq) AS unread_seq,
-    (SELECT min(l.seq) FROM projection_late AS l WHERE (SELECT state FROM inbox WHERE seq = l.seq) = 'done') AS late_seq,
+    (SELECT min(l.seq) FROM projection_late AS l
+        WHERE l.is_parked = 0 AND (SELECT state FROM inbox WHERE seq = l.seq) = 'done') AS late_seq,
     (SELECT (SELECT min(seq) FROM dispensations) FROM projections WHERE name = 'patient_keys' AND rebuild_to IS NOT NULL) AS unkeyed_seq
 FROM projections WHERE name = 'treatments'
 
@@ -52,7 +53,8 @@ SELECT passed_seq, (SELECT coalesce(max(seq), 0) FROM inbox) AS newest_seq,
             AND (SELECT d.seq FROM dispensations AS d WHERE d.seq = i.seq ORDER BY d.seq, d.patient_born_on LIMIT 1) IS NOT NULL
         ORDER BY i.seq LIMIT 1)
     ) AS unread_seq,
-    (SELECT min(l.seq) FROM projection_late AS l WHERE (SELECT state FROM inbox WHERE seq = l.seq) = 'done') AS late_seq,
+    (SELECT min(l.seq) FROM projection_late AS l
+        WHERE l.is_parked = 0 AND (SELECT state FROM inbox WHERE seq = l.seq) = 'done') AS late_seq,
     (SELECT (SELECT min(seq) FROM dispensations) FROM projections WHERE name = 'patient_keys' AND rebuild_to IS NOT NULL) AS unkeyed_seq
 FROM projections WHERE name = 'treatments'
 

@@ -12,3 +12,35 @@ FROM deferred d WHERE d.code IN ('handler_failed', 'conflict', 'replayed') AND d
 SELECT kind, sender, message_id, properties, body FROM dead_letters WHERE seq = :seq
 UNION ALL SELECT kind, sender, message_id, properties, body FROM deferred WHERE seq = :seq
 LIMIT 1
+
+-- name: submissions
+SELECT i.seq, i.received_at, i.owner_key FROM inbox AS i
+WHERE i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%' AND ((SELECT count(*) FROM dead_letters AS l WHERE l.seq = i.seq AND l.state || '' = 'open') > 0
+    OR (SELECT code FROM deferred AS d WHERE d.seq = i.seq) IN ('handler_failed', 'conflict', 'replayed'))
+
+-- name: of_owners sqlite
+SELECT i.seq, i.received_at, i.owner_key FROM (
+    SELECT i.seq, i.received_at, i.owner_key FROM json_each(:owner_keys) AS asked CROSS JOIN inbox AS i
+    WHERE i.owner_key = asked.value AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'
+    UNION ALL
+    SELECT i.seq, i.received_at, i.owner_key FROM inbox AS i WHERE i.owner_key IS NULL AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'
+) AS i
+WHERE ((SELECT count(*) FROM dead_letters AS l WHERE l.seq = i.seq AND l.state || '' = 'open') > 0
+    OR (SELECT code FROM deferred AS d WHERE d.seq = i.seq) IN ('handler_failed', 'conflict', 'replayed'))
+
+-- name: of_owners postgres
+SELECT i.seq, i.received_at, i.owner_key FROM (
+    SELECT i.* FROM jsonb_array_elements_text(CAST(:owner_keys AS jsonb)) AS asked(value) CROSS JOIN LATERAL (
+        SELECT i.seq, i.received_at, i.owner_key FROM inbox AS i
+        WHERE i.owner_key = asked.value AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%' OFFSET 0) AS i
+    UNION ALL
+    SELECT i.seq, i.received_at, i.owner_key FROM inbox AS i WHERE i.owner_key IS NULL AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'
+) AS i
+WHERE ((SELECT count(*) FROM dead_letters AS l WHERE l.seq = i.seq AND l.state || '' = 'open') > 0
+    OR (SELECT code FROM deferred AS d WHERE d.seq = i.seq) IN ('handler_failed', 'conflict', 'replayed'))
+
+-- name: ownerless
+SELECT i.seq FROM inbox AS i WHERE i.owner_key IS NULL AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%' LIMIT :most
+
+-- name: set_owner
+UPDATE inbox SET owner_key = :owner_key WHERE seq = :seq

@@ -85,6 +85,20 @@ WHERE seq > :after AND seq <= :upto AND state <> 'done' AND state IN ('waiting',
 -- name: keep_late
 INSERT INTO projection_late (seq) VALUES (:seq) ON CONFLICT DO NOTHING
 
+-- name: park sqlite
+UPDATE projection_late SET is_parked = 1 WHERE seq IN (
+    SELECT i.seq FROM json_each(:seqs) AS asked CROSS JOIN inbox AS i WHERE i.seq = asked.value AND i.state IN ('waiting', 'dead'))
+
+-- name: park postgres
+-- A running attempt has locked its inbox row, and is skipped. One that begins now waits for this lock, and then unparks.
+UPDATE projection_late SET is_parked = 1 WHERE seq = ANY (ARRAY(
+    SELECT i.seq FROM jsonb_array_elements_text(CAST(:seqs AS jsonb)) AS asked(value) CROSS JOIN LATERAL (
+        SELECT seq, state FROM inbox WHERE seq = CAST(asked.value AS bigint) FOR SHARE SKIP LOCKED) AS i
+    WHERE i.state || '' IN ('waiting', 'dead')))
+
+-- name: set_parked
+UPDATE projection_late SET is_parked = :is_parked WHERE seq = :seq
+
 -- name: late
 -- Late messages that have an outcome now.
 SELECT projection_late.seq AS seq FROM projection_late JOIN inbox ON inbox.seq = projection_late.seq

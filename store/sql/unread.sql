@@ -32,7 +32,8 @@ DELETE FROM unread_persons WHERE seq IN (
 
 -- name: late
 -- The messages that stored records after the projection had passed them.
-SELECT l.seq FROM projection_late AS l WHERE (SELECT min(d.seq) FROM dispensations AS d WHERE d.seq = l.seq) IS NOT NULL
+SELECT l.seq FROM projection_late AS l
+WHERE l.is_parked = 0 AND (SELECT min(d.seq) FROM dispensations AS d WHERE d.seq = l.seq) IS NOT NULL
 
 -- name: gaps sqlite
 -- A reader never meets the rows of an open transaction.

@@ -164,6 +164,8 @@ BOUNDED = {
     "retention.empty_mails:outbox retention.forget_events:outbox retention.forget_messages:inbox "
     "snapshots.imported:dispensations snapshots.older:dispensations stream.changed:dispensation_versions "
     "stream.changed:dispensations stream.reviews:reviews stream.without_effect:inbox unread.inner_rows:unread_persons",
+    "the submissions that have failed or wait now: a few owners' for a request, and all for a job": ""
+    "held_messages.of_owners:inbox held_messages.submissions:inbox",
     "some days of one pharmacy, whose number the job limits": "catch_up.dispenser_patients:dispensations",
     "a range of one month's patients, whose size the job limits": "measures.records:patient_records "
     "treatments.drop_page:patient_records",

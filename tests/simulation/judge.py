@@ -27,7 +27,7 @@ NOT_IN_A_MONTH = {
     "account.entry_link", "account.factor_added", "account.factor_removed", "account.recovery_code_used",
     "registration.address_in_use", "registration.supervisors_unknown", "review.quarter_figures",
     "account.change_decided", "account.change_incomplete", "account.corrected", "account.email_change_started",
-    "submission.fill_report", "submission.sender_contact_removed", "delegate.link_pending",
+    "submission.delayed", "submission.fill_report", "submission.sender_contact_removed", "delegate.link_pending",
 }  # fmt: skip
 """In the simulated month no system fails, no investigator asks for a history, no delegate names a supervisor late, nothing is
 imported, no quarterly email is turned on, and nobody uses the portal."""

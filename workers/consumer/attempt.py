@@ -150,17 +150,18 @@ def build_dead_letter_reason(error: Permanent) -> Reason:
     return Reason(error.code, error.text, field=error.field, faults=error.faults, is_senders_mistake=True)
 
 
-def check_poison_message(attempt: Attempt) -> Dead | None:
+def check_poison_message(attempt: Attempt, limit_seconds: float | None = None) -> Dead | None:
     """Return a dead letter decision if the message has crashed the process too often, and otherwise None."""
     crashes = attempt.source.lost_attempts
-    return decide_after_crashes(crashes) if crashes >= LOST_ATTEMPTS_MAX else None
+    return decide_after_crashes(crashes, limit_seconds) if crashes >= LOST_ATTEMPTS_MAX else None
 
 
-def decide_after_crashes(attempts: int) -> Dead:
-    """Return the decision about a message that crashed the process in each attempt."""
-    return Dead(
-        Reason("ends_the_process", f"The process exited during each of {attempts} attempts."), attempts=attempts
-    )
+def decide_after_crashes(attempts: int, limit_seconds: float | None = None) -> Dead:
+    """Return the decision about a message that crashed the process in each attempt. A process cannot record why it ends."""
+    text = f"The process exited during each of {attempts} attempts."
+    if limit_seconds is not None:
+        text += f" It does so if a message exceeds the time limit of {limit_seconds:g} seconds (PMP_HANDLER_SECONDS)."
+    return Dead(Reason("ends_the_process", text), attempts=attempts)
 
 
 def decide_after_failure(error: Exception, attempt: Attempt, now: datetime, policy: Policy) -> Wait | Dead:

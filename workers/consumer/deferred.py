@@ -3,19 +3,31 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
+from dataclasses import dataclass, field
 from datetime import timedelta
 
+from messages.dispensation import DispensationRecordsSubmitted
 from messages.errors import Transient
+from messages.message import kinds
 from store.messaging import deferred
-from store.messaging.deferred import Deferred
+from store.messaging.deferred import ALL_KINDS, Deferred, KindFilter
+from workers.broker.topology import FILES, find_queue
 from workers.consumer.attempt import Attempt
 from workers.consumer.processor import Processor
 from workers.consumer.time_outs import process_or_record_timeout
 
 _MESSAGES_MAX = 50
 """One call processes at most this many messages, so that the service loop notices a shutdown."""
+
+
+def select_bulk_kinds(*, is_wanted: bool) -> KindFilter:
+    """Select the files, lists of records and imports, or all other messages.
+
+    The former are retried in a worker's bulk process, because only that one can be ended at the time limit without harm.
+    """
+    listed = {kind for kind in kinds() if find_queue(kind) == FILES or kind.startswith("import.")}
+    return KindFilter({*listed, DispensationRecordsSubmitted.kind}, is_wanted)
 
 
 @dataclass(slots=True)
@@ -26,6 +38,10 @@ class DeferredProcessor:
     lease_seconds: float
     limit: Callable[[], AbstractContextManager[None]] = nullcontext
     """The time limit of one attempt (``workers.infrastructure.process.Watchdog``)."""
+    kinds: KindFilter = field(default=ALL_KINDS, kw_only=True)
+    large_job: AbstractAsyncContextManager[None] = field(default_factory=nullcontext, kw_only=True)
+    """Entered for each message, before its lease and its time limit begin."""
+    messages_max: int = field(default=_MESSAGES_MAX, kw_only=True)
     _leased: Deferred | None = None
     """The message that a store outage interrupted. Its attempt continues when the store is available again."""
 
@@ -35,18 +51,24 @@ class DeferredProcessor:
         Raises:
             StoreAway: the attempt continues with the next call. After any other error the attempt is lost.
         """
-        for processed in range(_MESSAGES_MAX):
-            message = self._leased or await self._lease()
-            self._leased = None
-            if message is None:
-                return processed
-            try:
-                with self.limit():
-                    await self._process(message)
-            except Transient:
-                self._leased = message
-                raise
-        return _MESSAGES_MAX
+        for processed in range(self.messages_max):
+            async with self.large_job:
+                if not await self._process_next():
+                    return processed
+        return self.messages_max
+
+    async def _process_next(self) -> bool:
+        message = self._leased or await self._lease()
+        self._leased = None
+        if message is None:
+            return False
+        try:
+            with self.limit():
+                await self._process(message)
+        except Transient:
+            self._leased = message
+            raise
+        return True
 
     async def _process(self, message: Deferred) -> None:
         # ``handed_in_at`` is when the message was first received, and ``number`` counts its attempts, including this one.
@@ -59,5 +81,7 @@ class DeferredProcessor:
     async def _lease(self) -> Deferred | None:
         now = self.processor.clock()
         until = now + timedelta(seconds=self.lease_seconds)
-        due = await self.processor.store.write(lambda tx: deferred.lease(tx, now=now, leased_until=until, limit=1))
+        due = await self.processor.store.write(
+            lambda tx: deferred.lease(tx, now=now, leased_until=until, limit=1, kinds=self.kinds)
+        )
         return due[0] if due else None

@@ -12,25 +12,28 @@ from datetime import datetime
 from itertools import groupby
 from typing import Any, Literal, assert_never
 
-from handlers.context import AnyContext, HandlerContext, Programme
+from handlers.context import AnyContext, Context, HandlerContext, Programme
+from handlers.dispensing.delayed_files import notify_of_delay
 from handlers.outcomes import DONE, Defer, Done, Outcome, Refuse
 from handlers.registry import Handler, ReplyPolicy, handlers
 from handlers.replays.former_addresses import follow_later_moves
 from handlers.replays.ordering import handle_in_order_of_receipt, needs_ordering
 from handlers.rights import repeats
+from handlers.secrets.held_messages import compute_owner_key
 from handlers.secrets.stored_bodies import seal_body, shorten_body
 from messages.answer import ANSWER_KIND, Answer
 from messages.codec import list_client_bodies
 from messages.envelope import Envelope, Key, compute_digest
 from messages.message import kinds
 from store.contract import Transaction, parse_timestamp
-from store.messaging import dead_letters, deferred, inbox, outbox
+from store.messaging import dead_letters, deferred, held_messages, inbox, outbox
 from store.messaging.dead_letters import Reason
 from store.messaging.inbox import InboxEntry, InboxOutcome
 from store.messaging.outbox import OutgoingMessage
 from store.operations import attempt_log, audit
 from store.operations.audit import Change
 from store.operations.recording import Counting, Recording, email_changes
+from store.reviews import projection_progress
 from workers.consumer import answers
 from workers.consumer.attempt import (
     Attempt,
@@ -301,6 +304,7 @@ class OutcomeWriter:
             text=wait.text,
             code_location=wait.place,
         )
+        await self._hold(seq, envelope)
         if not self.attempt.is_sender_informed:
             self._stage_interim_reply(seq, envelope, wait)
 
@@ -308,7 +312,14 @@ class OutcomeWriter:
         """Store a dead letter, and tell the sender why. It is left open for an operator unless the sender must correct it."""
         is_refused = needs_correction(envelope, dead.reason, self.programme)
         state: Literal["refused", "dead"] = "refused" if is_refused else "dead"
-        self._audit_entries.append(build_audit_entry(envelope, message=None, outcome=f"{state} {dead.reason.code}"))
+        context = Context(tx=self.tx, programme=self.programme, now=self.now, seq=seq)
+        if not is_refused:
+            await self._hold(seq, envelope)
+            received_at = self.attempt.received_at_of(envelope)
+            await notify_of_delay(context, envelope, code=dead.reason.code, received_at=received_at)
+        self._outgoing += context.outgoing
+        changes = email_changes((email.key for email in context.outgoing), self.programme.audit_keys.first)
+        self._audit_entries.append(build_audit_entry(envelope, None, f"{state} {dead.reason.code}", changes))
         self._reject(seq, envelope, state, dead.reason)
         self.summary.rejections.append(
             Rejection("message_invalid" if is_refused else "dead_letter", envelope, dead.reason.code)
@@ -323,6 +334,13 @@ class OutcomeWriter:
             now=self.now,
             state="refused" if is_refused else "open",
         )
+
+    async def _hold(self, seq: int, envelope: Envelope) -> None:
+        """Store what lets other users' requests ignore a message that has failed or waits."""
+        if not self.attempt.source.is_first_outcome:
+            await projection_progress.set_parked(self.tx, seq, is_parked=True)
+        elif envelope.kind.startswith("dispensation."):
+            await held_messages.store_owner_keys(self.tx, {seq: compute_owner_key(envelope, self.programme.vault)})
 
     async def _refuse_reused_id(self, item: PreparedMessage) -> None:
         """Refuse a message that reuses another one's id. It has a derived id by now, so its own duplicates are recognized."""

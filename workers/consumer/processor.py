@@ -86,6 +86,8 @@ class Processor:
     """The journal. It gets each commit before the messages are answered and acknowledged."""
     count: Callable[[metrics.Commit], None] = metrics.count_commit
     """Records the metrics of a commit."""
+    limit_seconds: float | None = field(default=None, kw_only=True)
+    """The time limit of one attempt, which a watchdog enforces."""
     failure_log: FailureLog = field(default_factory=FailureLog, kw_only=True)
     _gate: DecisionGate = field(default_factory=DecisionGate, kw_only=True)
 
@@ -96,7 +98,7 @@ class Processor:
             StoreAway: not all messages are committed. Call this again with the same attempt when the store is available.
             StoreUnusable: the database is damaged. The messages stay in the broker.
         """
-        if dead_letter := check_poison_message(attempt):  # The message has crashed the process too often.
+        if dead_letter := check_poison_message(attempt, self.limit_seconds):
             await self.store_decision(attempt, dead_letter)
             return
         if would_hold_lock_long(attempt.envelopes):

@@ -25,7 +25,7 @@ from store.operations.audit import Operator
 from workers.consumer.attempt import OUTAGE_ERRORS, Attempt, PreparedMessage
 from workers.consumer.processor import Processor
 
-_SECONDS_MAX: Final = 10.0
+SECONDS_MAX: Final = 10.0
 _PAUSE_SECONDS: Final = 0.02
 """SQLite has one writer. In the pauses the workers can write."""
 
@@ -53,6 +53,8 @@ class Rehearsal:
     mails: int = 0
     """The number of emails that the successful messages would send."""
     superseded: list[SupersededLetter] = field(default_factory=list)
+    untried: int = 0
+    """How many were left out, because the time ran out or they were no longer open."""
 
     @property
     def has_success(self) -> bool:
@@ -83,13 +85,13 @@ class _RollBack(Exception):
         self.superseded = superseded
 
 
-async def rehearse(processor: Processor, numbers: Sequence[int]) -> Rehearsal:
-    """Run dead letters again, one after the other, for 10 seconds at most. The store does not change.
+async def rehearse(processor: Processor, numbers: Sequence[int], *, seconds: float = SECONDS_MAX) -> Rehearsal:
+    """Run dead letters again, one after the other, and begin none after so many seconds. The store does not change.
 
     On PostgreSQL the numbers of new rows have gaps afterwards.
     """
-    rehearsal = Rehearsal(at=processor.clock())
-    deadline = time.monotonic() + _SECONDS_MAX
+    rehearsal = Rehearsal(at=processor.clock(), untried=len(numbers))
+    deadline = time.monotonic() + seconds
     for number in numbers:
         if time.monotonic() > deadline:
             break
@@ -104,6 +106,7 @@ async def _rehearse_dead_letter(processor: Processor, number: int, rehearsal: Re
     row = await store.read(lambda tx: dead_letters.get(tx, number))
     if row is None or row["state"] != "open":
         return  # another operator has decided meanwhile
+    rehearsal.untried -= 1
     seq = int(row["seq"])  # the sequence number of the original message
     envelope = read_envelope(row)
     message = await store.read(lambda tx: message_history.get(tx, seq))
@@ -123,11 +126,16 @@ async def _rehearse_dead_letter(processor: Processor, number: int, rehearsal: Re
         gives_up_at=gives_up_at,
     )
     attempt = Attempt(envelopes=[envelope], received_at=received_at, deferred=deferred_message)
+    started_at = time.monotonic()
     try:
         # Preparing decodes the message and does the slow work that needs no write transaction.
         prepared = await processor.prepare(attempt)
         await store.write(lambda tx: _replay_and_roll_back(tx, processor, attempt, prepared, number))
     except _RollBack as outcome:
+        limit_seconds = processor.limit_seconds
+        if limit_seconds is not None and time.monotonic() - started_at > limit_seconds:
+            rehearsal.failed[f"over the time limit of {limit_seconds:g} seconds"] += 1
+            return
         rehearsal.count(outcome.state, outcome.code, outcome.mails)
         rehearsal.superseded += outcome.superseded
     except OUTAGE_ERRORS:  # An unavailable service says nothing about the message.
@@ -147,8 +155,15 @@ async def _replay_and_roll_back(
     await dead_letters.replay(
         tx, number, operator=operator, reason="", now=now, gives_up_at=deferred_message.gives_up_at
     )
+    earlier_mails = await _count_mails(tx, deferred_message.seq)  # The sender of a file was told of its failure.
     summary = await processor.write_outcomes(tx, attempt, prepared, now)
-    raise await _read_outcome(tx, deferred_message.seq, number, summary.superseded_by)
+    outcome = await _read_outcome(tx, deferred_message.seq, number, summary.superseded_by)
+    outcome.mails -= earlier_mails
+    raise outcome
+
+
+async def _count_mails(tx: Transaction, seq: int) -> int:
+    return sum(row["channel"] == "mail" for row in await tx.rows("outbox.of_message", seq=seq))
 
 
 async def _read_outcome(tx: Transaction, seq: int, number: int, superseded_by: Sequence[StoredDecision]) -> _RollBack:
@@ -158,7 +173,7 @@ async def _read_outcome(tx: Transaction, seq: int, number: int, superseded_by: S
     assert message is not None
     answer = json.loads(message["answer"] or "{}")
     code = wait_reason["code"] if message["state"] == "waiting" and wait_reason is not None else answer.get("code", "")
-    mails = sum(row["channel"] == "mail" for row in await tx.rows("outbox.of_message", seq=seq))
+    mails = await _count_mails(tx, seq)
     later_ids = [later.message_id for later in superseded_by if later.message_id]
     superseded = [SupersededLetter(number, answer["text"], later_ids)] if code == SUPERSEDED else []
     return _RollBack(message["state"], code, mails, superseded)

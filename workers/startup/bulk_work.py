@@ -1,8 +1,8 @@
 """Assemble the bulk work: background work for which no user is waiting.
 
-For the worker role, that is pharmacies' files, imports, and the backlog of single dispensation messages that were set aside in
-the database. For the scheduler role, it is the scheduled jobs, the nightly integrity check, and the treatments projection, which
-derives patients' treatments and clinical alerts from the dispensation records.
+For the worker role, that is pharmacies' files, imports, their retries and replays, and the backlog of single dispensation
+messages that were set aside in the database. For the scheduler role, it is the scheduled jobs, the nightly integrity check, and
+the treatments projection, which derives patients' treatments and clinical alerts from the dispensation records.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from typing import TypeVar
 from store.contract import Store, Transaction
 from store.engines.long_reads import long_reads
 from workers.backlog.backlog_worker import BacklogWorker
+from workers.consumer.deferred import DeferredProcessor, select_bulk_kinds
 from workers.consumer.queue_consumer import Consumer, until_consuming
 from workers.infrastructure.clock_check import ClockCheck
 from workers.scheduler.nightly_integrity_check import NightlyIntegrityCheck
@@ -41,6 +42,7 @@ class BulkWork:
         self.consumers: Sequence[Consumer] = ()
         self.wake_backlog: Callable[[], None] = lambda: None
         """Call this when dispensation messages have entered the backlog."""
+        self._retries: DeferredProcessor | None = None
         if "worker" in roles:
             self._build_consumers()
 
@@ -57,12 +59,22 @@ class BulkWork:
         backlog_worker = BacklogWorker(builder.turns(RECORDS_QUEUE), process.failures)
         self.consumers = [*builder.bulk(), backlog_worker]
         self.wake_backlog = backlog_worker.has_work.send
+        self._retries = DeferredProcessor(
+            builder.processor,
+            process.settings.lease_seconds,
+            process.watchdog.limit,
+            kinds=select_bulk_kinds(is_wanted=True),
+            large_job=self._large_job_lock,
+            messages_max=1,  # A shutdown or a pause takes effect after each file.
+        )
 
     def start(self) -> None:
-        """Start the scheduler's services. ``Process.begin`` starts the consumers."""
+        """Start the retries and the scheduler's services. ``Process.begin`` starts the consumers."""
+        process = self._process
+        if self._retries is not None:
+            process.serve("waiting_files", process.pauses.unless_paused("waiting", self._retries.run_once))
         if "scheduler" not in self._roles:
             return
-        process = self._process
         machine = process.failures.machine  # This is the name of the process on leases, as HOST:PID.
         store = process.processor.store
         programme = process.processor.programme  # These are the settings of the state's monitoring program.

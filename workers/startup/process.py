@@ -180,6 +180,7 @@ def build_processor(settings: Settings, store: Store, threads: ThreadPoolExecuto
         clock=now,
         threads=threads,
         limits=Limits(json_bytes_max=settings.json_bytes_max, file_bytes_max=settings.file_bytes_max),
+        limit_seconds=settings.handler_seconds,
     )
 
 

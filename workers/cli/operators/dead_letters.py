@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import json as jsonlib
+import math
 import shlex
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
@@ -72,6 +73,8 @@ _FIELDS = (
     "no seq kind sender message_id origin code field text attempts died_at state resolved_at resolved_by resolved_why place cause"
 ).split()
 """The fields of a dead letter in the ``--json`` output and in ``show``. ``place`` is the location in our code that failed."""
+
+_REHEARSED_MAX = 200  # This many small messages take about ten seconds.
 
 
 @app.command(name="list")
@@ -178,20 +181,20 @@ async def rehearse_(
     cause: OfCause = "",
     most: Annotated[
         int, Parameter(help="The maximum number of messages to test, starting with the oldest.", validator=POSITIVE)
-    ] = 200,
+    ] = _REHEARSED_MAX,
     json: AsJson = False,
 ) -> int:
     """Do a dry run of failed messages with the current code, to see whether a fix works. Nothing is saved.
 
-    Specify the dead letter numbers or --cause. The dry run stops after 10 seconds, and requires the same settings as a
-    worker.
+    Specify the dead letter numbers or --cause. The dry run requires the same settings as a worker. It stops after 10
+    seconds, unless you change --most.
 
-    Exit code 1: at least one message would not succeed in full, or a dead letter is not open.
+    Exit code 1: at least one message would not succeed in full or was not tried, or a dead letter is not open.
     """
     if bool(numbers) == bool(cause):
         raise WrongUse("Specify either dead letter numbers or --cause. Run `pmp dead-letters list` to see both.")
     from workers.consumer.processor import Processor  # noqa: PLC0415 - only this command needs all handlers
-    from workers.operator_tools.rehearsal import rehearse  # noqa: PLC0415
+    from workers.operator_tools.rehearsal import SECONDS_MAX, rehearse  # noqa: PLC0415
 
     settings = load_site_settings()
     limits = Limits(json_bytes_max=settings.json_bytes_max, file_bytes_max=settings.file_bytes_max)
@@ -202,18 +205,28 @@ async def rehearse_(
             else:
                 selected = await _require_open(store, numbers)
             program_rules = build_programme(settings)
-            processor = Processor(store, program_rules, clock=now, threads=threads, limits=limits)
+            processor = Processor(
+                store, program_rules, clock=now, threads=threads, limits=limits, limit_seconds=settings.handler_seconds
+            )
             # ``done`` and ``mails`` are totals. ``refused``, ``waiting`` (deferred) and ``failed`` count by error code.
-            outcome = await rehearse(processor, selected[:most])
+            outcome = await rehearse(
+                processor, selected[:most], seconds=SECONDS_MAX if most == _REHEARSED_MAX else math.inf
+            )
+    untried = len(selected[most:]) + outcome.untried
     if json:
         counts = {"refused": outcome.refused, "waiting": outcome.waiting, "failed": outcome.failed}
         superseded = [
             {"no": letter.number, "text": letter.text, "later_message_ids": letter.later_message_ids}
             for letter in outcome.superseded
         ]
-        totals = {"done": outcome.done, "mails": outcome.mails, "superseded": superseded}
+        totals = {"done": outcome.done, "mails": outcome.mails, "superseded": superseded, "untried": untried}
         print_json(totals | {name: dict(by_code) for name, by_code in counts.items()})
     else:
+        if untried:
+            total = len(selected)
+            print_line(
+                f"Tried {total - untried:,} of {total:,}. To try all, add --most {max(total, _REHEARSED_MAX + 1)}."
+            )
         print_line(f"Would succeed: {outcome.done}, with {format_count(outcome.mails, 'email')}. Nothing was changed.")
         for verb, codes in (
             ("be rejected", outcome.refused),
@@ -226,7 +239,7 @@ async def rehearse_(
             print_line(f"Dead letter {letter.number}: {letter.text}")
             for message_id in letter.later_message_ids:
                 print_line(f"  Run `pmp trace {shlex.quote(message_id)}` to see the later message.")
-    has_problems = outcome.refused or outcome.waiting or outcome.failed or outcome.superseded
+    has_problems = outcome.refused or outcome.waiting or outcome.failed or outcome.superseded or untried
     return EXIT_OK if outcome.done and not has_problems else EXIT_FAILURE
 
 

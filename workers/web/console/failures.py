@@ -19,6 +19,7 @@ from handlers.operations.operator_alerts import list_running_processes
 from store.messaging import dead_letters, deferred
 from store.operations import message_history
 from store.operations.overview import FailureGroup, Status
+from workers.consumer.deferred import select_bulk_kinds
 from workers.operator_tools.operator_actions import DISCARD, REPLAY, Decision, build_replay_schedule
 from workers.operator_tools.rehearsal import Rehearsal
 from workers.web.console import safe_text
@@ -123,11 +124,12 @@ def _current_step(last_rehearsal: Rehearsal | None, last_try: TrialResult | None
 
 
 def find_outdated_relays(status: Status, failed: FailureGroup) -> Sequence[SafeText]:
-    """Return the running relays that started before the last failure. They may lack the fix, so a replay may fail again."""
+    """Return the processes that would run the replay and started before the last failure, so that they may lack the fix."""
+    role = "worker" if failed.kind in select_bulk_kinds(is_wanted=True).listed else "relay"  # Workers replay the files.
     return [
         SafeText(process.machine)
         for process in list_running_processes(status)
-        if "relay" in process.roles and process.started_at < failed.newest_at
+        if role in process.roles and process.started_at < failed.newest_at
     ]
 
 
@@ -215,7 +217,8 @@ async def _try_one(context: ConsoleContext, letter_number: int, decision: Decisi
             return TrialResult(SafeText(f"Message {seq} did not succeed and is waiting to be retried."), is_good=False)
         await asyncio.sleep(_POLL_SECONDS)
     return TrialResult(
-        SafeText(f"Message {seq} has not been replayed yet. Check that a relay process is running."), is_good=False
+        SafeText(f"Message {seq} has not been replayed yet. Check that a relay and a worker are running."),
+        is_good=False,
     )
 
 
@@ -229,6 +232,8 @@ def _list_outcomes(rehearsal: Rehearsal) -> Sequence[tuple[bool, int, str]]:
     outcomes += [(False, count, f"would be rejected ({code})") for code, count in rehearsal.refused.most_common()]
     outcomes += [(False, count, f"would be deferred ({code})") for code, count in rehearsal.waiting.most_common()]
     outcomes += [(False, count, f"would fail again ({error})") for error, count in rehearsal.failed.most_common()]
+    if rehearsal.untried:
+        outcomes.append((False, rehearsal.untried, "could not be tried in time, or had been resolved"))
     counts_by_text = Counter(letter.text for letter in rehearsal.superseded)
     for text, count in counts_by_text.most_common(_LISTED_MAX):
         outcomes.append((False, count, f"would get this reply: {text}"))

@@ -141,6 +141,25 @@ def test_a_cause_is_rehearsed_and_discarded_up_to_a_number(store: Path, pmp: Pmp
     assert pmp(*chosen)[1] == "Discarded: 1.\n"
 
 
+def test_a_dry_run_says_how_many_it_has_not_tried(site, pmp, monkeypatch):
+    async def fail_twice():
+        with ThreadPoolExecutor(1) as threads:
+            async with sqlite_store(site) as store:
+                office = Office(store, threads)
+                await office.accept(opened())
+                for _ in range(2):
+                    await office.fail(ticket_acts()["assigned"])
+
+    asyncio.run(fail_twice())
+    monkeypatch.setenv("PMP_PUBLISHERS", '{"portal": ["*"]}')
+    monkeypatch.setenv("PMP_SPEAKS_FOR", '{"portal": ["administrators"]}')
+    monkeypatch.setenv("PMP_SEALING_KEYS", json.dumps({"k1": SEALING_KEY}))
+    code, out, _ = pmp("dead-letters", "rehearse", "1", "2", "--most", "1")
+    assert (code, "Tried 1 of 2." in out, "Would succeed: 1" in out) == (1, True, True)
+    code, out, _ = pmp("dead-letters", "rehearse", "1", "2", "--json")
+    assert (code, json.loads(out)["untried"]) == (0, 0)
+
+
 def test_a_dry_run_names_the_message_that_has_superseded_a_dead_letter(site, pmp, monkeypatch):
     async def assign_twice():
         with ThreadPoolExecutor(1) as threads:

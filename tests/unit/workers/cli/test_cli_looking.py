@@ -74,7 +74,7 @@ def test_status_for_people(store: Path, pmp: Pmp) -> None:
     _, out, _ = pmp("status")
     assert "A field is at fault. (invalid)" in out
     assert re.search(r"1 message failed \(oldest: \d+ h( \d+ min)? ago\)\. .*→ `pmp dead-letters list`", out)
-    assert "Retries and replays are run by the relay process. Check that a relay is running. → `pmp relay`" in out
+    assert "and the relay all other messages. Check that both are running. → `pmp relay`" in out
 
 
 def test_status_tells_a_scheduled_message_from_one_that_is_due(store: Path, pmp: Pmp) -> None:

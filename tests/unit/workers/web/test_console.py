@@ -213,7 +213,7 @@ async def test_the_facts_count_messages_from_their_first_try_and_know_a_clean_st
     assert re.search(r'>7 min</td>\s*<td data-label="Last seen">Stopped ', pages["/"])
     assert pages["/"].count("Last heartbeat") == 1
     assert "First attempt: 7:09 AM EDT" in pages[f"/failures/{cause}"]
-    assert "restart these relays first" not in pages[f"/failures/{cause}"]
+    assert "restart these processes first" not in pages[f"/failures/{cause}"]
 
 
 async def test_a_missed_sweep_is_tested_and_then_run(desk: Desk) -> None:
