@@ -49,7 +49,7 @@ _BACKLOG_MAX = 70_000  # Records and reviews that are sorted together. This limi
 _PATIENTS_RECOMPUTED_AT_ONCE = 200
 # A new fill may have to wait for one step of the catch-up, so each takes about as long as projecting a few fills.
 _PATIENTS_FLAGGED_AT_ONCE = 500
-_PATIENTS_CAUGHT_UP_AT_ONCE = 20
+_PATIENTS_CAUGHT_UP_AT_ONCE = 10
 _RECORDS_SEARCHED_AGAIN_AT_ONCE = 100
 _STEPS_BEFORE_CATCH_UP = 4  # The catch-up gets every fifth step even if today's work never ends.
 _LATE_MESSAGES_AT_ONCE = 50
