@@ -135,6 +135,9 @@ BOUNDED = {
     "the sanctions that license lists have ended in one month": "license_holds.ended_sanctions:credentials",
     "one row for each active account, and only at a site that loads license lists": "license_lists.count_active:accounts "
     "license_lists.doubtful:accounts",
+    "the bans that are in effect, and at most one license for each account": "bans.sanctions:credentials "
+    "bans.barred:accounts bans.barred:suspensions known_numbers.roles_with_prefix:held_credentials",
+    "a few changes of numbers in the life of each account": "known_numbers.all_changes:account_history",
     "at most one row for each supervisor": "roster_reminders.count_tasks:roster_reminders "
     "roster_reminders.others:roster_reminders roster_reminders.tasks:roster_reminders",
     "one page, which passes over the accounts that are in use": "lists_accounts.unused:accounts",
@@ -196,6 +199,7 @@ WHOLE_TABLES = {
     "held_messages.all:deferred inbox.claim:deferred overview.deferred:deferred overview.messages_about:deferred",
     "one row for each account or pharmacy": "dispensers.reported:dispensers dispensers.reporting:dispensers "
     "numbers.repeated:further_dea_numbers numbers.repeated:registrations lists_dispensers.errors:dispenser_numbers",
+    "a few numbers for each account": "known_numbers.all_held:held_credentials known_numbers.all_held:further_dea_numbers",
     "one row for each pharmacy, and five weeks of its days": "reported_days.below_share:dispensers",
     "one row for each patient and prescriber; SQLite has no index, because it would slow down every file": ""
     "treatments.due:treatments",
