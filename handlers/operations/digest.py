@@ -18,6 +18,7 @@ from handlers.digest import (
     query_rows,
 )
 from handlers.operations import license_lists, unverified_registrations
+from handlers.operations._failing_addresses import list_address_tasks
 from handlers.operations.alert_keys import describe_component
 from handlers.operations.component_failures import select_current
 from handlers.program.dates import format_count
@@ -25,7 +26,6 @@ from messages.values.date_display import format_date
 from store.accounts import license_holds
 from store.accounts.license_lists import count_awaiting, load_awaiting
 from store.contract import format_db_timestamp
-from store.messaging import bounces
 from store.operations import audit, failures, flow, overview
 from store.operations.failures import Failure
 from store.operations.overview import FailureGroup, OutboxCount
@@ -148,44 +148,23 @@ async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
 @follow_up_section(
     82,
     "Undeliverable email addresses",
-    "Call these users to get a working email address, or deactivate the account if the user has left. We try each "
-    "address again from time to time, and remove it from this list when it works. Your system administrator has the full list.",
+    "Call these users or pharmacies to get a working email address, or deactivate the account if the user has left. We try "
+    "each address again from time to time, and remove it from this list when it works. Your system administrator can list "
+    "the suppressed addresses.",
     key="addresses-marked",
     # Each row links to this portal page, for the account in its ``reference``.
     page="admin_account",
     stays_done=True,
 )
 async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
-    """List the accounts whose address is suppressed, and count the other suppressed addresses.
-
-    The addresses themselves are not listed (rule 27). The email mentions each address once, and the task list keeps it.
-    """
-    period_start, period_end = map(format_db_timestamp, context.since_last)
-    entries = []
-    other_bounce_times = []
-    for account_id, bounced_at in await bounces.list_suppressed_with_accounts(context.tx):
-        if not context.includes_today and not period_start <= bounced_at < period_end:
-            continue
-        if account_id:
-            entries.append(
-                DigestEntry(
-                    "emails to this user are bouncing", reference=account_id, task=account_id, newest=bounced_at
-                )
-            )
-        else:
-            other_bounce_times.append(bounced_at)
-    if other_bounce_times:
-        count = len(other_bounce_times)
-        text = f"{format_count(count, 'address', 'addresses')} belonging to a pharmacy, applicant, or other contact"
-        # These addresses share one row, and ``number`` says how many items it stands for.
-        entries.append(DigestEntry(text, task="(others)", newest=max(other_bounce_times), number=count))
-    return entries
+    """Return the accounts and pharmacies whose emails bounce, and count the other such addresses."""
+    return await list_address_tasks(context)
 
 
 def _describe_cause(cause: FailureGroup, context: DigestContext) -> DigestEntry:
     text = f"{format_count(cause.count, 'message')} of type {cause.kind} failed with error {cause.code}"
     text += f" (oldest: {_format_age(cause, context)})"
-    since = context.policy.local_date(cause.oldest_at) if cause.oldest_at else None
+    since = context.policy.local_date(cause.oldest_at)
     newest = format_db_timestamp(cause.newest_at)
     return DigestEntry(text, task=cause.cause, newest=newest, number=cause.count, since=since)
 

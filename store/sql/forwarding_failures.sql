@@ -6,7 +6,8 @@ ON CONFLICT (address_key) DO UPDATE SET failed_at = excluded.failed_at,
 
 -- name: recent
 -- The addresses with a bounce since a moment, each with the open account that has it, if there is one.
-SELECT f.address_key, a.account_id, f.since_at FROM forwarding_failures f
-LEFT JOIN accounts a ON a.email_key = f.address_key AND a.state IN ('active', 'suspended')
+SELECT f.address_key, f.since_at,
+    (SELECT account_id FROM accounts WHERE email_key = f.address_key AND state IN ('active', 'suspended') LIMIT 1) AS account_id
+FROM forwarding_failures f
 WHERE f.failed_at > :since
 ORDER BY f.failed_at DESC

@@ -4,13 +4,18 @@ from datetime import timedelta
 
 import pytest
 
+from handlers.digest import DigestContext
 from handlers.operations import status_snapshot
+from handlers.operations.digest import addresses_marked
 from handlers.program.policy import Policy
+from messages.approval import ApprovalFollowedUp
+from messages.mail import MailBounced
 from notifier.delivery_reports import parse_delivery_report
 from notifier.transport import Temporary
 from tests.helpers.databases import change
 from tests.helpers.mail_site import UNKNOWN, Site, people
-from tests.helpers.people import example_renderer
+from tests.helpers.people import example_renderer, open_account
+from tests.helpers.pharmacy_files import register
 from tests.helpers.reminders import MailServer
 from tests.unit.handlers.bench import Bench, example_programme
 
@@ -52,12 +57,58 @@ async def read_bounce(site, original, final):
     await bench_of(site).send(failure.bounced)
 
 
+async def list_tasks(site):
+    context = {"programme": example_programme(), "now": site.now, "includes_today": True}
+    return (await site.store.read(lambda tx: addresses_marked(DigestContext(tx=tx, **context)))).entries
+
+
 @pytest.mark.parametrize(
     ("final", "suppressed"), [("left@example.org", set()), (GROUP.upper(), {GROUP}), ("/var/mail/group", {GROUP})]
 )
 async def test_only_a_failure_of_the_address_itself_suppresses_it(site, final, suppressed):
     await read_bounce(site, GROUP, final)
     assert await site.suppressed() == suppressed
+
+
+async def test_a_group_with_a_dead_member_gets_every_email_and_is_one_task_that_stays_done(site):
+    await register(bench_of(site))
+    emailed_tasks = 0
+    for day in range(120):
+        await site.send(GROUP)
+        await read_bounce(site, GROUP, "left@example.org")
+        site.now += DAY
+        emailed_tasks += await site.count_tasks(addresses_marked)
+        if day == 3:
+            (task,) = await list_tasks(site)
+            done = ({"key": task.task, "newest": task.newest},)
+            await bench_of(site).send(
+                ApprovalFollowedUp(section="addresses-marked", tasks=done, administrator="a@example.org")
+            )
+    assert (site.server.accepted.count(GROUP), emailed_tasks, await list_tasks(site)) == (120, 1, ())
+    assert task.text.startswith("EXAMPLE PHARMACY (AB1234563)")
+    assert await site.alerts() == set()
+    site.now += 150 * DAY
+    await read_bounce(site, GROUP, "another@example.org")
+    assert len(await list_tasks(site)) == 1
+
+
+async def test_the_task_about_a_forwarding_address_names_its_account_and_ends_with_the_bounces(site):
+    await open_account(site.store, "ADA")
+    await read_bounce(site, "ada@example.org", "closed@example.org")
+    assert [task.reference for task in await list_tasks(site)] == ["ADA"]
+    site.now += 31 * DAY
+    assert await list_tasks(site) == ()
+
+
+async def test_the_task_about_a_dead_contact_names_its_pharmacy_until_the_contact_is_replaced(site):
+    await register(bench_of(site))
+    await bench_of(site).send(MailBounced(address=GROUP, permanence="permanent"))
+    assert [task.text for task in await list_tasks(site)] == [
+        f"EXAMPLE PHARMACY (AB1234563): emails to {GROUP} are bouncing"
+    ]
+    site.now += DAY
+    await register(bench_of(site), contact_email="new@example.org")
+    assert not any("EXAMPLE PHARMACY" in task.text for task in await list_tasks(site))
 
 
 @pytest.mark.parametrize(
