@@ -13,7 +13,7 @@ from bench.warnings.accounts.population import User
 from bench.warnings.accounts.story import ADMINISTRATORS, LAST_DAY
 from bench.warnings.notifications.measures import Measure
 from bench.warnings.notifications.script import Script, Step, Transcript
-from tests.helpers.people import DELEGATE
+from tests.helpers.vendor import DELEGATE
 
 _SANCTIONED = 0.003
 """The share of licensees whom their board bars in a year. As many licensees have no account."""
