@@ -38,7 +38,10 @@ ON CONFLICT (dispenser, number) DO UPDATE SET status = excluded.status WHERE tre
 -- These records are signs: a marked one, methadone whose DSP24 is 02, and one in JSON that has the dispenser type 05.
 -- The fourth character of a record in ASAP is its separator, and its DSP segment ends where PRE begins.
 INSERT INTO treatment_statuses (dispenser, number, status)
-WITH methadone AS (
+WITH json_start AS (
+{sqlite_only}    SELECT char(123) AS brace
+{postgres_only}    SELECT chr(123) AS brace
+), methadone AS (
     SELECT ndc FROM drugs WHERE lower(CASE WHEN ingredient = '' THEN name ELSE ingredient END) LIKE '%methadone%'
 ), candidates AS (
     SELECT dispenser, substr(original, 4, 1) AS separator, original FROM dispensations
@@ -49,7 +52,7 @@ WITH methadone AS (
     SELECT dispenser, separator,
 {sqlite_only}        substr(original, instr(original, 'DSP' || separator)) AS tail
 {postgres_only}        substr(original, strpos(original, 'DSP' || separator)) AS tail
-    FROM candidates WHERE original NOT LIKE '{%'
+    FROM candidates WHERE substr(original, 1, 1) <> (SELECT brace FROM json_start)
 ), segments AS (
     SELECT dispenser, separator,
 {sqlite_only}        substr(tail, 1, instr(tail, 'PRE' || separator)) AS segment
@@ -63,9 +66,10 @@ WITH methadone AS (
 ), signs AS (
     SELECT dispenser AS number FROM dispensations WHERE marks LIKE '%exempt:treatment%'
     UNION SELECT dispenser FROM treatment_types WHERE ltrim(code, ' 0') LIKE '2%'
-    UNION SELECT dispenser FROM candidates WHERE replace(original, ' ', '') LIKE '{%"treatment_type":"02"%'
+    UNION SELECT dispenser FROM candidates WHERE replace(original, ' ', '') LIKE '%"treatment_type":"02"%'
     UNION SELECT dispenser FROM dispensations
-    WHERE state = 'active' AND '05' = CASE WHEN original LIKE '{%"05"%' AND original NOT LIKE '%u0000%'
+    WHERE state = 'active' AND '05' = CASE
+        WHEN substr(original, 1, 1) = (SELECT brace FROM json_start) AND original LIKE '%"05"%' AND original NOT LIKE '%u0000%'
         THEN CAST(original AS {json}) -> 'dispenser' -> 'details' ->> 'type' END
 )
 SELECT DISTINCT coalesce(holders.dispenser, ''), CASE WHEN holders.dispenser IS NULL THEN signs.number ELSE '' END, 'records'

@@ -166,6 +166,11 @@ async def _reports(filler: _Filler, pharmacies: int) -> None:
         "dispensations", pharmacies, dispenser="'P2'", prescription_number="'E' || i", filled_on=_either(_on(-380), _on(-395)),
         state="'active'", marks="'exempt:sample'", original=f"'{json.dumps(record())}'", patient_born_on="'1980-01-01'",
     )  # fmt: skip
+    await filler.add("program_numbers", 1, number="'P3'", dispenser="'P3'", is_program="1")
+    await filler.add(
+        "dispensations", pharmacies, dispenser="'P3'", prescription_number="'M' || i", filled_on=_on(-380), state="'active'",
+        product_id=_either("''", f"'{OPIOID}'"), original=f"'{json.dumps(record())}'", patient_born_on="'1980-01-01'",
+    )  # fmt: skip
 
 
 async def _histories(filler: _Filler, users: int, requests: int) -> None:
