@@ -26,8 +26,6 @@ from store.dispensing.record_batch import BATCH_RECORDS, VERSION_COLUMNS, Record
 from store.dispensing.record_steps import Step, Verdict, apply_steps
 from store.fill_rows import FillKey, RecordKey, read_fill_key
 
-_VERSIONS_COUNTED_AT_ONCE = 20_000  # This keeps each statement short, however large the history is.
-
 
 class Content(NamedTuple):
     """The values of one record, in the order of the table's columns. The first six are its key (rule 48)."""
@@ -315,17 +313,6 @@ async def withdraw_message(
                 results.append(VersionResult(was_active=True))
         await batch.save()
     return results
-
-
-async def count_audited_versions(tx: Transaction) -> int:
-    """Return the number of earlier versions that the audit trail has counted."""
-    count = 0
-    last_no = 0
-    while last_no is not None:
-        (page,) = await tx.rows("dispensations.counted_versions", after=last_no, most=_VERSIONS_COUNTED_AT_ONCE)
-        count += page["number"]
-        last_no = page["last_no"]
-    return count
 
 
 def build_key_parameters(content: Content) -> dict[str, Value]:

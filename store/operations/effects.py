@@ -21,7 +21,6 @@ from typing import NamedTuple
 from pydantic_core import from_json
 
 from store.contract import Row, Transaction
-from store.dispensing.dispensations import count_audited_versions
 from store.operations.audit import AuditKeys, KeyStart, count_bulk_rows, key_starts, keyed_hash
 from store.operations.cross_check import CrossCheck, open_cross_check
 from store.paging import SortColumn, count_rows, iter_table, paged
@@ -29,6 +28,8 @@ from store.statements import INSERT, Statement, migrations, split_script, statem
 
 _PAGE = 500
 """A row can be large, such as a stored report."""
+_VERSIONS_PAGE = 20_000
+"""These rows are only counted."""
 _UPSERT = re.compile(r"ON CONFLICT \(([^)]*)\).* DO UPDATE", re.IGNORECASE | re.DOTALL)
 _FAILURES_TABLE = "troubles"
 """Messages can add rows to this table, but it is not checked, because a recovery does not restore it."""
@@ -116,9 +117,16 @@ async def find_missing_rows(tx: Transaction, keys: AuditKeys) -> AsyncIterator[M
 
 
 async def _count_audited_rows(tx: Transaction, table: str) -> int:
-    if table == "dispensation_versions":  # Earlier releases added uncounted ones, which would make up for deleted rows.
-        return await count_audited_versions(tx)
-    return await count_rows(tx, table, page=_PAGE)
+    if table != "dispensation_versions":
+        return await count_rows(tx, table, page=_PAGE)
+    # Earlier releases added versions without counting them, and those would make up for deleted rows.
+    count = 0
+    last_no: int | None = 0
+    while last_no is not None:
+        (page,) = await tx.rows("dispensations.counted_versions", after=last_no, most=_VERSIONS_PAGE)
+        count += page["number"]
+        last_no = page["last_no"]
+    return count
 
 
 async def _confirm_rows(tx: Transaction, expected: _ExpectedRows, key: bytes) -> None:
