@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import date
+from datetime import date, timedelta
 from hashlib import sha256
 from typing import Literal
 
@@ -21,15 +21,19 @@ NO_PAPERS = (POLICE, EXAMINER, REGISTRY, ADMIN)
 
 def form(person: Person) -> r.Applicant:
     is_agency = person.role in AGENCIES
+    # Namesakes with one birth date or badge number would be taken for one person.
+    serial = int("".join(filter(str.isdecimal, person.registration_id)) or 0)
     return r.Applicant(
         first_name=person.first_name,
         last_name=person.last_name,
         phone="555-0100",
-        date_of_birth=None if is_agency or person.role == ADMIN else date(1985, 5, 17),
+        date_of_birth=None
+        if is_agency or person.role == ADMIN
+        else date(1985, 5, 17) - timedelta(days=serial % 10_000),
         employer_name=None if is_agency else "Example Clinic",
         employer_address=None if is_agency else "1 Example Street, Hartford, CT",
         agency_name=AGENCIES.get(person.role),
-        badge_number="4711" if person.role == POLICE else None,
+        badge_number=str(4711 + serial) if person.role == POLICE else None,
         csp_number=person.csp or None,
         dea_number=person.dea or None,
         npi=person.npi or None,
