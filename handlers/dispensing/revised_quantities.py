@@ -36,7 +36,7 @@ async def find_revised_quantities(tx: Transaction, identities: Collection[Record
     A record's ``identity`` is its key, and a record is active until it is voided. A finding is a failed check, which becomes
     a warning for the sender. Drugs are looked up by National Drug Code (NDC).
     """
-    fills = []
+    fills: list[list[ActiveRecord]] = []
     keys = list(identities)
     for start in range(0, len(keys), BATCH_RECORDS):
         page = await repeats.load_active_by_fill(tx, keys[start : start + BATCH_RECORDS])

@@ -10,8 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from handlers.context import Context
+from handlers.dispensing.delayed_files import notify_of_delay
 from handlers.outcomes import Done
 from handlers.program.policy import Policy
+from handlers.program.publishers import Publishers
 from messages.account import (
     AccountChangeDecided,
     AccountCorrected,
@@ -32,6 +35,7 @@ from messages.credential import CredentialRosterReceived, CspHolder
 from messages.delegate import DelegateDecided, DelegateLinked
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded
 from messages.dispenser import DispenserSenderContactSet
+from messages.envelope import ASAP, Envelope
 from messages.history import HistoryRequestDecided
 from messages.import_ import ImportAccounts, ImportInvitations
 from messages.registration import RegistrationInformationSupplied, RegistrationVerificationRequested
@@ -263,6 +267,18 @@ async def _deadlines(bench: Bench) -> None:
     assert await bench.sweep(date(2026, 6, 18), "overdue_dispensers")
 
 
+async def _delayed_file(bench: Bench) -> None:
+    programme = replace(bench.programme, publishers=Publishers({"gateway": ("dispensation.*",)}))
+    envelope = Envelope("m1", DispensationFileSubmitted.kind, "gateway", file("T1", dispensing()), ASAP)
+
+    async def fail_file(tx):
+        context = Context(tx=tx, programme=programme, now=bench.now, seq=1)
+        await notify_of_delay(context, envelope, code="ends_the_process", received_at=bench.now)
+        return context.outgoing
+
+    bench._note(await bench.store.write(fail_file))
+
+
 async def _system(bench: Bench) -> None:
     """No worker runs. Then one does."""
     bench.programme = replace(bench.programme, operators_on_call=("ops@example.org",))
@@ -334,6 +350,7 @@ JOURNEYS: list[Callable[[Bench], Awaitable[None]]] = [
     _reviews,
     _quarter,
     _deadlines,
+    _delayed_file,
     _system,
     _histories,
 ]

@@ -97,7 +97,7 @@ async def send_as_release_0_3(office, records):
 async def send_late(office, records):
     """The projection has passed the message while it waited."""
     await send_file(office, records)
-    await change(office.store, "INSERT INTO projection_late SELECT max(seq) FROM inbox")
+    await change(office.store, "INSERT INTO projection_late (seq) SELECT max(seq) FROM inbox")
     await change(
         office.store, "UPDATE projections SET passed_seq = (SELECT max(seq) FROM inbox) WHERE name = 'treatments'"
     )
