@@ -335,10 +335,10 @@ async def test_an_interrupted_recovery_does_not_take_its_own_commits_for_later_w
     await standby.open_ticket("later")
     try_decision = LostCommitRecovery._try_decision
 
-    async def stop_at_third(self, offset, processor, attempt):
+    async def stop_at_third(self, offset, timeline, attempt):
         if attempt.envelopes[0].message_id == "reopen":
             recovery_task.cancel()
-        return await try_decision(self, offset, processor, attempt)
+        return await try_decision(self, offset, timeline, attempt)
 
     with monkeypatch.context() as patch:
         patch.setattr(LostCommitRecovery, "_try_decision", stop_at_third)

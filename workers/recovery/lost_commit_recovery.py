@@ -1,16 +1,18 @@
 """Recover lost commits in a database that has continued without them.
 
-Their rows cannot be restored, because the database has given the same row numbers to later work. Instead, each lost message is
-processed again, at the time when it first arrived. A message that cannot be repeated safely becomes a dead letter, so that
-every lost message is in the inbox afterward, and an interrupted recovery can simply run again.
+Afterward, every lost message is in the inbox, and no later work has been undone. So an interrupted recovery can simply run again.
 
-The journal is read three times: to find the lost work, to index the later work, and to repeat the lost messages.
+The lost rows cannot be restored, because the database has given their numbers to later work. Instead, each lost message is
+processed again, at the time when it first arrived. A message that cannot be repeated safely becomes a dead letter.
+
+For example, a failover loses a pharmacy's file and an account's reinstatement, and the account is then revoked. The file is
+processed again. The reinstatement would undo the revocation, so it becomes a dead letter for an operator.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -32,7 +34,7 @@ from store.operations.recording import Recording
 from store.recovery import changes, journal
 from store.recovery.comparison import LostCommit
 from store.recovery.journal import RecoveryFinding
-from store.recovery.later_index import open_later_index
+from store.recovery.later_index import LaterIndex, open_later_index
 from workers.consumer.attempt import OUTAGE_ERRORS, Attempt, Dead, PreparedMessage
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine
@@ -69,6 +71,18 @@ _LATER_WORK_UNKNOWN = _ask_operator(
 )
 
 
+@dataclass(frozen=True, slots=True)
+class _Timeline:
+    """The work that the failover lost, and the work that the database has done since."""
+
+    lost: LostWork
+    later: LaterWork
+    is_later_work_known: bool
+    """Whether the journal has the change records of all later work."""
+    awaited: set[str] = field(default_factory=set)
+    """The prerequisites that the messages which were repeated so far are waiting for."""
+
+
 @dataclass(slots=True)
 class LostCommitRecovery:
     """Processes the messages of lost commits again. No other process may be running."""
@@ -87,67 +101,102 @@ class LostCommitRecovery:
     missing_count: int = 0
     """How many messages of the lost commits the database lacked."""
     held_email_count: int = 0
-    _work: LostWork = field(init=False)
-    _later: LaterWork = field(init=False)
-    _unreadable_count: int = 0
-    _is_later_work_known: bool = field(init=False, default=True)
-    _withdrawals: defaultdict[int, list[Withdrawal]] = field(init=False, default_factory=lambda: defaultdict(list))
-    """The lost withdrawals, by the stream offset of their change record."""
-    _rejected_restorations: list[str] = field(init=False, default_factory=list)
-    _awaited: set[str] = field(init=False, default_factory=set)
-    """The prerequisites that lost messages are waiting for."""
 
     async def run(self, first_lost: LostCommit, since: datetime | None) -> list[RecoveryFinding]:
         """Recover what can be recovered, and return what cannot.
 
+        Args:
+            first_lost: the first change record that the database lacks.
+            since: the time from which the journal is read, or None to read all of it.
+
         Raises:
             BrokerAway: RabbitMQ does not answer.
         """
-        store = self.processor.store
-        work = self._work = LostWork(await store.read(changes.tables))
-        read = partial(read_entries, self.processor, self.amqp_url, self.machine, since)
-        self.end_offset = await read(on_message=self._count_message, on_record=self._collect_if_lost)
-        for withdrawal in work.access.withdrawn.values():
-            self._withdrawals[withdrawal.offset].append(withdrawal)
-
-        if work.messages or self._withdrawals:
+        lost_work, unreadable_count = await self._find_lost_work(since)
+        rejected_restorations: list[str] = []
+        if lost_work.messages or lost_work.access.withdrawn:
             with open_later_index() as index:
-                self._later = LaterWork(self.processor, work.tables, index, work.messages, first_lost.no)
-                await read(on_message=self._later.add_message, on_record=self._collect_if_later)
-                self._is_later_work_known = self._later.next_record_no > (await store.read(journal.head)).note_no
-                await read(on_message=self._recover_if_lost, on_record=self._withdraw_access)
-        for key, lost in work.messages.items():
-            if has_encrypted_reply(lost.kind):
-                await self._audit_request(key, lost)
+                timeline = await self._index_later_work(since, lost_work, first_lost, index)
+                rejected_restorations = await self._repeat_lost_work(since, timeline)
+        for key, lost in lost_work.messages.items():
+            if _is_request_for_data(lost):
+                await self._audit_request(key, lost_work)
         return [
-            *lost_findings.describe_unknown_work(work, first_lost, self._unreadable_count),
-            *await store.read(partial(lost_findings.describe_messages, work=work)),
-            *lost_findings.describe_rejected_restorations(self._rejected_restorations),
+            *lost_findings.describe_unknown_work(lost_work, first_lost, unreadable_count),
+            *await self.processor.store.read(partial(lost_findings.describe_messages, work=lost_work)),
+            *lost_findings.describe_rejected_restorations(rejected_restorations),
         ]
 
-    async def _count_message(self, _offset: int, _envelope: Envelope) -> None:
-        self.read_count += 1
+    async def _find_lost_work(self, since: datetime | None) -> tuple[LostWork, int]:
+        """Read the journal a first time. Return the lost work, and how many change records could not be decrypted."""
+        lost_work = LostWork(await self.processor.store.read(changes.tables))
+        unreadable_offsets: list[int] = []
 
-    async def _collect_if_lost(self, offset: int, box: bytes) -> None:
-        if offset < self.start_offset:
-            return
-        record = ChangeRecord.opened(box, self.keys)
-        if record is None:
-            self._unreadable_count += 1
-        elif await self.processor.store.read(partial(is_lost, record=record)):
-            self._work.add(record, offset)
+        async def count_message(_offset: int, _envelope: Envelope) -> None:
+            self.read_count += 1
 
-    async def _collect_if_later(self, offset: int, box: bytes) -> None:
-        record = ChangeRecord.opened(box, self.keys)
-        # This passes over earlier records and copies, and stops at a gap.
-        is_next = record is not None and record.no == self._later.next_record_no
-        if record and is_next and not await self.processor.store.read(partial(is_lost, record=record)):
-            self._later.add_record(offset, record)
+        async def add_if_lost(offset: int, encrypted_record: bytes) -> None:
+            if offset < self.start_offset:
+                return
+            record = ChangeRecord.opened(encrypted_record, self.keys)
+            if record is None:
+                unreadable_offsets.append(offset)
+            elif await self._is_lost(record):
+                lost_work.add(record, offset)
 
-    async def _recover_if_lost(self, offset: int, envelope: Envelope) -> None:
+        self.end_offset = await read_entries(
+            self.processor, self.amqp_url, self.machine, since, on_message=count_message, on_record=add_if_lost
+        )
+        return lost_work, len(unreadable_offsets)
+
+    async def _index_later_work(
+        self, since: datetime | None, lost_work: LostWork, first_lost: LostCommit, index: LaterIndex
+    ) -> _Timeline:
+        """Read the journal a second time, and collect the work since the failover in ``index``."""
+        # The database has given the first lost record's number to its own first record after the failover.
+        later = LaterWork(self.processor, lost_work.tables, index, lost_work.messages, next_record_no=first_lost.no)
+
+        async def add_if_next(offset: int, encrypted_record: bytes) -> None:
+            record = ChangeRecord.opened(encrypted_record, self.keys)
+            # This passes over earlier records and copies, and stops at a gap.
+            if record is None or record.no != later.next_record_no:
+                return
+            if not await self._is_lost(record):
+                later.add_record(offset, record)
+
+        await read_entries(
+            self.processor, self.amqp_url, self.machine, since, on_message=later.add_message, on_record=add_if_next
+        )
+        newest_record_no = (await self.processor.store.read(journal.head)).note_no
+        return _Timeline(lost_work, later, is_later_work_known=later.next_record_no > newest_record_no)
+
+    async def _repeat_lost_work(self, since: datetime | None, timeline: _Timeline) -> list[str]:
+        """Read the journal a third time, and repeat the lost messages and withdrawals of access in its order.
+
+        Return a description of each later attempt to restore access that may have failed because its withdrawal was lost.
+        """
+        withdrawals_by_offset = defaultdict[int, list[Withdrawal]](list)
+        for withdrawal in timeline.lost.access.withdrawn.values():
+            withdrawals_by_offset[withdrawal.offset].append(withdrawal)
+        rejected_restorations: list[str] = []
+
+        async def withdraw_if_lost(offset: int, _encrypted_record: bytes) -> None:
+            if withdrawals := withdrawals_by_offset.pop(offset, None):
+                rejected_restorations.extend(await self._withdraw_access(offset, timeline.later, withdrawals))
+
+        recover_if_lost = partial(self._recover_if_lost, timeline)
+        await read_entries(
+            self.processor, self.amqp_url, self.machine, since, on_message=recover_if_lost, on_record=withdraw_if_lost
+        )
+        return rejected_restorations
+
+    async def _is_lost(self, record: ChangeRecord) -> bool:
+        return await self.processor.store.read(partial(is_lost, record=record))
+
+    async def _recover_if_lost(self, timeline: _Timeline, offset: int, envelope: Envelope) -> None:
         store = self.processor.store
-        lost = self._work.messages.get(envelope.key)
-        if lost is None or has_encrypted_reply(lost.kind):
+        lost = timeline.lost.messages.get(envelope.key)
+        if lost is None or _is_request_for_data(lost):
             return
         with suppress(Permanent):
             # The inbox has the digest of the plain body.
@@ -155,40 +204,45 @@ class LostCommitRecovery:
         if lost.digest != envelope.digest():
             return
         if not await store.read(partial(_is_stored, key=envelope.key)):
-            await self._repeat(offset, envelope, lost)
+            await self._repeat(offset, timeline, envelope, lost)
         if not lost.was_pending:
             self.held_email_count += await store.write(lambda tx: journal.hold_mails_of(tx, *envelope.key))
         if prerequisite := await store.read(lambda tx: journal.find_awaited(tx, *envelope.key)):
-            self._awaited.add(prerequisite)
+            timeline.awaited.add(prerequisite)
 
-    async def _repeat(self, offset: int, envelope: Envelope, lost: LostMessage) -> None:
+    async def _repeat(self, offset: int, timeline: _Timeline, envelope: Envelope, lost: LostMessage) -> None:
         self.missing_count += 1
         if not lost.was_pending:  # Its sender has had a reply.
             envelope = replace(envelope, reply_to="")
-        processor = replace(self.processor, clock=lambda: lost.received_at)
         attempt = Attempt(
             [envelope],
             received_at=lost.received_at,
             recovered_at=self.processor.clock(),
-            accepted_for=self._work.accepted_for.get(envelope.key, ()),
+            accepted_for=timeline.lost.accepted_for.get(envelope.key, ()),
         )
         reason = _find_reason_never_to_repeat(lost)
         if reason is _NUMBERED:
-            reason = await self._warn_of_later_work(offset, processor, attempt)
+            reason = await self._warn_of_later_work(offset, timeline, attempt)
         elif reason is None and classify(lost.kind) == "decision":
-            reason = await self._try_decision(offset, processor, attempt)
+            reason = await self._try_decision(offset, timeline, attempt)
         if reason:
             await self.processor.store_decision(attempt, Dead(reason))
         else:
-            await Quarantine(processor).run(attempt)
+            await Quarantine(self._build_backdated_processor(attempt)).run(attempt)
 
-    async def _run_trial(self, processor: Processor, attempt: Attempt) -> tuple[PreparedMessage, Trial] | None:
+    def _build_backdated_processor(self, attempt: Attempt) -> Processor:
+        """Return a processor whose clock shows the time at which the message first arrived."""
+        return replace(self.processor, clock=lambda: attempt.received_at)
+
+    async def _run_trial(self, timeline: _Timeline, attempt: Attempt) -> tuple[PreparedMessage, Trial] | None:
         """Return what repeating the message would do, or None if that fails."""
+        processor = self._build_backdated_processor(attempt)
         try:
             [prepared] = await processor.prepare(attempt)
             # It arrived before the later messages that are waiting, so it gets in line only behind other lost ones.
-            attempt.source.is_first_outcome = bool(prepared.message and prepared.message.prerequisite in self._awaited)
-            return prepared, await run_trial(processor, self._work.tables, attempt, prepared)
+            prerequisite = prepared.message.prerequisite if prepared.message else None
+            attempt.source.is_first_outcome = prerequisite in timeline.awaited
+            return prepared, await run_trial(processor, timeline.lost.tables, attempt, prepared)
         except OUTAGE_ERRORS:
             raise
         except Exception as error:  # noqa: BLE001 - a bug in one message must not block the others
@@ -197,57 +251,55 @@ class LostCommitRecovery:
             )
             return None
 
-    async def _warn_of_later_work(self, offset: int, processor: Processor, attempt: Attempt) -> Reason:
+    async def _warn_of_later_work(self, offset: int, timeline: _Timeline, attempt: Attempt) -> Reason:
         """Return the reason for a message that a person must repeat, with any later work that the person could undo."""
-        tried = await self._run_trial(processor, attempt)
-        later = self._later.find_conflict(offset, tried[1]) if tried else None
+        tried = await self._run_trial(timeline, attempt)
+        if tried is None:
+            return _NUMBERED
+        _, trial = tried
+        later = timeline.later.find_conflict(offset, trial)
         if later is None:
             return _NUMBERED
         warning = f"Repeating the action could undo later work, such as {later}, so repeat that work afterward too."
         return Reason(_NUMBERED.code, f"{_NUMBERED.text} {warning}")
 
-    async def _try_decision(self, offset: int, processor: Processor, attempt: Attempt) -> Reason | None:
+    async def _try_decision(self, offset: int, timeline: _Timeline, attempt: Attempt) -> Reason | None:
         """Return why a decision must not be repeated, or None if it undoes no later work."""
-        tried = await self._run_trial(processor, attempt)
+        tried = await self._run_trial(timeline, attempt)
         if tried is None:
             return _FAILED
         prepared, trial = tried
         # An identifier may lead to something else by now, such as the new license of an account.
-        lost_access = self._work.access
+        lost_access = timeline.lost.access
         is_same_access = all(
             each in lost_access.withdrawn or each in lost_access.decided for each in trial.access.withdrawn
         )
         if prepared.message and prepared.message.is_withdrawal and is_same_access:
-            later = await processor.store.read(partial(self._find_restoration, offset=offset, trial=trial))
-        elif not self._is_later_work_known:
+            later = await self.processor.store.read(lambda tx: _find_restoration(tx, timeline.later, offset, trial))
+        elif not timeline.is_later_work_known:
             return _LATER_WORK_UNKNOWN
         else:
-            later = self._later.find_conflict(offset, trial)
+            later = timeline.later.find_conflict(offset, trial)
         if later is None:
             return None
         return _ask_operator(
             f"repeating it could undo {later}. Discard it, and have the action repeated if it is still needed."
         )
 
-    async def _find_restoration(self, tx: Transaction, offset: int, trial: Trial) -> str | None:
-        for withdrawal in trial.access.withdrawn.values():
-            if later := await self._later.find_restoration(tx, offset, withdrawal):
-                return later
-        return None
+    async def _withdraw_access(self, offset: int, later: LaterWork, withdrawals: Sequence[Withdrawal]) -> list[str]:
+        """Apply the withdrawals of the lost change record at this offset, in case its messages have not.
 
-    async def _withdraw_access(self, offset: int, _box: bytes) -> None:
-        """Apply the withdrawals of the lost change record at this offset, in case its messages have not."""
-        withdrawals = self._withdrawals.pop(offset, None)
-        if withdrawals is None:
-            return
+        Access that later work has restored stays. Return a description of each later attempt to restore it that was rejected.
+        """
+        rejected_restorations: list[str] = []
         programme = self.processor.programme
         now = self.processor.clock()
 
         async def withdraw(tx: Transaction) -> None:
-            due = [each for each in withdrawals if not await self._later.find_restoration(tx, offset, each)]
+            due = [each for each in withdrawals if not await later.find_restoration(tx, offset, each)]
             for withdrawal in due:
-                if rejected := await self._later.find_rejected_restoration(tx, withdrawal):
-                    self._rejected_restorations.append(f"{withdrawal.record_id} and {rejected}")
+                if rejected := await later.find_rejected_restoration(tx, withdrawal):
+                    rejected_restorations.append(f"{withdrawal.record_id} and {rejected}")
             recording = Recording(tx, programme.audit_keys.first)
             context = Context(tx=recording, programme=programme, now=now)
             await apply_withdrawals(context, due)
@@ -258,13 +310,15 @@ class LostCommitRecovery:
                 await audit.append(tx, [entry], now=now, keys=programme.audit_keys)
 
         await self.processor.write_and_journal(withdraw)
+        return rejected_restorations
 
-    async def _audit_request(self, key: Key, lost: LostMessage) -> None:
+    async def _audit_request(self, key: Key, lost_work: LostWork) -> None:
         """Enter a lost request for data in the inbox, and copy its lost entry to the audit trail. This needs no body."""
         processor = self.processor
         if await processor.store.read(partial(_is_stored, key=key)):
             return
         self.missing_count += 1
+        lost = lost_work.messages[key]
         sender, message_id = key
         envelope = Envelope(message_id, lost.kind, sender, b"", whole=OriginalBody(size=0, digest=lost.digest))
         now = processor.clock()
@@ -273,11 +327,24 @@ class LostCommitRecovery:
 
         async def store_request(tx: Transaction) -> None:
             await processor.write_outcomes(tx, attempt, [PreparedMessage(envelope, decision=Dead(_NOT_REPEATED))], now)
-            if key in self._work.audit_entries:
-                entry, acted_at = self._work.audit_entries[key]
+            if key in lost_work.audit_entries:
+                entry, acted_at = lost_work.audit_entries[key]
                 await audit.append(tx, [entry], now=acted_at, keys=processor.programme.audit_keys)
 
         await processor.write_and_journal(store_request)
+
+
+def _is_request_for_data(lost: LostMessage) -> bool:
+    """Return whether the message asked for data, such as a patient's history. Repeating it would record a false release."""
+    return has_encrypted_reply(lost.kind)
+
+
+async def _find_restoration(tx: Transaction, later: LaterWork, offset: int, trial: Trial) -> str | None:
+    """Describe later work that has restored access which the trial withdraws, or return None."""
+    for withdrawal in trial.access.withdrawn.values():
+        if restoration := await later.find_restoration(tx, offset, withdrawal):
+            return restoration
+    return None
 
 
 def _find_reason_never_to_repeat(lost: LostMessage) -> Reason | None:
