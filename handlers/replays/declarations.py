@@ -40,6 +40,11 @@ class Decision:
     can_be_superseded: bool = field(default=True, kw_only=True)
     """Whether later messages count against it."""
 
+    @property
+    def is_withdrawal(self) -> bool:
+        """Return whether it takes access away."""
+        return self.severity > 0
+
 
 ADDITION: Final = Decision(Subject("", ""), can_supersede=False, can_be_superseded=False)
 """A part of a message that takes effect even if all of its decisions are left out."""

@@ -1,4 +1,6 @@
-"""Run a handler without those decisions of its message that later ones have superseded, and store the others.
+"""Keep a message that runs late from undoing what a later message has decided.
+
+Its handler runs without the superseded decisions. The others are stored, so that they count against earlier messages in turn.
 
 For example, a reinstatement fails and becomes a dead letter. The account is then revoked, which stores a decision on its state.
 When an operator replays the reinstatement, that decision has a higher inbox number, so the reinstatement is rejected.
@@ -44,37 +46,36 @@ async def handle_in_order_of_receipt(
 ) -> tuple[Outcome, list[StoredDecision]]:
     """Return the outcome of a message, and the later decisions that have superseded all or part of it.
 
-    ``tx`` is the context's transaction without its recorder, because decisions do not belong in the audit trail.
-    ``is_recovered`` says that a recovery has given the message a higher inbox number than those of later messages, so only
-    its withdrawals count against others.
+    Args:
+        tx: the context's transaction without its recorder, because decisions do not belong in the audit trail.
+        handler: the handler of the message's type.
+        context: the message and its circumstances.
+        is_late: later messages may have run first, because this one has waited, failed or was delivered again.
+        is_recovered: a recovery has given the message a higher inbox number than those of later messages.
 
     Raises:
         Conflict: another transaction has stored a later decision while the handler ran.
     """
     context = await follow_address_changes(context)
-    own = [decision async for decision in declared[handler.kind](context)]
+    own = await _list_decisions(handler.kind, context)
     superseded = await _find_superseded(tx, own, context) if is_late else {}
     remaining = [decision for decision in own if decision not in superseded]
-    later = list(dict.fromkeys(superseded.values()))
+    superseded_by = list(dict.fromkeys(superseded.values()))
     if superseded and not _can_apply_rest(superseded, remaining):
-        return Refuse(SUPERSEDED, f"This was not applied, because {_describe(later[0])}."), later
+        return Refuse(SUPERSEDED, f"This was not applied, because {_describe(superseded_by[0])}."), superseded_by
 
     outcome = await _handle_rest(handler, context, superseded)
     # The handler may have waited for the locks of a later message, whose decisions were not visible above.
     if is_late and await _find_superseded(tx, remaining, context):
         raise Conflict("A later message has just decided the same matter.")
     if isinstance(outcome, Refuse) and outcome.superseded_by is not None:
-        outcome, later = await _name_later_message(tx, outcome, outcome.superseded_by)
-    severities = {
-        decision.subject: decision.severity
-        for decision in _select_effective(remaining, outcome)
-        if decision.can_supersede and (decision.severity > 0 or not is_recovered)
-    }
-    message_id = context.envelope.message_id
-    await decisions.put(
-        tx, severities, seq=context.seq, kind=handler.kind, message_id=message_id, sent_by=context.sent_by
-    )
-    return outcome, later
+        outcome, superseded_by = await _name_later_message(tx, outcome, outcome.superseded_by)
+
+    effective = _select_effective(remaining, outcome)
+    if is_recovered:  # Its inbox number would make it look later than it is, which is safe only for a withdrawal.
+        effective = [decision for decision in effective if decision.is_withdrawal]
+    await _store_decisions(tx, handler.kind, context, effective)
+    return outcome, superseded_by
 
 
 async def store_past_decisions(context: AnyContext, reply: Answer | None) -> None:
@@ -83,18 +84,28 @@ async def store_past_decisions(context: AnyContext, reply: Answer | None) -> Non
     They were left out if the database knew of no earlier message that could still run. ``reply`` is the stored one, if any.
     """
     kind = context.message.kind
-    own = [decision async for decision in declared[kind](await follow_address_changes(context))]
+    own = await _list_decisions(kind, await follow_address_changes(context))
     if reply is not None and reply.status != "accepted":
         own = [decision for decision in own if decision.despite == reply.code]
-    severities = {
-        decision.subject: decision.severity
+    missing = [
+        decision
         for decision in own
         if decision.can_supersede and not await decisions.is_stored(context.tx, decision.subject, context.seq)
-    }
+    ]
+    await _store_decisions(context.tx, kind, context, missing)
+
+
+async def _list_decisions(kind: str, context: AnyContext) -> list[Decision]:
+    """Return what the message decides, according to the function that its type has declared with ``@decides``."""
+    iter_decisions = declared[kind]
+    return [decision async for decision in iter_decisions(context)]
+
+
+async def _store_decisions(tx: Transaction, kind: str, context: AnyContext, own: Sequence[Decision]) -> None:
+    """Store those of a message's decisions that count against earlier messages, with its inbox number and time of sending."""
+    severities = {decision.subject: decision.severity for decision in own if decision.can_supersede}
     message_id = context.envelope.message_id
-    await decisions.put(
-        context.tx, severities, seq=context.seq, kind=kind, message_id=message_id, sent_by=context.sent_by
-    )
+    await decisions.put(tx, severities, seq=context.seq, kind=kind, message_id=message_id, sent_by=context.sent_by)
 
 
 async def _name_later_message(tx: Transaction, refusal: Refuse, seq: int) -> tuple[Refuse, list[StoredDecision]]:
@@ -116,21 +127,20 @@ async def _find_superseded(tx: Transaction, own: Sequence[Decision], context: An
 
 async def _find_later(tx: Transaction, decision: Decision, context: AnyContext) -> StoredDecision | None:
     """Return a later decision that this one would undo or weaken."""
-    is_withdrawal = decision.severity > 0
     subjects = [decision.subject]
     # A decision that may concern any item is not enough to stop a withdrawal.
-    if decision.subject.item and not is_withdrawal:
+    if decision.subject.item and not decision.is_withdrawal:
         subjects.append(decision.subject._replace(item=""))
     for subject in subjects:
         async for later in decisions.iter_later(tx, subject, context.seq, context.sent_by, context.journal_place):
-            is_reversed = later.severity == 0
             is_stricter = later.severity > decision.severity and later.kind != decision.outlasts
-            if is_reversed or is_stricter:
+            if is_stricter or not later.is_withdrawal:
                 return later
     return None
 
 
 def _can_apply_rest(superseded: _Superseded, remaining: Sequence[Decision]) -> bool:
+    """Return whether the message can run without these decisions: they are rows of an import, or parts that can be left out."""
     if all(decision.row is not None for decision in superseded):
         return True
     return bool(remaining) and all(decision.leave_out for decision in superseded)

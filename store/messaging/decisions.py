@@ -45,6 +45,11 @@ class StoredDecision:
     """See ``HandlerContext.sent_by``. It is unknown for the decisions that an upgrade has found."""
 
     @property
+    def is_withdrawal(self) -> bool:
+        """Return whether it took access away."""
+        return self.severity > 0
+
+    @property
     def description(self) -> str:
         """Return its name for senders and operators. The message ID is left out, because a sender can put any text there."""
         return f"message number {self.seq} ({self.kind})" if self.message_id else f"command `{self.kind}`"
@@ -125,4 +130,4 @@ def _is_later(decision: StoredDecision, seq: int, sent_by: datetime, place: Jour
     # The message has stored nothing yet, so a row with its own number is that of a command.
     is_received_later = decision.seq >= seq
     is_sent_later = decision.sent_by is not None and decision.sent_by > sent_by
-    return is_received_later or (is_sent_later and decision.severity > 0)
+    return is_received_later or (is_sent_later and decision.is_withdrawal)
