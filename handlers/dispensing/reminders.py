@@ -62,7 +62,7 @@ async def _check_missing_days(email: QueuedEmail) -> Variables | Withhold:
     overdue = check_overdue(history, email.today, email.policy, excused=postponed)
     if overdue is None:
         return NO_LONGER_TRUE
-    if step := _name_latest_step(email, history, overdue, postponed):
+    if step := name_latest_reminder(email, history, overdue, postponed):
         latest = await outbox.load_series(email.tx, [email.replace_in_key("step", step)])
         if any(entry.no > email.mail.no for entry in latest):
             return REPLACED
@@ -77,16 +77,20 @@ async def _find_postponed_periods(context: Context, history: OverdueDispenser) -
     )
 
 
-def _name_latest_step(
+def name_latest_reminder(
     context: Context, history: OverdueDispenser, overdue: Overdue, postponed: Sequence[Period]
 ) -> str | None:
-    """Return the part of the deduplication key that identifies the latest reminder that is due, or None if none is."""
+    """Return the part of the deduplication key that identifies the latest reminder that is due, or None if none is.
+
+    For example, "2026-06-16:5" is the reminder on the fifth business day after the deadline of June 16. If days keep going
+    missing, "2026-06-16:5:1" follows a week later.
+    """
     latest = identify_latest_reminder(history, overdue, context.today, context.policy, excused=postponed)
     if latest is None:
         return None
-    step, week = latest
-    name = f"{overdue.due_on.isoformat()}:{step}"
-    return f"{name}:{week}" if week else name
+    business_day, further_week = latest
+    name = f"{overdue.due_on.isoformat()}:{business_day}"
+    return f"{name}:{further_week}" if further_week else name
 
 
 def describe_missing_days(overdue: Overdue) -> dict[str, JsonValue]:

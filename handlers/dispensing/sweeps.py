@@ -1,4 +1,8 @@
-"""Send daily reminders of open errors and of overdue submissions, and update the marks of exempt records (rules 42, 43, 47)."""
+"""Send daily reminders of open errors and of overdue submissions, and update the marks of exempt records (rules 42, 43, 47).
+
+Each reminder of missing days is sent once, because its key prevents a second copy. So every run requests the latest one that is
+due. For example, if the job does not run on a pharmacy's third overdue day, the next run sends that day's reminder.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +15,15 @@ from pydantic import JsonValue
 from handlers.context import Context
 from handlers.dispensing.contact_access import ContactAdvice
 from handlers.dispensing.deadlines import (
+    Overdue,
     check_overdue,
     find_postponed_periods,
-    identify_latest_reminder,
     iter_incomplete_dispensers,
 )
 from handlers.dispensing.error_recipients import group_errors_by_recipient
 from handlers.dispensing.exemption_marks import update_exemption_marks
 from handlers.dispensing.gaps import has_outdated_gaps, update_gaps
-from handlers.dispensing.reminders import describe_errors, describe_missing_days
+from handlers.dispensing.reminders import describe_errors, describe_missing_days, name_latest_reminder
 from handlers.dispensing.reports import format_pharmacy_numbers
 from handlers.dispensing.treatment_marks import update_treatment_marks
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
@@ -87,32 +91,50 @@ async def _remind_of_missing_days(
     postponed: Sequence[Period],
     rejected_on: date | None,
 ) -> None:
-    """Request the latest reminder that is due. Its key prevents a second copy, so a missed run is made up for later.
+    """Request the latest reminder that is due, if any.
 
-    ``rejected_on`` is when an unauthorized sender last submitted for the dispenser, which may explain the missing days.
+    Args:
+        context: the job's context.
+        dispenser: the dispenser's entry in the registry.
+        history: the days that it has reported or need not report.
+        postponed: the days that it is not blamed for yet, because a submission that we failed to process may report them.
+        rejected_on: when an unauthorized sender last submitted for it, which may explain the missing days.
     """
     overdue = check_overdue(history, context.today, context.policy, excused=postponed)
     if overdue is None:
         return
-    reminder = identify_latest_reminder(history, overdue, context.today, context.policy, excused=postponed)
-    if reminder is None:
+    reminder_name = name_latest_reminder(context, history, overdue, postponed)
+    if reminder_name is None:
         return
-    step, week = reminder
-    occasion = f"{overdue.dispenser}:{overdue.due_on.isoformat()}:{step}"
-    if week:
-        occasion += f":{week}"
-    addresses = list(dispenser.contacts)
-    if overdue.missing_from < history.covered_to:  # A lost file is the submitter's to send again.
-        addresses += filter(None, map(context.programme.submitters.get, dispenser.submitters))
+    occasion = f"{overdue.dispenser}:{reminder_name}"
+    variables = _describe_overdue_dispenser(overdue, rejected_on)
+    advice = await ContactAdvice.load(context, dispenser.contacts)
+    for address in _list_recipients(context, dispenser, history, overdue):
+        # The main contact's key does not include the address, so changing it sends no second copy.
+        is_per_address = address != overdue.contact_email
+        own_variables = variables | advice.variables_for(address)
+        context.notify("submission.overdue", address, own_variables, occasion=occasion, is_per_address=is_per_address)
+
+
+def _describe_overdue_dispenser(overdue: Overdue, rejected_on: date | None) -> dict[str, JsonValue]:
+    """Return the template variables that are the same for all recipients."""
     variables: dict[str, JsonValue] = {
         "pharmacy": f"{overdue.name} ({format_pharmacy_numbers(overdue.dea, overdue.ncpdp, overdue.npi)})",
         **describe_missing_days(overdue),
     }
     if rejected_on and rejected_on >= overdue.missing_from:
         variables["unauthorized_on"] = rejected_on.isoformat()
-    advice = await ContactAdvice.load(context, dispenser.contacts)
-    for address in dispensers.deduplicate_addresses(addresses):
-        # The main contact's key does not include the address, so changing it sends no second copy.
-        is_per_address = address != overdue.contact_email
-        own_variables = variables | advice.variables_for(address)
-        context.notify("submission.overdue", address, own_variables, occasion=occasion, is_per_address=is_per_address)
+    return variables
+
+
+def _list_recipients(
+    context: Context, dispenser: Dispenser, history: OverdueDispenser, overdue: Overdue
+) -> Sequence[str]:
+    """Return the dispenser's contacts, and also its submitters if they may have to send a lost file again."""
+    addresses = list(dispenser.contacts)
+    # If later days were reported, the dispenser has not stopped reporting, so a file was probably lost on its way.
+    has_reported_later_days = overdue.missing_from < history.covered_to
+    if has_reported_later_days:
+        submitter_addresses = [context.programme.submitters.get(submitter) for submitter in dispenser.submitters]
+        addresses += [address for address in submitter_addresses if address]
+    return dispensers.deduplicate_addresses(addresses)
