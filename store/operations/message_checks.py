@@ -1,6 +1,8 @@
 """Read all messages page by page, and find those that are lost, in two places or unlike the audit trail.
 
-``overview.reconcile`` puts the name of each rule into words.
+Each message must have the rows that its state requires, and an audit entry with its outcome. Each audit entry that names a
+message must have that message. For example, if the inbox says "done" but the only entry says "refused", the message violates the
+rule ``not_in_trail``. ``overview.reconcile`` puts the name of each rule into words.
 """
 
 from __future__ import annotations
@@ -11,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from store.contract import Row, Transaction
-from store.operations.cross_check import CrossCheck, open_cross_check
+from store.operations.cross_check import CrossCheck, Item, open_cross_check
 from store.paging import SortColumn, paged
 
 STATES = ("done", "refused", "waiting", "dead", "discarded")
@@ -69,9 +71,13 @@ class MessageFindings:
 async def check_messages(tx: Transaction, *, examples_max: int) -> MessageFindings:
     """Count and check all messages in one snapshot."""
     findings = MessageFindings(examples_max)
+    # No index joins messages with their audit entries, because it would slow down every message. Instead, each side tells a
+    # cross-check what it has (``confirm``) and what the other side must have (``expect``).
     with open_cross_check(tx) as cross_check:
         await _check_inbox(tx, findings, cross_check)
-        await _compare_with_trail(tx, findings, cross_check)
+        await _add_deleted_messages(tx, cross_check)
+        await _add_audit_entries(tx, cross_check)
+        findings.unlike_trail.update(await _find_differences(tx, cross_check, examples_max))
     await _check_deferred(tx, findings)
     await _check_dead_letters(tx, findings)
     async for row in _iter_rows(tx, "message_checks.outbox"):
@@ -98,35 +104,58 @@ async def _check_inbox(tx: Transaction, findings: MessageFindings, cross_check: 
             findings.add_misplaced("state_unknown", row)
         elif state in _RULES_WITHOUT_COMPANION and not row["has_companion"]:
             findings.add_misplaced(_RULES_WITHOUT_COMPANION[state], row)
-        _note_stored_message(cross_check, row, state)
+        _add_message(cross_check, row, state)
 
 
-def _note_stored_message(cross_check: CrossCheck, row: Row, state: str) -> None:
-    message = (row["sender"], row["message_id"])
-    cross_check.confirm(message)
-    if state in _OUTCOMES:
-        cross_check.expect((*message, _OUTCOMES[state]), label=_NOT_IN_TRAIL, number=row["no"])
+def _add_message(cross_check: CrossCheck, row: Row, state: str) -> None:
+    """Note that a message exists, and that the audit trail must have its outcome once it has one."""
+    sender, message_id = row["sender"], row["message_id"]
+    cross_check.confirm(_identify_message(sender, message_id))
+    if outcome := _OUTCOMES.get(state):
+        cross_check.expect(_identify_outcome(sender, message_id, outcome), label=_NOT_IN_TRAIL, number=row["no"])
 
 
-async def _compare_with_trail(tx: Transaction, findings: MessageFindings, cross_check: CrossCheck) -> None:
-    """Match messages with their audit entries. No index joins them, because it would slow down every message."""
+async def _add_deleted_messages(tx: Transaction, cross_check: CrossCheck) -> None:
+    """Add the accepted messages that were deleted from the inbox. The table ``origins`` keeps their senders and IDs."""
     async for row in _iter_rows(tx, "message_checks.origins"):
-        _note_stored_message(cross_check, row, "done")
+        _add_message(cross_check, row, state="done")
+
+
+async def _add_audit_entries(tx: Transaction, cross_check: CrossCheck) -> None:
+    """Note each outcome that the audit trail has, and that its message must exist."""
     async for entry in _iter_rows(tx, "message_checks.audit"):
-        if entry["message_id"]:
-            message = (entry["actor"], entry["message_id"])
-            outcome = entry["outcome"].partition(" ")[0]
-            label = _ONLY_IN_TRAIL_REFUSED if outcome == "refused" else _ONLY_IN_TRAIL
-            cross_check.confirm((*message, outcome))
-            cross_check.expect(message, label=label, number=entry["no"])
+        sender, message_id = entry["actor"], entry["message_id"]
+        if not message_id:  # Jobs and commands have no message.
+            continue
+        outcome, _, _details = entry["outcome"].partition(" ")
+        cross_check.confirm(_identify_outcome(sender, message_id, outcome))
+        label = _ONLY_IN_TRAIL_REFUSED if outcome == "refused" else _ONLY_IN_TRAIL
+        cross_check.expect(_identify_message(sender, message_id), label=label, number=entry["no"])
+
+
+def _identify_message(sender: str, message_id: str) -> Item:
+    """Return the item that a stored message confirms, and that its audit entries expect."""
+    return sender, message_id
+
+
+def _identify_outcome(sender: str, message_id: str, outcome: str) -> Item:
+    """Return the item that an audit entry confirms, and that a message with this outcome expects."""
+    return sender, message_id, outcome
+
+
+async def _find_differences(tx: Transaction, cross_check: CrossCheck, examples_max: int) -> dict[str, Offenders]:
+    """Return the rows whose expectation the other side has not confirmed, by rule, with the newest as examples."""
+    counts: Counter[str] = Counter()
     newest_numbers: defaultdict[str, list[int]] = defaultdict(list)
     async for label, number in cross_check.iter_unconfirmed():
         rule = _TRAIL_RULES[label]
-        findings.unlike_trail[rule].count += 1
-        newest_numbers[rule] = sorted([*newest_numbers[rule], number], reverse=True)[: findings.examples_max]
+        counts[rule] += 1
+        newest_numbers[rule] = sorted([*newest_numbers[rule], number], reverse=True)[:examples_max]
+    differences = {}
     for rule, numbers in newest_numbers.items():
-        for number in numbers:
-            findings.unlike_trail[rule].examples.append(Offender(number, await _read_message_id(tx, rule, number)))
+        examples = [Offender(number, await _read_message_id(tx, rule, number)) for number in numbers]
+        differences[rule] = Offenders(counts[rule], examples)
+    return differences
 
 
 async def _read_message_id(tx: Transaction, rule: str, number: int) -> str:
