@@ -2,6 +2,7 @@
 
 The newer status wins, but the sources differ in delay and in detail. A license list can be days behind a message, and may call a
 revoked registration merely inactive. So weaker information never ends a sanction, in whichever order the reports arrive.
+For example, a message revokes a license on Monday, and Wednesday's list still calls it active. The license stays revoked.
 
 The order of arrival matters in these cases, which the next current list corrects:
 
@@ -32,6 +33,14 @@ _Rejection = Literal["older", "outranked", "sanctioned", "renewed", "no_expirati
 """The status is older than the stored one, gives way to another row of the same time, is too weak to end a sanction, does not
 show a recent renewal yet, or is an active row that lacks the expiration date which is on file."""
 _Verdict = Literal["stored", "unchanged", _Rejection]
+
+
+class _RejectedError(Exception):
+    """A report does not count, so the stored status remains."""
+
+    def __init__(self, reason: _Rejection) -> None:
+        super().__init__(reason)
+        self.reason: _Rejection = reason
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,9 +144,10 @@ def _apply_in_order(
     winner = None
     verdict_by_time = dict[datetime, _Verdict]()
     for row in rows:
-        result = _merge(current, row, last_message_at, today, is_overtaken=is_overtaken) if current else row
-        if isinstance(result, str):  # This is the reason for a rejection.
-            verdict_by_time[row.as_of] = result
+        try:
+            result = _merge(current, row, last_message_at, today, is_overtaken=is_overtaken) if current else row
+        except _RejectedError as rejection:
+            verdict_by_time[row.as_of] = rejection.reason
             continue
         is_unchanged = current is not None and _adds_nothing(result, current)
         verdict_by_time[row.as_of] = "unchanged" if is_unchanged else "stored"
@@ -156,22 +166,28 @@ def _judge_rival(row: CredentialStatus, applied_row: CredentialStatus, applied_v
 
 def _merge(
     stored: CredentialStatus, new: CredentialStatus, last_message_at: datetime, today: date, *, is_overtaken: bool
-) -> CredentialStatus | _Rejection:
-    """Return the status that results from a new report, or why the stored one remains. What the report omits is kept."""
-    if new.status in SANCTIONS and new.as_of < stored.as_of:
-        stored = _disregard_unconfirmed_renewal(stored, last_message_at)
-    if stored.source == "message":
-        last_message_at = stored.as_of
-    rival = _date_by_last_statement(stored, new)
-    if new.as_of < rival.as_of or (is_overtaken and _goes_by_order_of_receipt(stored, new)):
-        is_late_sanction = new.status in SANCTIONS and stored.status not in SANCTIONS and new.as_of != UNDATED
-        result = _decide_late_sanction(rival, new, last_message_at) if is_late_sanction else "older"
+) -> CredentialStatus:
+    """Return the status that results from a new report. What the report omits is kept.
+
+    Raises:
+        _RejectedError: the stored status remains.
+    """
+    is_sanction = new.status in SANCTIONS
+    is_earlier_sanction = is_sanction and new.as_of < stored.as_of
+    current = _disregard_unconfirmed_renewal(stored, last_message_at) if is_earlier_sanction else stored
+    rival = _date_by_last_statement(current, new)
+    is_older = new.as_of < rival.as_of or (is_overtaken and _goes_by_order_of_receipt(current, new))
+    can_count_late = is_sanction and new.as_of != UNDATED and current.status not in SANCTIONS
+    if not is_older:
+        merged = _decide(rival, _complete_row(current, new, today), today)
+    elif can_count_late:
+        newest_message_at = current.as_of if current.source == "message" else last_message_at
+        merged = _decide_late_sanction(rival, new, newest_message_at)
     else:
-        completed = _complete_row(stored, new, today)
-        result = completed if isinstance(completed, str) else _decide(rival, completed, today)
-    if isinstance(result, str) or result.status == "active":
-        return result
-    return add_expiration(replace(result, active_as_of=None), stored.expiration)
+        raise _RejectedError("older")
+    if merged.status == "active":
+        return merged
+    return add_expiration(replace(merged, active_as_of=None), current.expiration)
 
 
 def _disregard_unconfirmed_renewal(stored: CredentialStatus, last_message_at: datetime) -> CredentialStatus:
@@ -199,26 +215,26 @@ def _goes_by_order_of_receipt(stored: CredentialStatus, new: CredentialStatus) -
     return new.as_of == stored.as_of and (new.source == "message" or (new.as_of == UNDATED and not is_sanction))
 
 
-def _complete_row(stored: CredentialStatus, row: CredentialStatus, today: date) -> CredentialStatus | _Rejection:
-    """Fill in what a list's row omits from the stored status. Return why the row does not count if it needs its own value."""
+def _complete_row(stored: CredentialStatus, row: CredentialStatus, today: date) -> CredentialStatus:
+    """Fill in what a list's row omits from the stored status. Reject the row if it needs its own value."""
     if row.source != "list" or row.status != "active":
         return row
     if row.is_status_omitted:
         if stored.status in SANCTIONS:
-            return "sanctioned"
+            raise _RejectedError("sanctioned")
         if stored.status in ACTIVE_STATUSES:
             row = replace(row, active_as_of=stored.active_as_of or stored.as_of)
     if row.expiration is not None or stored.expiration is None or stored.expiration == date.max:
         return row
     if stored.status == "active" or stored.expiration <= today:
-        return "no_expiration"
+        raise _RejectedError("no_expiration")
     return replace(row, lapses_on=stored.expiration)
 
 
-def _decide(stored: CredentialStatus, new: CredentialStatus, today: date) -> CredentialStatus | _Rejection:
-    """Return the status that results from a report that is not older than the stored one, or why that remains."""
+def _decide(stored: CredentialStatus, new: CredentialStatus, today: date) -> CredentialStatus:
+    """Return the status that results from a report that is not older than the stored one, or reject the report."""
     if new.source == "list" and (rejection := _find_rejection(stored, new, today)):
-        return rejection
+        raise _RejectedError(rejection)
     if stored.status in SANCTIONS and is_lapse(new):
         return _keep_sanction(stored, new)
     if new.source == "list" and new.status == stored.status and new.status not in ACTIVE_STATUSES:
@@ -229,14 +245,16 @@ def _decide(stored: CredentialStatus, new: CredentialStatus, today: date) -> Cre
 
 def _decide_late_sanction(
     stored: CredentialStatus, sanction: CredentialStatus, last_message_at: datetime
-) -> CredentialStatus | _Rejection:
-    """Return what would be on file if a sanction had arrived before the newer status."""
+) -> CredentialStatus:
+    """Return what would be on file if a sanction had arrived before the newer status. Reject it if it would have ended."""
     if stored.source != "message":
         if sanction.as_of < last_message_at:
-            return "older"
+            raise _RejectedError("older")
         if sanction.source == "message" and stored.as_of < sanction.as_of + _LIST_DELAY_MAX:
             return sanction
-    return _keep_sanction(sanction, stored) if is_lapse(stored) else "older"
+    if not is_lapse(stored):
+        raise _RejectedError("older")
+    return _keep_sanction(sanction, stored)
 
 
 def _find_rejection(stored: CredentialStatus, row: CredentialStatus, today: date) -> _Rejection | None:
