@@ -1944,6 +1944,7 @@ MOVED = {
     "workers.recovery.change_records:NotedStore": "workers.recovery.change_records:JournaledStore",
     "workers.recovery.change_records:Sealed": "workers.consumer.journaling:EncryptedChangeRecords",
     "workers.recovery.journal:END": "workers.recovery.journal:END_MARKER_TYPE",
+    "workers.recovery.journal:Replay": "workers.recovery.journal_replay",
     "workers.recovery.journal:Survey": "workers.recovery.journal:JournalSurvey",
     "workers.recovery.journal_checkpoints:JournalCheckpoints.lost_note": "find_newest_lost_record",
     "workers.recovery.journal_checkpoints:JournalMarks": "workers.recovery.journal_checkpoints:JournalCheckpoints",

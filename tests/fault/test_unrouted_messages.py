@@ -24,7 +24,7 @@ from workers import factory
 from workers.broker.connection import connected
 from workers.broker.topology import INBOUND, plan_topology
 from workers.consumer.attempt import Attempt
-from workers.recovery.journal import Replay
+from workers.recovery.journal_replay import Replay
 
 SUSPENDED = ADMINISTRATOR | {"ground": "other"}
 STAFF = {"actor": "support@example.org"}

@@ -46,9 +46,10 @@ from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine
 from workers.factory import build_operator, now, use_patient_secret
 from workers.recovery.change_records import ChangeRecordWriter
-from workers.recovery.journal import JournalSurvey, Replay
+from workers.recovery.journal import JournalSurvey
 from workers.recovery.journal_checkpoints import JournalCheckpoints, NoJournal
 from workers.recovery.journal_publisher import JournalPublisher
+from workers.recovery.journal_replay import Replay
 from workers.recovery.lost_commit_check import find_lost_commit
 from workers.recovery.lost_commit_recovery import LostCommitRecovery
 from workers.recovery.ownership import refuse_other_host
