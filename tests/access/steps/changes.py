@@ -75,6 +75,9 @@ async def correct_license(story: Story, account: Account) -> None:
 
 def _can_be_approved(story: Story, account: Account) -> bool:
     request = account.change.value
+    is_correction = request is not None and request.text == "license number"
+    if is_correction and account.credentials["license"].value is not account.corrected_credentials[-1]:
+        return False  # Rule 125: The number has changed since the correction was started.
     return request is not None and not (
         account.role in request.decisions and story.cast.list_missing_approvals(account)
     )
