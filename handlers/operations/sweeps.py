@@ -199,6 +199,11 @@ _OWNERS_AT_ONCE = 2000  # Decrypting and decoding this many small messages takes
 @every(minutes=INTERVAL_MINUTES["dead_letter_owners"], is_slow=True)
 async def dead_letter_owners(context: Context) -> AsyncIterator[None]:
     """Store whose submissions the dead letters of earlier releases are, so that pages need not decrypt them (rule 42)."""
-    if keys := await find_missing_owner_keys(context.tx, context.programme.vault, limit=_OWNERS_AT_ONCE):
-        await change(context, lambda writing: held_messages.store_owner_keys(writing.tx, keys))
-    yield
+    keys = await find_missing_owner_keys(context.tx, context.programme.vault, limit=_OWNERS_AT_ONCE)
+    for seq, key in keys.items():
+        await change(context, partial(_store_owner_key, seq=seq, key=key))
+        yield
+
+
+async def _store_owner_key(context: Context, seq: int, key: str) -> None:
+    await held_messages.store_owner_keys(context.tx, {seq: key})

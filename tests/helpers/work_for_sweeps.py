@@ -82,6 +82,10 @@ async def fill(store: Store, users: int, *, requests: int = 0) -> None:
     await _last_quarter(filler, users)
     await _help_desk(filler, users // 10)
     await _old_rows(filler, users * 2)
+    await filler.add(
+        "inbox", users // 10, sender="'portal'", message_id="'failed' || i", kind="'dispensation.zero_reported'",
+        state="'dead'", received_at=_at(0),
+    )  # fmt: skip
 
 
 def in_order() -> list[AnySweep]:

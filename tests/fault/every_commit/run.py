@@ -68,6 +68,7 @@ class Run:
         self._mail_server = MailServer(self._injector)
         self._queue = []
         self._process_count = 0
+        self._is_healing = False
         self._start_process()
 
     async def play(self):
@@ -76,6 +77,7 @@ class Run:
             self._queue += map(Delivery, self._work.arrivals.get(number, ()))
             await self._play_round(seconds)
         effects = list(self._injector.effects)
+        self._is_healing = True
         for seconds in _HEALING_SECONDS:
             await self._play_round(seconds)
         return effects
@@ -136,8 +138,13 @@ class Run:
             "consumer": partial(self._consume, Intake(processor, FILES, quarantine.process)),
             "backlog": SenderBatches(quarantine, FILES, messages_max=10).run_once,
             "deferred": DeferredProcessor(processor, _LEASE_SECONDS).run_once,
-            "projection": TreatmentsProjection(self._store, programme, self._clock, name).run_once,
+            "projection": partial(self._project, TreatmentsProjection(self._store, programme, self._clock, name)),
         }
+
+    async def _project(self, projection):
+        """Do one step. A fault can leave work to the catch-up, whose many short steps the healing rounds finish."""
+        while await projection.run_once() and self._is_healing and not await projection.is_done():
+            pass
 
     def _build_relay(self, name, journal):
         programme = self._work.programme

@@ -94,7 +94,10 @@ def test_every_statement_is_used() -> None:
     # A list in ``handlers/lists`` reads the statement with the name of its function.
     unused = {name for name in named if f'"{name}"' not in code and f"def {name.removeprefix('lists.')}(" not in code}
     # Released writes stay, because the audit trail records their names. Tests count messages with the other statement.
-    assert unused == {"alerts.raise_clinical", "inbox.counts"}
+    assert unused == {
+        "alerts.raise_clinical", "dispensations.basis", "dispensations.keep", "dispensations.keep_confirmed",
+        "other_numbers.copy", "other_numbers.mark_moved", "submissions.correct", "submissions.told_before", "inbox.counts",
+    }  # fmt: skip
 
 
 def _python_files(package: str) -> list[resources.abc.Traversable]:
