@@ -183,8 +183,8 @@ class DispenserChanged(_DispenserData, AboutDispenser):
 
     Omitting ``facility`` clears it, but a treatment program's fills stay hidden from law enforcement (rule 98). To decide that
     it is not a program, set ``facility`` to ``none`` or to a new type. The reply has a ``warning`` if that decision is
-    still open, or if it reveals stored fills. The type that the entry already has decides nothing, unless
-    ``keeps_protection`` is false. If it is true, ``facility`` is stored, but ends no protection.
+    still open, or if it reveals stored fills. The type that the entry was last given, including ``none``, decides nothing,
+    unless ``keeps_protection`` is false. If it is true, ``facility`` is stored, but ends no protection.
     """
 
     refusals = codes(

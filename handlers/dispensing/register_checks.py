@@ -85,6 +85,8 @@ class PharmacyRegistration:
     """Whether it reports under the number of a registered treatment program (rule 43)."""
     methadone: frozenset[str] = frozenset()
     """The products of the batch that are methadone."""
+    listed_products: frozenset[str] | None = None
+    """The products of the batch that the drug table has, or None if there is no table."""
 
     @property
     def is_unknown(self) -> bool:
@@ -115,7 +117,10 @@ class RegisterChecks:
         self._programs = programs
         self._table = table
         self._methadone = frozenset(product for product, drug in (table or {}).items() if is_methadone(drug))
-        self._unchecked_source = PharmacyRegistration(known=None, facility="", finding=None, methadone=self._methadone)
+        self._listed_products = None if table is None else frozenset(table)
+        self._unchecked_source = PharmacyRegistration(
+            known=None, facility="", finding=None, methadone=self._methadone, listed_products=self._listed_products
+        )
         self._today = today
         self._policy = policy
         self._unknown = Finding("R21", "PHA03", expected=contact)
@@ -151,6 +156,7 @@ class RegisterChecks:
                 sign=sign,
                 other_entries=other_keys,
                 methadone=self._methadone,
+                listed_products=self._listed_products,
             )
         if is_claimed and self._is_denied(dispenser):
             facility = ""
@@ -167,6 +173,7 @@ class RegisterChecks:
             other_entries=other_keys,
             is_program=is_program,
             methadone=self._methadone,
+            listed_products=self._listed_products,
         )
 
     def _is_program_number(self, number: str, dispenser: Dispenser) -> bool:

@@ -1,7 +1,8 @@
 """Bring the treatment marks of stored records in line with the registry and the drug table (rule 43).
 
 Doses, review duties, alerts and measures all go by the mark, which a record gets when it is stored. This job reaches the
-records from before a dispenser was marked as a program, or before that was taken back.
+records from before a dispenser was marked as a program, or before that was taken back. It also finds the signs of a program
+among the records that were stored before the drug table had their product (rule 98).
 """
 
 from __future__ import annotations
@@ -12,6 +13,8 @@ from functools import partial
 from handlers.context import Context
 from handlers.dispensing.exemptions import DEPENDENCY_TREATMENT, may_be_treatment
 from handlers.dispensing.stored_marks import list_products, store_exemption
+from handlers.dispensing.treatment_programs import is_for_dependence, is_protected, protect_stored_records
+from handlers.drugs.derived_fields import is_methadone
 from handlers.patients.originals import read_original
 from handlers.sweeps import change
 from store.contract import Row, Transaction
@@ -31,6 +34,8 @@ async def update_treatment_marks(context: Context) -> AsyncIterator[None]:
         dispenser = await dispensers.get(tx, check.number)
         is_complete = True
         async for page in exempt_records.page_active(tx, check.number):
+            if await _has_new_sign(tx, check, page):
+                await change(context, partial(_protect, check=check))
             wrong_rows = await _select_wrongly_marked(tx, check, dispenser, page)
             # The projection may be about to copy the old mark of a newer record, so that one waits for the next run.
             ready_rows = [row for row in wrong_rows if row["seq"] <= projected_seq]
@@ -46,6 +51,20 @@ async def update_treatment_marks(context: Context) -> AsyncIterator[None]:
         yield
 
 
+async def _has_new_sign(tx: Transaction, check: PendingCheck, rows: Sequence[Row]) -> bool:
+    """Return whether the dispenser has methadone for dependence among these records, under a number that is not protected."""
+    if check.is_program or await is_protected(tx, [check.number]):
+        return False
+    table = await drugs.load_by_ndc(tx, {product for row in rows for product in list_products(row)}) or {}
+    methadone = {product for product, drug in table.items() if is_methadone(drug)}
+    signs = [row for row in rows if not methadone.isdisjoint(list_products(row)) and is_for_dependence(row["original"])]
+    return bool(signs and await number_holders.select_own_rows(tx, check.dispenser, signs))
+
+
+async def _protect(context: Context, check: PendingCheck) -> None:
+    await protect_stored_records(context.tx, check.dispenser, check.number)
+
+
 async def _select_wrongly_marked(
     tx: Transaction, check: PendingCheck, dispenser: Dispenser | None, rows: Sequence[Row]
 ) -> list[Row]:
@@ -56,11 +75,11 @@ async def _select_wrongly_marked(
         return []
     rows = await number_holders.select_own_rows(tx, check.dispenser, rows)
     table = await drugs.load_by_ndc(tx, {product for row in rows for product in list_products(row)}) or {}
-    is_protected = bool(await number_holders.find_treatment_numbers(tx, [check.number]))
+    is_hidden = await is_protected(tx, [check.number])
     wrong_rows = []
     for row in rows:
         listed_drugs = [table[product] for product in list_products(row) if product in table]
-        is_from_program = bool(check.is_program) or (is_protected and _is_claimed(row, dispenser))
+        is_from_program = bool(check.is_program) or (is_hidden and _is_claimed(row, dispenser))
         is_treatment = is_from_program and may_be_treatment(listed_drugs, read_original(row["original"])("DSP24"))
         if is_treatment != (TREATMENT_MARK in row["marks"]):
             wrong_rows.append(row)

@@ -70,6 +70,7 @@ async def protect_records(tx: Transaction, runs: Iterable[tuple[PharmacyRegistra
     for source, contents in runs:
         claims.update(_iter_claims(source, contents))
         await _check_former_numbers(tx, source, contents)
+        await _watch_unlisted_products(tx, source, contents)
         for key in source.other_entries:
             other_sites.update((key, content.dispenser) for content in contents)
     await treatment_statuses.add_other_sites(tx, other_sites)
@@ -97,7 +98,30 @@ def _reports_treatment(source: PharmacyRegistration, contents: Sequence[Content]
     if not source.methadone:
         return False
     methadone = (content for content in contents if not source.methadone.isdisjoint(content.products))
-    return any(read_original(content.original)("DSP24") == DEPENDENCY_TREATMENT for content in methadone)
+    return any(is_for_dependence(content.original) for content in methadone)
+
+
+def is_for_dependence(original: str) -> bool:
+    """Return whether a record, as it was reported, gives opioid dependence as its purpose."""
+    return read_original(original)("DSP24") == DEPENDENCY_TREATMENT
+
+
+async def _watch_unlisted_products(tx: Transaction, source: PharmacyRegistration, contents: Sequence[Content]) -> None:
+    """Remember who reports an unlisted product for dependence, because a later drug table may show that it is methadone."""
+    if source.listed_products is None:
+        return
+    unlisted = (content for content in contents if not source.listed_products.issuperset(content.products))
+    for number in sorted({content.dispenser for content in unlisted if is_for_dependence(content.original)}):
+        await program_numbers.watch(tx, source.known.dispenser if source.known else "", number)
+
+
+async def protect_stored_records(tx: Transaction, dispenser: str, number: str) -> None:
+    """Protect a number whose stored records have turned out to be a sign. ``dispenser`` is their owner's key, or empty."""
+    holder = await dispensers.get(tx, number)
+    if holder is None:
+        await _add_claim(tx, _Claim("", number, "records"))
+    if owner := dispenser or (holder.dispenser if holder else ""):
+        await _add_claim(tx, _Claim(owner, "", "records"))
 
 
 async def _check_former_numbers(tx: Transaction, source: PharmacyRegistration, contents: Sequence[Content]) -> None:
@@ -137,9 +161,12 @@ async def apply_decision(
 
     ``hidden_before`` has those of the dispenser's old and new numbers that were protected before the message.
     """
+    is_none = message.facility == "none"
+    has_none_changed = await treatment_statuses.set_type_none(tx, after.dispenser, is_none=is_none)
     if after.facility == PROGRAM:
         return
-    if not _is_decision(message, before):
+    is_new_type = before is not None and (after.facility != before.facility or has_none_changed)
+    if not _is_decision(message, is_new_type=is_new_type):
         if before is not None and before.facility == PROGRAM:
             await treatment_statuses.set_status(tx, after.dispenser, "omitted")
         return
@@ -152,13 +179,13 @@ async def apply_decision(
         await _deny(tx, after)
 
 
-def _is_decision(message: DispenserRegistered | DispenserChanged, before: Dispenser | None) -> bool:
+def _is_decision(message: DispenserRegistered | DispenserChanged, *, is_new_type: bool) -> bool:
     if message.facility is None:
         return False
     if message.keeps_protection is not None:
         return not message.keeps_protection
     # Scripts register their whole list again and again, and clients resend the whole entry to change any value.
-    return isinstance(message, DispenserChanged) and before is not None and message.facility != before.facility
+    return isinstance(message, DispenserChanged) and is_new_type
 
 
 async def _has_sign(

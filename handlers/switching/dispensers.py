@@ -106,6 +106,8 @@ async def _register(context: AnyContext, row: ImportedDispenser) -> None:
     dispenser = Dispenser(dispenser=key, submitters=row.submitters, **empty_values | read_entry_values(row))
     await dispensers.register_dispenser(tx, dispenser, on=context.today, seq=context.seq)
     await follow_program(tx, dispenser)
+    if row.facility == "none":
+        await treatment_statuses.set_type_none(tx, key, is_none=True)
     if row.closed_on is not None:
         await imports.close_dispenser(tx, key, row.closed_on)
     await store_exemption(context, row, dispenser)
@@ -123,6 +125,8 @@ async def _update(context: AnyContext, row: ImportedDispenser, existing: Dispens
         await follow_program(tx, dispenser)
         for sender in dispenser.submitters[len(existing.submitters) :]:
             await publishers.allow(tx, sender, key)
+    if row.facility == "none":
+        await treatment_statuses.set_type_none(tx, key, is_none=True)
     if update.closed_on is not None and update.closed_on != details.closed_on:
         await imports.close_dispenser(tx, key, update.closed_on)
         if details.closed_on is not None and details.closed_on < update.closed_on:

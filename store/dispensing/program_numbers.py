@@ -50,8 +50,13 @@ async def request_check(
         await tx.run(statement, number=number, dispenser=dispenser)
 
 
+async def watch(tx: Transaction, dispenser: str, number: str) -> None:
+    """Have a dispenser's records under a number checked whenever the drug table changes."""
+    await tx.run("program_numbers.watch", number=number, dispenser=dispenser)
+
+
 async def request_check_of_programs(tx: Transaction) -> None:
-    """Have the records of all programs checked, because the drug table has changed."""
+    """Have the records of all programs and watched numbers checked, because the drug table has changed."""
     await tx.run("program_numbers.request_all")
 
 

@@ -74,6 +74,11 @@ async def add_claim(tx: Transaction, *, dispenser: str = "", number: str = "", s
     return await tx.run("treatment_statuses.claim", dispenser=dispenser, number=number, status=status) > 0
 
 
+async def set_type_none(tx: Transaction, dispenser: str, *, is_none: bool) -> bool:
+    """Store whether an entry's facility type was given as ``none``, and not omitted. Return whether that has changed."""
+    return await tx.run("treatment_statuses.set_type_none", dispenser=dispenser, has_type_none=int(is_none)) > 0
+
+
 async def inherit_claim(tx: Transaction, number: str, dispenser: str) -> None:
     """Pass a number's claim on to the dispenser that registers it. An earlier decision was not about that number."""
     claim = await tx.row("treatment_statuses.of_number", number=number)

@@ -1,4 +1,9 @@
--- Rule 98: Only an answer to a sign of a treatment program ends its protection. The status 'unasked' exists only in this script.
+-- Rule 98: The column facility is empty both for the type 'none' and for no type. A repeated 'none' must decide nothing.
+ALTER TABLE dispensers ADD COLUMN has_type_none BIGINT NOT NULL DEFAULT 0;
+UPDATE dispensers SET has_type_none = 1
+WHERE facility = '' AND dispenser IN (SELECT dispenser FROM treatment_statuses WHERE status = 'denied');
+
+-- Only an answer to a sign of a treatment program ends its protection. The status 'unasked' exists only in this script.
 UPDATE treatment_statuses SET status = 'records' WHERE status = 'overruled';
 
 -- A denial that dispenser.registered stored last may have come from a script that only repeated its entry.

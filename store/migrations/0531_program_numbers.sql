@@ -13,11 +13,15 @@ CREATE TABLE program_numbers (
 CREATE INDEX program_numbers_pending ON program_numbers (number, dispenser) WHERE is_pending = 1;
 
 INSERT INTO program_numbers (number, dispenser, is_program)
-SELECT n.number, n.dispenser, 1 FROM dispensers AS d JOIN dispenser_numbers AS n ON n.dispenser = d.dispenser
-WHERE d.facility = 'treatment_programme' AND n.number IN (d.dea, d.npi, d.ncpdp)
+WITH programs AS (
+    SELECT dispenser, dea, npi, ncpdp FROM dispensers
+    WHERE facility = 'treatment_programme' OR dispenser IN (SELECT dispenser FROM treatment_statuses WHERE status = 'omitted')
+)
+SELECT n.number, n.dispenser, 1 FROM programs AS d JOIN dispenser_numbers AS n ON n.dispenser = d.dispenser
+WHERE n.number IN (d.dea, d.npi, d.ncpdp)
 UNION SELECT number, dispenser, 1 FROM number_holders WHERE state = 'held' AND facility = 'treatment_programme'
-UNION SELECT s.number, s.dispenser, 1 FROM dispensers AS d JOIN other_sites AS s ON s.dispenser = d.dispenser
-WHERE d.facility = 'treatment_programme' AND d.dea = '' AND s.number NOT IN (SELECT number FROM dispenser_numbers);
+UNION SELECT s.number, s.dispenser, 1 FROM programs AS d JOIN other_sites AS s ON s.dispenser = d.dispenser
+WHERE d.dea = '' AND s.number NOT IN (SELECT number FROM dispenser_numbers);
 
 INSERT INTO program_numbers (number, dispenser, is_program)
 SELECT marked.number, coalesce(n.dispenser, ''), 0

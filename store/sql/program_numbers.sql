@@ -7,11 +7,14 @@ WHERE program_numbers.is_program <> excluded.is_program
 INSERT INTO program_numbers (number, dispenser, is_program) VALUES (:number, :dispenser, 0)
 ON CONFLICT (number, dispenser) DO UPDATE SET requests = program_numbers.requests + 1, is_pending = 1
 
+-- name: watch
+INSERT INTO program_numbers (number, dispenser, is_program) VALUES (:number, :dispenser, 0) ON CONFLICT (number, dispenser) DO NOTHING
+
 -- name: request_if_known
 UPDATE program_numbers SET requests = requests + 1, is_pending = 1 WHERE number = :number AND dispenser = :dispenser
 
 -- name: request_all
-UPDATE program_numbers SET requests = requests + 1, is_pending = 1 WHERE is_program = 1
+UPDATE program_numbers SET requests = requests + 1, is_pending = 1
 
 -- name: among sqlite
 SELECT number, dispenser, is_program, changed_on, changed_seq FROM program_numbers

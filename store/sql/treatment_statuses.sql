@@ -19,6 +19,9 @@ INSERT INTO treatment_statuses (dispenser, number, status) VALUES (:dispenser, :
 ON CONFLICT (dispenser, number) DO UPDATE SET status = excluded.status
 WHERE treatment_statuses.status IN ('lapsed', 'typed', 'overruled')
 
+-- name: set_type_none
+UPDATE dispensers SET has_type_none = :has_type_none WHERE dispenser = :dispenser AND has_type_none <> :has_type_none
+
 -- name: undecided
 SELECT coalesce(nullif(d.dea, ''), nullif(d.npi, ''), d.ncpdp, s.number) AS number, coalesce(d.name, '') AS name, s.status
 FROM treatment_statuses AS s LEFT JOIN dispensers AS d ON d.dispenser = s.dispenser

@@ -122,6 +122,7 @@ class Registry(Office):
     async def upgrade(self) -> None:
         """Forget what release 0.9.0 did not store, and run the migrations that follow it."""
         await change(self.store, "DROP TABLE program_numbers")
+        await change(self.store, "ALTER TABLE dispensers DROP COLUMN has_type_none")
         for name, script in migrations("postgres" if "Postgres" in type(self.store).__name__ else "sqlite"):
             for statement in split_script(script) if name.startswith(("0530", "0531")) else ():
                 await change(self.store, statement)

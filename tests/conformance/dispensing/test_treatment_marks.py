@@ -53,6 +53,7 @@ async def observe(registry):
         (PROGRAM, {}, TREATMENT),
         (PROGRAM, {"DSP24": "02"}, TREATMENT),
         (PROGRAM, {"DSP24": "03"}, COUNTED),
+        (PROGRAM, {"DSP24": "99"}, COUNTED),
         (None, {}, COUNTED),
         (None, {"DSP24": "02"}, COUNTED),
         (None, {"PHA14": "05"}, COUNTED),
@@ -190,3 +191,23 @@ async def test_the_upgrade_corrects_the_stored_fills_without_an_email_about_the_
     await registry.upgrade()
     assert await observe(registry) == (0, 1, [])
     assert await rows(registry.store, "SELECT rule, is_quiet FROM clinical_alerts") == [(OVERLAP, 1)]
+
+
+async def test_the_upgrade_treats_a_program_whose_type_was_dropped(registry):
+    await registry.fill(CLINIC, 80)
+    assert await observe(registry) == COUNTED
+    await change(registry.store, f"INSERT INTO treatment_statuses VALUES ('{CLINIC}', '', 'omitted')")
+    await registry.upgrade()
+    assert (await observe(registry), await registry.tasks()) == (TREATMENT, {CLINIC})
+    await registry.change(CLINIC, facility="none")
+    assert await observe(registry) == COUNTED
+
+
+async def test_a_program_that_is_marked_after_a_change_of_number_can_be_marked_under_the_former_one(registry):
+    await registry.fill(CLINIC, 80)
+    await registry.change(CLINIC, dea=NEW)
+    await registry.change(NEW, facility=PROGRAM)
+    assert await observe(registry) == COUNTED
+    await registry.change(NEW, dea=CLINIC, facility=PROGRAM)
+    await registry.change(CLINIC, dea=NEW, facility=PROGRAM)
+    assert (await observe(registry), await registry.tasks(), await registry.disclosed()) == (TREATMENT, set(), set())

@@ -12,9 +12,10 @@ import pytest
 from handlers.outcomes import Done
 from messages.dispenser import DispenserExemptionEnded
 from messages.history import HistoryReportReopened
+from store.dispensing.drugs import Composition, Drug
 from store.operations import audit
 from store.statements import migrations, split_script
-from tests.conformance.measures.quarter import BUPRENORPHINE
+from tests.conformance.measures.quarter import BUPRENORPHINE, UNKNOWN
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import a_key
 from tests.helpers.pharmacy_files import faults
@@ -347,6 +348,56 @@ async def test_an_unchanged_type_decides_nothing(registry, decision):
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
 
 
+@pytest.mark.parametrize("way", ["register", "change", "import_entry", "upgrade"])
+async def test_a_repeated_none_decides_nothing(registry, way):
+    if way == "upgrade":
+        await forget_statuses(registry, "denied")
+        await registry.upgrade()
+    else:
+        await getattr(registry, way)(CLINIC, facility="none")
+    await registry.fill(CLINIC, 1, PHA14="05")
+    for fields in ({}, {"contact_phone": "860-555-0102"}):
+        assert "keeps_protection" in await registry.change(CLINIC, facility="none", **fields)
+    assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
+    assert REVEALED in await registry.change(CLINIC, facility="none", keeps_protection=False)
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
+
+
+@pytest.mark.parametrize("is_dropped_first", [False, True])
+async def test_none_ends_the_protection_of_a_marked_program(registry, is_dropped_first):
+    await registry.change(CLINIC, facility="none")
+    await registry.change(CLINIC, facility=PROGRAM)
+    await registry.fill(CLINIC, 1)
+    if is_dropped_first:
+        await registry.change(CLINIC)
+    assert REVEALED in await registry.change(CLINIC, facility="none")
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
+
+
+@pytest.mark.parametrize(
+    ("number", "way", "ingredient", "purpose", "is_sign"),
+    [
+        (CLINIC, "file", "methadone", "02", True),
+        (NEW, "import", "methadone", "02", True),
+        (CLINIC, "file", "methadone", "03", False),
+        (CLINIC, "file", "buprenorphine", "02", False),
+    ],
+)
+async def test_methadone_that_is_listed_later_is_a_sign(registry, number, way, ingredient, purpose, is_sign):
+    await registry.fill(number, 1, way, DSP08=UNKNOWN, DSP24=purpose)
+    await registry.settle()
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
+    drug = Drug(UNKNOWN, ingredient, "II", "opioid", "any_supply", True, Composition(ingredient, "10 mg", "tablet"))
+    await registry.load_drug(drug)
+    await registry.settle()
+    assert (await registry.disclosed(), await registry.tasks()) == ((set(), {number}) if is_sign else ({1}, set()))
+
+    await registry.register(number, facility="none", keeps_protection=False)
+    await registry.load_drug(drug)
+    await registry.settle()
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
+
+
 @pytest.mark.parametrize("facility", ["none", "licensed_facility"])
 async def test_an_imported_program_is_protected_although_an_edited_type_stays(registry, facility):
     async def import_program():
@@ -360,7 +411,7 @@ async def test_an_imported_program_is_protected_although_an_edited_type_stays(re
     assert [await import_program(), await import_program()] == [(1, "are hidden"), (0, "are hidden")]
     assert await rows(registry.store, "SELECT facility FROM dispensers") == [(facility.replace("none", ""),)]
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
-    await registry.change(CLINIC, facility="none")
+    await registry.change(CLINIC, facility="none", keeps_protection=False)
     assert await import_program() == (0, "are not hidden")
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
 

@@ -38,6 +38,7 @@ class Site:
     is_denied: bool = False
     is_edited: bool = False
     """Whether a message has changed its facility type."""
+    has_type_none: bool = False
     has_claimed: bool = False
     is_exempt: bool = False
     fills: set[int] = field(default_factory=set)
@@ -45,7 +46,7 @@ class Site:
     """The unregistered numbers under which fills with its NPI were accepted."""
 
     def is_decided_by(self, facility):
-        return facility not in (None, PROGRAM, self.facility)
+        return facility not in (None, PROGRAM, self.facility or ("none" if self.has_type_none else None))
 
 
 class Story:
@@ -131,6 +132,7 @@ class Story:
         stored = None if facility == "none" else facility
         site.is_edited |= stored != site.facility
         site.facility = stored
+        site.has_type_none = facility == "none"
 
     async def mark_as_program(self, site):
         await self.send_facility(site, PROGRAM)

@@ -96,9 +96,8 @@ async def _deny_being_a_program(site: Site, wrong: Record) -> None:
     for number in (wrong["PHA03"], *second_sites):
         (row,) = await site.read_list("dispensers", administrator=CHIEF, only=number)
         entry = {name: row.get(name) for name in ("dea", "npi", "ncpdp", "name", "dispenser_kind", "contact_phone")}
-        await site.send(
-            DispenserChanged(**entry, dispenser=row["number"], contact_email=row["contacts"][0], facility="none")
-        )
+        entry |= {"facility": "none", "keeps_protection": False}
+        await site.send(DispenserChanged(**entry, dispenser=row["number"], contact_email=row["contacts"][0]))
 
 
 async def _close_mix_up(site: Site, wrong: Record) -> None:
