@@ -10,15 +10,17 @@ from itertools import count
 
 import pytest
 import time_machine
-from aio_pika import Message
+from aio_pika import IncomingMessage, Message
 
 from messages.codec import encode
 from messages.envelope import ASAP, JSON, Envelope
 from store.operations import paused
 from store.recovery import unrouted
 from tests.helpers.failover import ADMINISTRATOR, Worker, open_accounts
+from tests.helpers.forked import run_pmp
 from tests.helpers.people import DELEGATE, open_account
 from tests.helpers.pharmacy_files import dispensing, file, json_record
+from tests.helpers.running import runs_well
 from tests.helpers.site import example_ticket
 from workers import factory
 from workers.broker.connection import connected
@@ -149,7 +151,9 @@ async def test_later_decisions_stand_and_all_others_are_listed(sender):
     for name in CLOCK_ERRORS:
         await sender.send("account.suspended", clock=name, account_id=name, **SUSPENDED)
     await sender.send("account.reinstated", account_id="extended", **ADMINISTRATOR)
-    await sender.send("account.reinstated", account_id="missed", **ADMINISTRATOR)  # It is not suspended yet.
+    too_early = await sender.strand("account.reinstated", account_id="missed", **ADMINISTRATOR)
+    await sender.deliver(too_early)  # The account is not suspended yet.
+    await sender.send("account.reinstated", account_id="robin", **ADMINISTRATOR)  # This is rejected for another reason.
     await sender.send("delegate.unlinked", **people)
     await sender.send("account.profile_changed", account_id="sam", phone="860-555-0102")
     await sender.send("ticket.reopened", ticket_id="T-0", reason="It is back.", **STAFF)  # It waits for the ticket.
@@ -163,6 +167,8 @@ async def test_later_decisions_stand_and_all_others_are_listed(sender):
     assert await worker.column("SELECT state FROM tickets WHERE ticket_id = 'T-0'") == ["open"]
     for code, envelopes in (("superseded", superseded), ("decided_again", to_review)):
         assert findings[code].endswith(f": {', '.join(envelope.message_id for envelope in envelopes)}.")
+    assert too_early.message_id in findings["rejected_meanwhile"]
+    assert "1 account.reinstated" in findings["rejected_meanwhile"]
     assert "not_done" not in findings
 
 
@@ -196,3 +202,16 @@ async def test_the_decisions_of_an_interrupted_recovery_are_listed(sender):
     await Replay(worker.processor, worker.site.amqp_url, "app1").run(since=None)
 
     assert (await sender.recover())["decided_again"].endswith(f"to review: {suspension.message_id}.")
+
+
+async def test_a_recovery_without_an_alert_refuses_to_run_beside_a_worker(sender):
+    worker = sender.worker
+    await sender.strand("account.suspended", account_id="ann", **SUSPENDED)
+    sender.wait(600)
+    await worker.store.write(lambda tx: runs_well(tx, factory.now()))
+    await worker.writer.flush()
+    async with connected(worker.site.amqp_url, 10) as connection, connection.channel() as channel:
+        await (await channel.get_queue("pmp.ticket")).consume(IncomingMessage.ack)
+        code, _, errors = await run_pmp(["recover"], worker.site.environment)
+    assert (code != 0, "Stop all processes first" in errors) == (True, True)
+    assert await worker.column("SELECT message_id FROM inbox WHERE kind = 'account.suspended'") == []

@@ -22,7 +22,7 @@ from messages.answer import Answer
 from messages.codec import decode
 from messages.envelope import Envelope, Key
 from messages.errors import Permanent
-from messages.message import has_encrypted_reply
+from messages.message import Message, has_encrypted_reply
 from store.contract import Transaction
 from store.messaging import inbox, receipts
 from store.messaging.inbox import InboxEntry
@@ -32,13 +32,14 @@ from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine
 from workers.recovery.journal import read_messages
 from workers.recovery.journal_order import JournalOrder
-from workers.recovery.subjects import is_decision
+from workers.recovery.subjects import is_decision, list_declared_ids
 
 _MESSAGE_AGE_MAX: Final = timedelta(days=8)
 """The journal has no older message."""
 _FINDINGS: Final = {
     "decided_again": "Messages without a change record were reprocessed, and their outcomes may differ",
     "superseded": "Some of them were not applied, because later work had decided the same matter",
+    "rejected_meanwhile": "Later messages about the same records were rejected meanwhile, and may have to be sent again",
     "not_done": "Some of the reprocessed messages were rejected, failed or are still pending",
     "no_time": "Some messages had no timestamp and were processed with the time of the previous message or of the recovery",
     "not_searched": "Requests for patient data were not rerun, so they are missing from the search audit",
@@ -75,6 +76,10 @@ class Replay:
     _order: JournalOrder = field(default_factory=JournalOrder, init=False)
     _is_decision_missing: bool = field(default=False, init=False)
     """Whether the first reading has come past a decision that the store lacks."""
+    _missing_records: set[str] = field(default_factory=set, init=False)
+    """The records that those decisions are about."""
+    _rejected_meanwhile: dict[Key, str] = field(default_factory=dict, init=False)
+    """The kind of each later decision about such a record that was rejected."""
     _last_sent_at: datetime = field(init=False)
     _replayed: dict[Key, str] = field(default_factory=dict)
     """The kind of each message that was processed again."""
@@ -111,7 +116,9 @@ class Replay:
             if entry is None:
                 self.new += 1
                 self._order.add_missing(envelope)
-                self._is_decision_missing |= is_decision(envelope.kind)
+                if is_decision(envelope.kind):
+                    self._is_decision_missing = True
+                    self._missing_records |= self._list_records(envelope)
                 continue
             receipt = receipts_by_seq[entry.seq]
             self._order.add_stored(envelope, entry.seq, receipt.arrived_at)
@@ -119,16 +126,27 @@ class Replay:
                 self._remember(envelope)
             if self._is_decision_missing and envelope.kind in declared and entry.state in ("done", "refused"):
                 await self._store_later_decisions(envelope, entry, receipt.arrived_at)
+            is_rejected_decision = entry.state == "refused" and is_decision(envelope.kind)
+            if is_rejected_decision and self._missing_records & self._list_records(envelope):
+                self._rejected_meanwhile[envelope.key] = sanitize_kind(envelope.kind)
+
+    def _decode(self, envelope: Envelope) -> Message | None:
+        """Return None for an invalid message, which decides nothing."""
+        try:
+            return decode(open_body(envelope, self.processor.programme.vault), self.processor.limits)
+        except Permanent:
+            return None
+
+    def _list_records(self, envelope: Envelope) -> set[str]:
+        message = self._decode(envelope)
+        return list_declared_ids(message) if message else set()
 
     async def _store_later_decisions(self, envelope: Envelope, entry: InboxEntry, received_at: datetime) -> None:
-        programme = self.processor.programme
-        try:
-            message = decode(open_body(envelope, programme.vault), self.processor.limits)
-        except Permanent:  # An invalid message decides nothing.
+        if (message := self._decode(envelope)) is None:
             return
         context = partial(
             HandlerContext,
-            programme=programme,
+            programme=self.processor.programme,
             now=received_at,
             message=message,
             prepared=None,
@@ -195,9 +213,11 @@ class Replay:
         superseded = {key: self._replayed[key] for key, entry in entries.items() if _is_superseded(entry)}
         others = {key: kind for key, kind in self._replayed.items() if key not in superseded}
         to_review = [key for key, kind in others.items() if is_decision(kind)]
+        rejected = self._rejected_meanwhile
         findings = [
             _describe("decided_again", self._replayed.values(), _list_ids("the decisions to review", to_review)),
             _describe("superseded", superseded.values(), _list_ids("those", superseded)),
+            _describe("rejected_meanwhile", rejected.values(), _list_ids("those", rejected)),
             _describe("not_done", [kind for key, kind in others.items() if key not in done]),
             _describe("no_time", [self._replayed[key] for key in self._without_time]),
             _describe("not_searched", self._left_out.values()),

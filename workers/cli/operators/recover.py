@@ -30,6 +30,7 @@ from store.recovery.comparison import Comparison
 from store.recovery.journal import RecoveryFinding
 from workers.backlog.sender_batches import SenderBatches
 from workers.broker.connection import connected
+from workers.broker.queue_depths import depths
 from workers.cli.app import (
     EXIT_FAILURE,
     EXIT_OK,
@@ -237,6 +238,8 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
         queued_count = 0 if findings else await survey.without_outcome()
         lost_count = await survey.lost() if queued_count else 0
         if lost_count:
+            if not chain.restored and await _is_any_queue_read(settings):
+                await _refuse_running_processes(store)  # A binding may have been missing too briefly for an alert.
             text = f"Messages that were in the journal, but not in the database or any queue: {lost_count:,}."
             findings.append(RecoveryFinding("unnoted_messages", text))
         await store.migrate()  # The backup may be older than the last upgrade.
@@ -258,6 +261,10 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
         held_emails=held_count,
         findings=open_findings,
     )
+
+
+async def _is_any_queue_read(settings: Settings) -> bool:
+    return any(queue.consumers for queue in await depths(require_broker_url(settings), management=None))
 
 
 def _build_json(recovery: _Recovery) -> dict[str, object]:
