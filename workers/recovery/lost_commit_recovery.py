@@ -101,6 +101,8 @@ class LostCommitRecovery:
     missing_count: int = 0
     """How many messages of the lost commits the database lacked."""
     held_email_count: int = 0
+    _unreadable_count: int = 0
+    """How many change records could not be decrypted."""
 
     async def run(self, first_lost: LostCommit, since: datetime | None) -> list[RecoveryFinding]:
         """Recover what can be recovered, and return what cannot.
@@ -112,7 +114,7 @@ class LostCommitRecovery:
         Raises:
             BrokerAway: RabbitMQ does not answer.
         """
-        lost_work, unreadable_count = await self._find_lost_work(since)
+        lost_work = await self._find_lost_work(since)
         rejected_restorations: list[str] = []
         if lost_work.messages or lost_work.access.withdrawn:
             with open_later_index() as index:
@@ -122,15 +124,14 @@ class LostCommitRecovery:
             if _is_request_for_data(lost):
                 await self._audit_request(key, lost_work)
         return [
-            *lost_findings.describe_unknown_work(lost_work, first_lost, unreadable_count),
+            *lost_findings.describe_unknown_work(lost_work, first_lost, self._unreadable_count),
             *await self.processor.store.read(partial(lost_findings.describe_messages, work=lost_work)),
             *lost_findings.describe_rejected_restorations(rejected_restorations),
         ]
 
-    async def _find_lost_work(self, since: datetime | None) -> tuple[LostWork, int]:
-        """Read the journal a first time. Return the lost work, and how many change records could not be decrypted."""
+    async def _find_lost_work(self, since: datetime | None) -> LostWork:
+        """Read the journal a first time, and return the lost work."""
         lost_work = LostWork(await self.processor.store.read(changes.tables))
-        unreadable_offsets: list[int] = []
 
         async def count_message(_offset: int, _envelope: Envelope) -> None:
             self.read_count += 1
@@ -140,14 +141,14 @@ class LostCommitRecovery:
                 return
             record = ChangeRecord.opened(encrypted_record, self.keys)
             if record is None:
-                unreadable_offsets.append(offset)
+                self._unreadable_count += 1
             elif await self._is_lost(record):
                 lost_work.add(record, offset)
 
         self.end_offset = await read_entries(
             self.processor, self.amqp_url, self.machine, since, on_message=count_message, on_record=add_if_lost
         )
-        return lost_work, len(unreadable_offsets)
+        return lost_work
 
     async def _index_later_work(
         self, since: datetime | None, lost_work: LostWork, first_lost: LostCommit, index: LaterIndex
