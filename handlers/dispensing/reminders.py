@@ -63,7 +63,9 @@ async def _check_missing_days(email: QueuedEmail) -> Variables | Withhold:
     if overdue is None:
         return NO_LONGER_TRUE
     if step := name_latest_reminder(email, history, overdue, postponed):
-        latest = await outbox.load_series(email.tx, [email.replace_in_key("step", step)])
+        latest = await outbox.load_series(
+            email.tx, [email.replace_in_key("step", f"{overdue.due_on.isoformat()}:{step}")]
+        )
         if any(entry.no > email.mail.no for entry in latest):
             return REPLACED
     return {**email.variables, **describe_missing_days(overdue)}
@@ -82,15 +84,14 @@ def name_latest_reminder(
 ) -> str | None:
     """Return the part of the deduplication key that identifies the latest reminder that is due, or None if none is.
 
-    For example, "2026-06-16:5" is the reminder on the fifth business day after the deadline of June 16. If days keep going
-    missing, "2026-06-16:5:1" follows a week later.
+    For example, "5" is the reminder on the fifth business day after the deadline. If days keep going missing, "5:1" follows a
+    week later.
     """
     latest = identify_latest_reminder(history, overdue, context.today, context.policy, excused=postponed)
     if latest is None:
         return None
     business_day, further_week = latest
-    name = f"{overdue.due_on.isoformat()}:{business_day}"
-    return f"{name}:{further_week}" if further_week else name
+    return f"{business_day}:{further_week}" if further_week else str(business_day)
 
 
 def describe_missing_days(overdue: Overdue) -> dict[str, JsonValue]:

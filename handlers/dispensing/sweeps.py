@@ -103,10 +103,10 @@ async def _remind_of_missing_days(
     overdue = check_overdue(history, context.today, context.policy, excused=postponed)
     if overdue is None:
         return
-    reminder_name = name_latest_reminder(context, history, overdue, postponed)
-    if reminder_name is None:
+    step = name_latest_reminder(context, history, overdue, postponed)
+    if step is None:
         return
-    occasion = f"{overdue.dispenser}:{reminder_name}"
+    occasion = f"{overdue.dispenser}:{overdue.due_on.isoformat()}:{step}"
     variables = _describe_overdue_dispenser(overdue, rejected_on)
     advice = await ContactAdvice.load(context, dispenser.contacts)
     for address in _list_recipients(context, dispenser, history, overdue):

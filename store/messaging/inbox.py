@@ -84,6 +84,8 @@ async def answer_all(tx: Transaction, answers: Mapping[int, str]) -> None:
 async def settle(tx: Transaction, seq: int, state: State, answer: str | None, now: datetime) -> None:
     """Set the state and the stored reply of one message. The state need not be final: a replay sets it back to waiting."""
     await settle_all(tx, [InboxOutcome(seq, state, answer)], now)
+    if state == "done":  # Patient reports skip a late message only while it is without effect.
+        await tx.run("stream.set_parked", is_parked=0, seq=seq)
 
 
 async def count_attempts(tx: Transaction, envelope: Envelope) -> int:

@@ -132,9 +132,9 @@ async def mark_read(tx: Transaction, upto: int, *, late: Sequence[int]) -> None:
     await tx.run("unread.forget_read")  # Searches no longer need the temporary index of these messages' patients.
 
 
-async def set_parked(tx: Transaction, seq: int, *, is_parked: bool) -> None:
-    """Store after another attempt whether a late message is still without effect. Patient reports skip it as long as it is."""
-    await tx.run("stream.set_parked", is_parked=int(is_parked), seq=seq)
+async def park(tx: Transaction, seq: int) -> None:
+    """Store that a late message is still without effect after another attempt. Patient reports skip it until it is done."""
+    await tx.run("stream.set_parked", is_parked=1, seq=seq)
 
 
 async def load_settled_late(tx: Transaction, *, limit: int) -> list[int]:

@@ -338,7 +338,7 @@ class OutcomeWriter:
     async def _hold(self, seq: int, envelope: Envelope) -> None:
         """Store what lets other users' requests ignore a message that has failed or waits."""
         if not self.attempt.source.is_first_outcome:
-            await projection_progress.set_parked(self.tx, seq, is_parked=True)
+            await projection_progress.park(self.tx, seq)
         elif envelope.kind.startswith("dispensation."):
             await held_messages.store_owner_keys(self.tx, {seq: compute_owner_key(envelope, self.programme.vault)})
 

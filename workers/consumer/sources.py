@@ -21,7 +21,6 @@ from store.messaging.deferred import Deferred
 from store.messaging.inbox import Claimed
 from store.operations import attempt_log
 from store.operations.overview import RETRIED
-from store.reviews import projection_progress
 
 
 class Source:
@@ -183,7 +182,6 @@ class DeferredRow(Redelivery):
             return None
         # A new row also starts as "done" without a reply. Any other outcome is stored later in the same transaction.
         await inbox.settle(tx, self._row.seq, state="done", answer=None, now=now)
-        await projection_progress.set_parked(tx, self._row.seq, is_parked=False)
         claimed = Claimed({self._row.envelope.key: self._row.seq})
         claimed.anyone_waits = True  # Other deferred messages may be waiting behind this one.
         return claimed
