@@ -50,9 +50,8 @@ async def check_approval(context: AnyContext, request: Request) -> SplitWarning:
     animal = Animal.model_validate_json(request.animal) if request.animal else None
     offered = await find_approved_patient(Search(context.tx), criteria, animal)
     exact = [match for match in offered if match.is_exact]
-    search = Search(
-        context.tx
-    )  # The first search has forgotten the hidden records, which may be what links two spellings.
+    # The first search has forgotten the hidden records, which may be what links two spellings.
+    search = Search(context.tx)
     pairs = []
     for match in exact if len(exact) == 1 else offered[:LISTED_MAX]:
         birth_dates = {criteria.date_of_birth.isoformat(), match.identity.born_on}

@@ -34,9 +34,8 @@ async def _check_due_reviews(email: QueuedEmail) -> Variables | Withhold:
     return current or NO_LONGER_TRUE
 
 
-@reminder(
-    "review.alert_digest", key=rf"(?P<owner>.+):{DAY}"
-)  # Each day's email has other alerts, so they are no series.
+# Each day's email has other alerts, so they are no series.
+@reminder("review.alert_digest", key=rf"(?P<owner>.+):{DAY}")
 async def _check_clinical_alerts(email: QueuedEmail) -> Variables | Withhold:
     """Discard the email only if the prescriber has read the alerts, and none is left."""
     if await has_lost_review_duty(email.tx, email.owner, email.programme.roles):

@@ -146,7 +146,12 @@ class AccountsCredential:
     def is_superseded(self, statement: Statement, receipt: Receipt) -> bool:
         is_for_former_number = self.named is not self.current.value if self.named else not statement.is_sanction
         is_replaced = is_for_former_number and self.current.is_superseded(self.named, receipt)
-        return is_replaced or (self.named or self.current.value).is_superseded(statement, receipt)
+        is_number_mentioned_later = bool(self.named) and is_for_former_number and receipt.no < self.current.mention_no
+        return (
+            is_replaced
+            or is_number_mentioned_later
+            or (self.named or self.current.value).is_superseded(statement, receipt)
+        )
 
     def decide(self, statement: Statement, receipt: Receipt) -> None:
         (self.named or self.current.value).decide(statement, receipt)

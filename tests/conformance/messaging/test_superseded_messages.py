@@ -621,7 +621,8 @@ async def test_a_replayed_card_list_gives_way_to_a_later_one_of_the_same_time(of
 
 @pytest.mark.parametrize("store_url", ["postgres"], indirect=True)
 async def test_a_decision_that_commits_during_a_replay_stays(office, monkeypatch):
-    """Only PostgreSQL has two writers."""
+    """Only PostgreSQL has two writers. A worker of the previous release does not take the lock for decisions."""
+    monkeypatch.setattr("workers.consumer.processor.needs_lock", lambda _: False)
     await office.accept(suspend())
     message_id = await office.fail(REINSTATE)
     handler = registry.handlers()[REINSTATE.kind]

@@ -202,7 +202,7 @@ async def _calls(site, page, come_in):
 
     await come_in()
     await check_as_shown(page)
-    for section in ("Denied patient searches", "Failing system components"):
+    for section in ("Failing system components", "Denied patient searches"):
         await press(page, "Mark as done")
         await expect(page.get_by_role("heading", level=1)).to_have_text(section)
         for box in await page.get_by_role("checkbox").all():
