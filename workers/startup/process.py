@@ -103,6 +103,8 @@ class Process:
         await self.pauses.run_once()
         for consumer in self.consumers:
             self.start(consumer.run())
+            # If the rest of the start fails, canceling is not enough: a reply from RabbitMQ can swallow a cancellation.
+            self.stack.callback(consumer.stop)
         self.serve("pauses", self.pauses.run_once, poll_seconds=POLL_SECONDS)
         if self.consumers:
             stalls = StallCheck(self.consumers, self.failures, management=build_management_client(self.settings))

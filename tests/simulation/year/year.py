@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import json
+import math
 from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, time
 from typing import Any
+from unittest.mock import patch
 
 from handlers.context import Context, Programme
 from handlers.program.policy import Policy
@@ -150,7 +152,9 @@ class Year:
         for table in TABLES:
             await change(self.store, f"DELETE FROM {table}")
         await self.projection.begin_again()
-        await self.project()
+        # The whole year is still new to the search for duplicates, which would get most steps before the rebuild has ended.
+        with patch.object(self.projection, "_compares_at", math.inf):
+            await self.project()
         return await self.tables()
 
     async def _settle_in(self) -> None:
