@@ -39,6 +39,7 @@ log = structlog.get_logger("pmp")
 
 THREADS = 2
 """The number of threads that prepare messages. Hashing a password needs much memory, and so does parsing a file."""
+_ABORT_SECONDS = 10.0  # A consumer that is just connecting needs this long at most.
 
 
 @dataclass(slots=True)
@@ -103,8 +104,6 @@ class Process:
         await self.pauses.run_once()
         for consumer in self.consumers:
             self.start(consumer.run())
-            # If the rest of the start fails, canceling is not enough: a reply from RabbitMQ can swallow a cancellation.
-            self.stack.callback(consumer.stop)
         self.serve("pauses", self.pauses.run_once, poll_seconds=POLL_SECONDS)
         if self.consumers:
             stalls = StallCheck(self.consumers, self.failures, management=build_management_client(self.settings))
@@ -160,7 +159,7 @@ async def open_process(settings: Settings, *, machine: str | None = None) -> Asy
         new_work = WakeSignal()
         processor = build_processor(settings, store, threads)
         stack.callback(processor.failure_log.end_window)
-        yield Process(
+        process = Process(
             settings=settings,
             # After a commit, the processor calls ``wake`` to signal new work, and publishes change records through ``notes``.
             processor=replace(processor, wake=new_work.send, send_privately=private_replies.send, notes=journal_writer),
@@ -172,6 +171,14 @@ async def open_process(settings: Settings, *, machine: str | None = None) -> Asy
             stopping=stack.enter_context(stop_signals(asyncio.Event())),
             stack=stack,
         )
+        try:
+            yield process
+        except Exception:
+            # A start has failed halfway. A task that is canceled together with its connection may never end, so stop in order.
+            process.stopping.set()
+            with suppress(Exception):
+                await process.until_done(_ABORT_SECONDS)
+            raise
 
 
 def build_processor(settings: Settings, store: Store, threads: ThreadPoolExecutor) -> Processor:
