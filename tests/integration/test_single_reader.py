@@ -54,6 +54,13 @@ class Reader:
             self.queue.inbox.setdefault(number, self.name)
 
 
+async def end(consumer, running):
+    consumer.stop()
+    while not running.done():  # A reply from RabbitMQ can swallow a cancellation.
+        running.cancel()
+        await asyncio.wait([running], timeout=1)
+
+
 @dataclass
 class OrderedQueue:
     url: str
@@ -73,8 +80,7 @@ class OrderedQueue:
         failures = FailureTracker(reader, lambda: datetime.now(UTC), name)
         reader.consumer = QueueConsumer(through(reader.line, self.url), settings, reader.handle, failures)
         running = asyncio.create_task(reader.consumer.run())
-        self.stack.push_async_callback(asyncio.wait, [running])
-        self.stack.callback(running.cancel)
+        self.stack.push_async_callback(end, reader.consumer, running)
         await reader.consumer.consuming.wait()
         return reader
 

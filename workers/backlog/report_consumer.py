@@ -196,10 +196,6 @@ class ReportConsumer(QueueConsumer):
         while not self._stopping.is_set():
             checked_at = self._intake.processor.clock()
             message_count = await self._count_messages(channel)
-            # In Python 3.11, a reply that arrives with a cancellation swallows it.
-            task = asyncio.current_task()
-            if task is not None and task.cancelling():
-                raise asyncio.CancelledError
             await asyncio.sleep(_LOOK_SECONDS)  # The last deliveries may still be on their way.
             if not message_count:
                 delivered_count = buffer.taken

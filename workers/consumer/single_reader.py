@@ -47,6 +47,10 @@ class QueueCounts(NamedTuple):
 async def count_queue(channel: AbstractChannel, queue: str, timeout_seconds: float) -> QueueCounts:
     """Ask the broker for a queue's counts."""
     state = (await channel.declare_queue(queue, passive=True, timeout=timeout_seconds)).declaration_result
+    # In Python 3.11, a reply that arrives with a cancellation swallows it.
+    task = asyncio.current_task()
+    if task is not None and task.cancelling():
+        raise asyncio.CancelledError
     return QueueCounts(state.message_count or 0, state.consumer_count or 0)
 
 
