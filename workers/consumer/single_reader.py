@@ -86,9 +86,9 @@ class SingleReader:
         gives_up_at = time.monotonic() + _RETURN_SECONDS
         while not self.halted.is_set() and time.monotonic() < gives_up_at:
             counts = await count_queue(channel, self.lock.queue, self.watch_seconds)
-            report(counts._replace(consumers=counts.consumers + 1))  # This connection now counts as the reader.
             if not counts.consumers:
                 return
+            report(counts._replace(consumers=counts.consumers + 1))  # This connection now counts as the reader.
             await wait_for_any(self.halted, seconds=_LOOK_SECONDS)
 
     async def until_store_is_lost(self, is_idle: Callable[[], bool]) -> None:
