@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
-from typing import Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from cyclopts import App, Parameter, validators
 
@@ -48,6 +48,9 @@ from workers.operator_tools.operator_actions import (
     open_dead_letter,
     read_dead_letter,
 )
+
+if TYPE_CHECKING:
+    from workers.operator_tools.rehearsal import Rehearsal
 
 app = App(name="dead-letters", help="List, replay or discard messages that failed permanently.")
 
@@ -208,39 +211,51 @@ async def rehearse_(
             processor = Processor(
                 store, program_rules, clock=now, threads=threads, limits=limits, limit_seconds=settings.handler_seconds
             )
-            # ``done`` and ``mails`` are totals. ``refused``, ``waiting`` (deferred) and ``failed`` count by error code.
-            outcome = await rehearse(
-                processor, selected[:most], seconds=SECONDS_MAX if most == _REHEARSED_MAX else math.inf
-            )
-    untried = len(selected[most:]) + outcome.untried
+            is_default_size = most == _REHEARSED_MAX
+            time_limit_seconds = SECONDS_MAX if is_default_size else math.inf
+            outcome = await rehearse(processor, selected[:most], seconds=time_limit_seconds)
+    outcome.untried += len(selected[most:])
     if json:
-        counts = {"refused": outcome.refused, "waiting": outcome.waiting, "failed": outcome.failed}
-        superseded = [
-            {"no": letter.number, "text": letter.text, "later_message_ids": letter.later_message_ids}
-            for letter in outcome.superseded
-        ]
-        totals = {"done": outcome.done, "mails": outcome.mails, "superseded": superseded, "untried": untried}
-        print_json(totals | {name: dict(by_code) for name, by_code in counts.items()})
+        print_json(_build_rehearsal_json(outcome))
     else:
-        if untried:
-            total = len(selected)
-            print_line(
-                f"Tried {total - untried:,} of {total:,}. To try all, add --most {max(total, _REHEARSED_MAX + 1)}."
-            )
-        print_line(f"Would succeed: {outcome.done}, with {format_count(outcome.mails, 'email')}. Nothing was changed.")
-        for verb, codes in (
-            ("be rejected", outcome.refused),
-            ("be deferred", outcome.waiting),
-            ("fail again", outcome.failed),
-        ):
-            for code, count in codes.most_common():
-                print_line(f"Would {verb}: {count} ({code}).")
-        for letter in outcome.superseded:
-            print_line(f"Dead letter {letter.number}: {letter.text}")
-            for message_id in letter.later_message_ids:
-                print_line(f"  Run `pmp trace {shlex.quote(message_id)}` to see the later message.")
-    has_problems = outcome.refused or outcome.waiting or outcome.failed or outcome.superseded or untried
-    return EXIT_OK if outcome.done and not has_problems else EXIT_FAILURE
+        _print_rehearsal(outcome, total=len(selected))
+    return EXIT_OK if _would_all_succeed(outcome) else EXIT_FAILURE
+
+
+def _build_rehearsal_json(outcome: Rehearsal) -> dict[str, object]:
+    superseded = [
+        {"no": letter.number, "text": letter.text, "later_message_ids": letter.later_message_ids}
+        for letter in outcome.superseded
+    ]
+    return {
+        "done": outcome.done,
+        "mails": outcome.mails,
+        "superseded": superseded,
+        "untried": outcome.untried,
+        "refused": dict(outcome.refused),
+        "waiting": dict(outcome.waiting),
+        "failed": dict(outcome.failed),
+    }
+
+
+def _print_rehearsal(outcome: Rehearsal, total: int) -> None:
+    if outcome.untried:
+        most_without_time_limit = max(total, _REHEARSED_MAX + 1)
+        print_line(f"Tried {total - outcome.untried:,} of {total:,}. To try all, add --most {most_without_time_limit}.")
+    print_line(f"Would succeed: {outcome.done}, with {format_count(outcome.mails, 'email')}. Nothing was changed.")
+    codes_by_verb = {"be rejected": outcome.refused, "be deferred": outcome.waiting, "fail again": outcome.failed}
+    for verb, codes in codes_by_verb.items():
+        for code, count in codes.most_common():
+            print_line(f"Would {verb}: {count} ({code}).")
+    for letter in outcome.superseded:
+        print_line(f"Dead letter {letter.number}: {letter.text}")
+        for message_id in letter.later_message_ids:
+            print_line(f"  Run `pmp trace {shlex.quote(message_id)}` to see the later message.")
+
+
+def _would_all_succeed(outcome: Rehearsal) -> bool:
+    has_problems = any((outcome.refused, outcome.waiting, outcome.failed, outcome.superseded, outcome.untried))
+    return outcome.has_success and not has_problems
 
 
 async def _require_open(store: Store, numbers: Sequence[int]) -> list[int]:
