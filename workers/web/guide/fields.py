@@ -91,7 +91,8 @@ def _list_fields(model: type[Message], schema: Schema, definitions: Schema, path
     for name, field in schema.get("properties", {}).items():
         path = path_prefix + name
         resolved = _resolve(field, definitions)
-        content, description = _describe_field(model, path, resolved)
+        content, listed_description = _describe_field(model, path, resolved)
+        description = field.get("description") or listed_description
         if default := field.get("default"):
             description += f" {DEFAULT_PREFIX} `{default}`."
         yield FieldRow(path, name in required, content, description)
@@ -104,7 +105,7 @@ def _list_fields(model: type[Message], schema: Schema, definitions: Schema, path
 
 
 def _describe_field(model: type[Message], path: str, field: Schema) -> tuple[str, str]:
-    """Return the format and the description of a field."""
+    """Return a field's format, and the description that applies if the field has none in its model."""
     if not (model is DispensationRecordSubmitted or path.startswith("records[].")):
         return _describe_content(field), find_field_description((model.kind, model.family, "common"), path)
     note = find_field_description(("record",), path)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+from typing import ClassVar
 
 import pytest
+from pydantic import BaseModel, Field
 from starlette.applications import Starlette
 
 from messages.envelope import JSON
@@ -129,3 +131,17 @@ def test_every_code_of_a_record_is_explained():
     for row in rows:
         codes = row.content.removeprefix("one of: ").split(", ")
         assert all(f"`{code}`" in row.description for code in codes), row.path
+
+
+def test_a_description_on_the_model_wins_and_a_nested_docstring_is_none():
+    class Part(BaseModel):
+        """This describes the class, and not the field."""
+
+    class Rating(BaseModel):
+        kind: ClassVar = "ticket.rated"
+        family: ClassVar = "ticket"
+        stars: int | None = Field(None, description="The rating.")
+        email: str = Field(description="Where we send our thanks.")
+        part: Part
+
+    assert [row.description for row in describe_fields(Rating)] == ["The rating.", "Where we send our thanks.", ""]
