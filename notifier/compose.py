@@ -180,7 +180,7 @@ def with_inline_styles(page: str) -> str:
 
 @lru_cache(maxsize=256)  # each notice has a few structures
 def _inline_styles(page: str) -> str:
-    return css_inline.inline(page, keep_at_rules=True, load_remote_stylesheets=False)
+    return css_inline.inline(page, keep_uninlined_css="at_rules", link_tags="remove")
 
 
 def _template_path(template: Template, name: str) -> str:

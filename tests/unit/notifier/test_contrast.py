@@ -59,7 +59,7 @@ def _contrast(colour: str, behind: str) -> float:
 def _unreadable(html: str) -> Iterator[str]:
     """Yield each text with too little contrast. The inliner applies the styles as a browser does."""
     page = _Texts()
-    page.feed(css_inline.inline(html, load_remote_stylesheets=False))
+    page.feed(css_inline.inline(html, link_tags="remove"))
     assert page.texts
     for text, colour, behind in page.texts:
         if (contrast := _contrast(colour, behind)) < CONTRAST_MIN:

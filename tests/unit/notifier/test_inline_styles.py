@@ -16,4 +16,6 @@ _STYLE = '<style>p > a { font-family: "Segoe UI" } @media (max-width: 9px) { a {
 def test_the_result_is_that_of_the_library(text: str) -> None:
     text = html.escape(text)
     page = f'<title>{text}</title>{_STYLE}<p>{text}<a href="https://example.org/{text}">"{text}"</a></p>'
-    assert html.unescape(with_inline_styles(page)) == html.unescape(css_inline.inline(page, keep_at_rules=True))
+    assert html.unescape(with_inline_styles(page)) == html.unescape(
+        css_inline.inline(page, keep_uninlined_css="at_rules")
+    )
