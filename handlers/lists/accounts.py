@@ -99,19 +99,14 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     # The costly parts are loaded only for a single account, not for a page of them.
     is_single = not is_for_staff or context.message.only is not None
     open_requests = await _list_open_requests(context, account_id, is_for_staff=is_for_staff) if is_single else []
-    delisted_by = None
-    shared_numbers = None
-    conflicts = None
-    if is_single and is_for_staff:
-        delisted_by = await _find_delisting_agency(context, row)
-        shared_numbers = await _list_shared_numbers(context, account_id) or None
-        conflicts = await _list_conflicts(context, account_id) or None
+    review_fields = await _load_review_fields(context, row) if is_single and is_for_staff else {}
 
     # Fields that are not passed here come from the columns of ``row``. Fields that are None are left out of the reply.
     return row_to_model(
         ListedAccount,
         row,
         **_profile_fields(row, details, registration),
+        **review_fields,
         causes=[row_to_model(SuspensionCause, cause_row) for cause_row in cause_rows],
         decisions=_list_possible_decisions(row["state"], cause_rows) if is_for_staff else (),
         has_factor=await factors.get(tx, account_id) is not None,  # whether MFA is set up
@@ -124,11 +119,18 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
         has_older_changes=len(change_rows) > _CHANGES_MAX,
         can_add_dea_number=(role is not None and role.has_dea_number) or None,
         requests=open_requests or None,
-        delisted_by=delisted_by,
-        shared_numbers=shared_numbers,
-        conflicts=conflicts,
         last_used_on=await last_uses.get(tx, account_id) if is_for_staff else None,
     )
+
+
+async def _load_review_fields(context: AnyContext, row: Row) -> dict[str, object]:
+    """Return what an administrator needs to review one account's access."""
+    account_id = row["account_id"]
+    return {
+        "delisted_by": await _find_delisting_agency(context, row),
+        "shared_numbers": await _list_shared_numbers(context, account_id) or None,
+        "conflicts": await _list_conflicts(context, account_id) or None,
+    }
 
 
 async def _find_delisting_agency(context: AnyContext, account_row: Row) -> str | None:

@@ -77,13 +77,23 @@ async def find_accounts(
             continue
         if registration.role not in required_roles or account_id in done or _is_overdue(registration, overdue):
             continue
-        if registration.hold == "held" and are_few_held:
-            found.append(UnverifiedAccount(account_id, "inactive or expired on a license list that may be wrong"))
-        elif since and (absence := _describe_absence(registration, policy, since)):
-            found.append(UnverifiedAccount(account_id, absence, is_absent=True))
-        elif (began_on := _find_renewal_start(registration)) and began_on <= today - _RENEWAL_MAX:
-            found.append(UnverifiedAccount(account_id, f"in renewal since {format_date(began_on)}"))
+        if doubt := _describe_doubt(registration, policy, today, since=since, are_few_held=are_few_held):
+            found.append(doubt)
     return found
+
+
+def _describe_doubt(
+    registration: AccountRegistration, policy: Policy, today: date, *, since: date | None, are_few_held: bool
+) -> UnverifiedAccount | None:
+    """Return why the lists do not confirm a registration, or None if it needs no check."""
+    account_id = registration.account_id
+    if registration.hold == "held" and are_few_held:
+        return UnverifiedAccount(account_id, "inactive or expired on a license list that may be wrong")
+    if since and (absence := _describe_absence(registration, policy, since)):
+        return UnverifiedAccount(account_id, absence, is_absent=True)
+    if (began_on := _find_renewal_start(registration)) and began_on <= today - _RENEWAL_MAX:
+        return UnverifiedAccount(account_id, f"in renewal since {format_date(began_on)}")
+    return None
 
 
 def _describe_rejection(account_id: str, status: str) -> UnverifiedAccount:
