@@ -1146,6 +1146,7 @@ MOVED = {
     "store.registration.documents:judge": "store.registration.documents:record_decision",
     "store.registration.documents:judge_again": "store.registration.documents:reopen_identity_documents",
     "store.registration.documents:listed": "store.registration.documents:list_all",
+    "store.registration.earlier_applications:list_candidates": "store._legacy",
     "store.registration.registrations:answer": "store.registration.registrations:answer_questions",
     "store.registration.registrations:ask": "store.registration.registrations:add_question",
     "store.registration.registrations:decide": "store.registration.registrations known=registration",

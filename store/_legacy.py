@@ -13,6 +13,7 @@ from datetime import date, datetime
 from typing import Any, ParamSpec, TypeVar
 
 from messages.message import normalize_address
+from messages.registration import Applicant
 from messages.ticket import Category
 from messages.values.typed import normalize_identifier
 from store.accounts import numbers
@@ -49,6 +50,7 @@ from store.patients.proposals import Proposal, _read_proposal, load_shared_presc
 from store.patients.rekeying import _record
 from store.patients.rekeying import load_rekeying_records as rekeying_records_in
 from store.recovery.changes import Table, parse_lines
+from store.registration.earlier_applications import EarlierApplication
 from store.reviews.projection_progress import Page, load_page
 from store.reviews.reviews import find_number_accounts, load_prescriber_numbers
 from store.reviews.spans import Position, Span
@@ -709,3 +711,22 @@ async def find_equivalent(
     if is_key_stored and any(row["state"] == "active" for row in await tx.rows("dispensations.said", **key)):
         return None
     return candidates[0]
+
+
+async def list_candidates(
+    tx: Transaction, email: str, form: Applicant, *, phone_digits: str, includes_active: bool = False
+) -> list[EarlierApplication]:
+    """Return those with the same email address, phone number, date of birth, badge number or agency, oldest first."""
+    rows = await tx.rows(
+        "earlier_applications.candidates",
+        email_key=normalize_address(email),
+        born_on=form.date_of_birth.isoformat() if form.date_of_birth else None,
+        badge_number=form.badge_number,
+        agency_name=form.agency_name,
+        phone_digits=phone_digits or None,
+        includes_active=int(includes_active),
+        last_name=form.last_name,
+    )
+    return [
+        build_from_row(EarlierApplication, row, form=Applicant.model_validate_json(row["applicant"])) for row in rows
+    ]

@@ -11,7 +11,7 @@ from jellyfish import nysiis
 
 from messages.files.text import decode
 
-_SUFFIXES: Final = frozenset(
+SUFFIXES: Final = frozenset(
     {"jr", "sr", "ii", "iii", "iv", "2nd", "3rd", "4th", "junior", "senior", "esq", "md", "phd"}
 )
 _GENERATIONS: Final = {
@@ -33,7 +33,7 @@ _SOUND_LETTERS: Final = 6
 _GARBLED: Final = re.compile(r"[\x80-\x9f]|[\xc2-\xc5\xc8\xe1][\xa0-\xbf]")
 """What Windows-1252 and UTF-8 look like if they were read as Latin-1."""
 _ELIDED: Final = re.compile(
-    rf"(?<![^\s-])([odlnm])['’‘ʼ`´]?[\s-]+(?!(?:{'|'.join(sorted(_SUFFIXES))})\b)(?=(\w)\w)", re.IGNORECASE
+    rf"(?<![^\s-])([odlnm])['’‘ʼ`´]?[\s-]+(?!(?:{'|'.join(sorted(SUFFIXES))})\b)(?=(\w)\w)", re.IGNORECASE
 )
 """A single letter without a period, and the first letter of the word behind it, which is no suffix."""
 _ELIDED_BEFORE: Final = {"l": "aeiouyh", "n": "dgjktz", "m": "bp"}
@@ -71,7 +71,7 @@ def name_words(text: str) -> tuple[str, ...]:
 def main_words(text: str) -> tuple[str, ...]:
     """Return the words of a name like ``name_words``, but repair nothing."""
     words = _words(text)
-    without_suffixes = [word for word in words if word not in _SUFFIXES] or words
+    without_suffixes = [word for word in words if word not in SUFFIXES] or words
     full_words = [
         word for index, word in enumerate(without_suffixes) if len(word) > 1 or (index == 0 and word in _PARTICLES)
     ]

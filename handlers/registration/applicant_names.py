@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from handlers.patients.names import all_words, letters_of, name_words, parse_generation, surname
+from string import ascii_lowercase
+
+from handlers.patients.names import SUFFIXES, all_words, letters_of, name_words, parse_generation, surname
 from messages.registration import Applicant
 
 
@@ -12,7 +14,7 @@ def is_same_name(form: Applicant, other: Applicant) -> bool:
     Nicknames and similar spellings do not agree, because twins often have such names.
     """
     generations = {_read_generation(form), _read_generation(other)} - {0}
-    if len(generations) > 1 or _join_last_name(form) != _join_last_name(other):
+    if len(generations) > 1 or normalize_last_name(form.last_name) != normalize_last_name(other.last_name):
         return False
     if letters_of(form.first_name) == letters_of(other.first_name):  # Mary Ann and Maryann
         return _may_be_same(letters_of(form.middle_name or ""), letters_of(other.middle_name or ""))
@@ -21,12 +23,22 @@ def is_same_name(form: Applicant, other: Applicant) -> bool:
     return first == other_first and _may_be_same(middle, other_middle)
 
 
+def normalize_last_name(last_name: str) -> str:
+    """Return the form in which two last names are compared."""
+    return "".join(name_words(surname(last_name)))
+
+
+def list_beginnings(last_name: str) -> set[str]:
+    """Return the plain letters with which any spelling of a last name can begin, before an accent, a space or punctuation.
+
+    "Garcia" may be spelled "García", which begins with "garc". It may also follow an initial or a suffix, as in "J. Garcia".
+    """
+    first_words = (normalize_last_name(last_name), *ascii_lowercase, *SUFFIXES)
+    return {word[:length] for word in first_words for length in range(len(word) + 1)}
+
+
 def _read_generation(form: Applicant) -> int:
     return parse_generation(f"{form.first_name} {form.last_name}")
-
-
-def _join_last_name(form: Applicant) -> str:
-    return "".join(name_words(surname(form.last_name)))
 
 
 def _split_given_names(form: Applicant) -> tuple[str, str]:

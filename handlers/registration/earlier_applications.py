@@ -10,12 +10,12 @@ from typing import Final
 
 from handlers.context import Context
 from handlers.patients.name_variants import normalize_phone
-from handlers.registration.applicant_names import is_same_name
+from handlers.registration.applicant_names import is_same_name, list_beginnings, normalize_last_name
 from handlers.registration.license_spellings import may_be_same_license
 from messages.lists.registrations import FormWarning, WarningCode
 from messages.message import normalize_address
 from messages.registration import Applicant
-from messages.values.sentences import format_full_name
+from messages.values.sentences import format_full_name, join_with_and
 from messages.values.typed import normalize_identifier
 from store.accounts import credentials
 from store.registration import earlier_applications
@@ -43,6 +43,7 @@ async def find_earlier_warnings(
             code: WarningCode = "open_registration" if earlier.state == "rejected" else "own_closed_account"
             name = format_full_name(earlier.first_name, earlier.last_name)
             text = f"The {description} of {name} ({earlier.email}) appears to belong to the same person."
+            text += f" The {join_with_and(list_matching_details(registration, earlier))} match."
             if is_sanctioned:
                 text += " That account has a suspended, surrendered or revoked license or registration."
             yield FormWarning(field="last_name", code=code, text=text, other_id=earlier.registration_id)
@@ -52,46 +53,66 @@ async def list_same_person(
     context: Context, registration: Registration, *, includes_active: bool
 ) -> list[EarlierApplication]:
     """Return the other accounts and rejected registrations that appear to belong to the person on a form."""
+    return [
+        other
+        for other in await _list_possible_matches(context, registration)
+        if other.registration_id != registration.registration_id
+        and (includes_active or other.state != "active")
+        and _is_same_person(registration, other)
+    ]
+
+
+async def _list_possible_matches(context: Context, registration: Registration) -> list[EarlierApplication]:
+    """Return everyone whom ``_is_same_person`` may accept.
+
+    Any two details include the name, the email address or the date of birth, unless they are the license and badge numbers.
+    """
     form = registration.applicant
-    candidates = await earlier_applications.list_candidates(
-        context.tx,
-        registration.email,
-        form,
-        phone_digits=_read_phone_digits(form.phone),
-        includes_active=includes_active,
+    own_name = normalize_last_name(form.last_name)
+    similar_names = await earlier_applications.list_last_names(context.tx, list_beginnings(form.last_name))
+    namesake_ids = {other_id for other_id, last_name in similar_names if normalize_last_name(last_name) == own_name}
+    return await earlier_applications.list_possible_matches(
+        context.tx, registration.email, form, namesake_ids=namesake_ids
     )
-    others = [candidate for candidate in candidates if candidate.registration_id != registration.registration_id]
-    return [other for other in others if _is_same_person(registration, other)]
 
 
 def _is_same_person(registration: Registration, earlier: EarlierApplication) -> bool:
     """Return whether at least two details agree. One proves nothing, because even professions can share a license number."""
-    form = registration.applicant
-    current_form = earlier.form.model_copy(update={"first_name": earlier.first_name, "last_name": earlier.last_name})
-    has_same_name = is_same_name(form, earlier.form) or is_same_name(form, current_form)
-    agreements = (
-        has_same_name,
-        has_same_name and _has_same_workplace(form, earlier),  # Colleagues and twins share it under other names.
-        normalize_address(registration.email) in map(normalize_address, (earlier.email, earlier.form_email)),
-        form.date_of_birth is not None and form.date_of_birth == earlier.form.date_of_birth,
-        may_be_same_license(form.license_number or "", earlier.form.license_number or ""),
-        _is_same_number(form.badge_number, earlier.form.badge_number),
-    )
-    return agreements.count(True) >= _AGREEMENTS_MIN
+    return len(list_matching_details(registration, earlier)) >= _AGREEMENTS_MIN
 
 
-def _has_same_workplace(form: Applicant, earlier: EarlierApplication) -> bool:
-    """Return whether the phone number or the agency agrees, and nothing shows that the applicant is a namesake."""
+def list_matching_details(registration: Registration, earlier: EarlierApplication) -> list[str]:
+    """Return the labels of the details that agree, such as ``date of birth``."""
+    form, other = registration.applicant, earlier.form
+    current_form = other.model_copy(update={"first_name": earlier.first_name, "last_name": earlier.last_name})
+    has_same_name = is_same_name(form, other) or is_same_name(form, current_form)
+    addresses = [normalize_address(address) for address in (earlier.email, earlier.form_email)]
+    agreements = {
+        "name": has_same_name,
+        "date of birth": form.date_of_birth is not None and form.date_of_birth == other.date_of_birth,
+        "license number": may_be_same_license(form.license_number or "", other.license_number or ""),
+        "badge number": _is_same_number(form.badge_number, other.badge_number),
+        "email address": normalize_address(registration.email) in addresses,
+    }
+    details = [label for label, agrees in agreements.items() if agrees]
+    # Colleagues and twins share a workplace under other names.
+    if has_same_name and (workplace := _find_shared_workplace(form, earlier)):
+        details.append(workplace)
+    return details
+
+
+def _find_shared_workplace(form: Applicant, earlier: EarlierApplication) -> str | None:
+    """Return ``phone number`` or ``agency`` if that agrees, and nothing shows that the applicant is a namesake."""
     other = earlier.form
     if form.date_of_birth and other.date_of_birth and form.date_of_birth != other.date_of_birth:
-        return False
+        return None
     phone = _read_phone_digits(form.phone)
     if phone and phone in map(_read_phone_digits, (earlier.phone, other.phone)):
-        return True
+        return "phone number"
     if form.badge_number and other.badge_number and not _is_same_number(form.badge_number, other.badge_number):
-        return False
+        return None
     agency = normalise_agency(form.agency_name or "")
-    return bool(agency) and agency == normalise_agency(other.agency_name or "")
+    return "agency" if agency and agency == normalise_agency(other.agency_name or "") else None
 
 
 def _read_phone_digits(phone: str | None) -> str:

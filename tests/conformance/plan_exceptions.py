@@ -69,6 +69,9 @@ BOUNDED = {
     "the messages of one backlog of the projection": "similar_names.first_searched:searched_names",
     "only staff roles are asked for": "addresses.of_role:accounts",
     "the officers of one role, who are a few hundred in a state": "trainings.outstanding:accounts",
+    "the users whose last names begin alike": "earlier_applications.last_names:registrations "
+    "earlier_applications.last_names:accounts",
+    "no standard role has both a license and a badge number": "earlier_applications.possible_matches:registrations",
     "the users with one badge number, agency or phone number": "earlier_applications.candidates:registrations "
     "earlier_applications.candidates:accounts",
     "the ids that begin with one patient's key": "releases.of_keys:history_releases sharing.merged:patient_aliases "
