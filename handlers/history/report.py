@@ -353,7 +353,7 @@ def _build_notices(request: ReportRequest, report_cautions: Sequence[Caution]) -
 
 def _summary(fills: Sequence[Dispensed]) -> Summary:
     return Summary(
-        prescriptions=len({(fill.record.dispenser, fill.record.prescription_number) for fill in fills}),
+        prescriptions=len({(fill.record.dispenser, fill.record.prescription_number.lstrip("0")) for fill in fills}),
         fills=len(fills),
         prescribers=len({fill.record.prescriber for fill in fills}),
         pharmacies=len({fill.record.dispenser for fill in fills}),

@@ -1,8 +1,9 @@
 """Find the fills that may have been reported twice, and count each of them once (rule 93).
 
-If a pharmacy corrects the date or the quantity of a record, or gets a new DEA number, the record gets another key (rule
-48), so both versions stay stored. The pharmacy may have corrected the strength too. Of the records that look like one
-fill, the one with the highest dose counts, and the others are called repeats.
+If a pharmacy corrects the date or the quantity of a record, gets a new DEA number, or begins to pad its prescription
+numbers with zeros, the record gets another key (rule 48), so both versions stay stored. The pharmacy may have corrected
+the strength too. Of the records that look like one fill, the one with the highest dose counts, and the others are called
+repeats.
 
 This code runs for every fill of a patient, so keys are unpacked instead of converted to ``FillKey``.
 """
@@ -37,7 +38,7 @@ def flag_repeats(supplies: list[Supply]) -> list[Supply]:
     Each record of a duplicated fill names another one in ``same_as``. Those that do not count get ``is_repeat``.
     """
     keys = [supply.key for supply in supplies]
-    fill_numbers = {(prescription_number, fill_number) for _, prescription_number, _, fill_number, _, _ in keys}
+    fill_numbers = {(number.lstrip("0"), fill_number) for _, number, _, fill_number, _, _ in keys}
     if len(fill_numbers) == len(supplies):  # No prescription and fill number occurs twice, so there are no duplicates.
         return supplies
     # This has the records of each fill that a pharmacy revised, oldest first.
@@ -72,11 +73,9 @@ def _group_alike(
         if supply.key in superseded:
             continue
         newest = newest_by_key.get(supply.key, supply)
-        _, prescription_number, _, fill_number, _, partial_fill = newest.key
-        if not partial_fill:
-            groups[prescription_number, fill_number, newest.prescriber, newest.medicine_key].append(index)
-        elif supply.key in newest_by_key:
-            groups[newest.key].append(index)
+        _, number, filled_on, fill_number, quantity, partial_fill = newest.key
+        part = (partial_fill, filled_on, quantity) if partial_fill else None
+        groups[number.lstrip("0"), fill_number, part, newest.prescriber, newest.medicine_key].append(index)
     return [indexes for indexes in groups.values() if len(indexes) > 1]
 
 

@@ -19,7 +19,8 @@ def find_revised_fills(supplies: Collection[Supply]) -> list[list[Supply]]:
     records_by_fill: dict[tuple[object, ...], list[Supply]] = defaultdict(list)
     for supply in supplies:
         dispenser, number, filled_on, fill_number, _, partial_fill = supply.key
-        records_by_fill[dispenser, number, filled_on, fill_number, partial_fill, _identify_drug(supply)].append(supply)
+        fill = (dispenser, number.lstrip("0"), filled_on, fill_number, partial_fill)
+        records_by_fill[fill, _identify_drug(supply)].append(supply)
     revised_fills = []
     for records in records_by_fill.values():
         if len(records) > 1 and any(record.version.is_revision for record in records):
