@@ -1,13 +1,25 @@
-"""Decrypt sealed secrets and hash passwords (rule 38). Messages carry libsodium sealed boxes, and the store has argon2id hashes.
+"""Decrypt the secrets in messages, and hash passwords (rule 38).
 
-To "seal" is to encrypt to the workers' public key. A box contains a JSON object, so that a portal in any language can
-make one: ``{"sender": "portal", "kind": "account.login_attempted", "message_id": "4711", "sealed_at": 1781533200,
-"secret": "…"}``. ``sender`` is the broker user, ``kind`` is the message type, and ``sealed_at`` is a Unix timestamp.
-The secret is valid only in that message.
+To *seal* is to encrypt to the workers' public key (``SealingKey``), and a *box* is the result, a libsodium sealed box. The
+``Vault`` has the private keys that *open* a box, and computes argon2id hashes.
 
-In the legacy format ("old sealing"), a box contains the ``message_id``, a zero byte and the secret. Anyone who records
-such a box can replay it as another broker user, in another kind of message and at any time. It is therefore opened only
-where the caller allows it.
+For example, a user signs in. The portal seals her password together with its own RabbitMQ user (``sender``), the message type
+(``kind``), the ``message_id`` and a Unix timestamp (``sealed_at``). ``Vault.open`` decrypts the box, and rejects it unless the
+first three are those of the message that carries it. The password is then compared with the stored hash, and is never stored.
+
+A box contains a JSON object, so that a portal in any language can make one:
+
+{"sender": "portal", "kind": "account.login_attempted", "message_id": "4711", "sealed_at": 1781533200, "secret": "…"}
+
+In the legacy format (*old sealing*), a box contains the ``message_id``, a zero byte and the secret. Anyone who records such a box
+can replay it as another broker user, in another kind of message and at any time. It is therefore opened only where the caller
+allows it.
+
+Read this module first, and then the others in any order:
+
+* ``links.py`` makes the secret links in emails, and ``one_time_codes.py`` checks the codes of authenticator apps.
+* ``stored_bodies.py`` encrypts the bodies of failed messages. ``held_messages.py`` finds out whose messages we *hold*, because we
+  have failed to process them, so that scheduled jobs blame nobody for our delay.
 """
 
 from __future__ import annotations

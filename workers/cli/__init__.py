@@ -1,6 +1,23 @@
-"""The command line ``pmp``. Each module is loaded only when one of its commands is called.
+"""The command line `pmp`. Each module is loaded only when one of its commands is called.
 
-In an option's ``Parameter``, an empty ``negative`` keeps cyclopts from adding a negated form such as ``--no-NAME``.
+For example, an operator runs `pmp pause mail --why …`. ``main`` passes the arguments to ``run_command_line``, which looks up the
+command in ``COMMANDS`` and imports ``operators/pause.py``. The library cyclopts derives the options and the help from that
+function's signature and docstring. The function changes the database, prints the result and returns the exit code. An expected
+error becomes one message and an exit code. A bug prints its stack frames, but no values, which could be patient data.
+
+Words with a special meaning:
+
+* ``WrongUse`` is a mistake in the command line, and a *notice* is a message on standard error.
+* ``why`` is the operator's reason, which is recorded. ``most`` is a limit, and ``no`` is the number of a row.
+* ``open_existing_store`` opens the database. ``store_to_change`` also puts the command's changes into the journal.
+* In an option's ``Parameter``, an empty ``negative`` keeps cyclopts from adding a negated form such as --no-json.
+
+Read ``commands.py``, ``app.py`` and ``output.py`` first. The commands are grouped by who uses them:
+
+* ``services/`` starts processes, and ``installers/`` sets up a site.
+* ``operators/`` monitors and repairs a running site.
+* ``program_staff/`` reads and maintains the program's data, and ``importing/`` brings it in from a previous system.
+* ``senders/`` sends files and messages, as a pharmacy or a portal does.
 """
 
 from __future__ import annotations

@@ -1,1 +1,25 @@
-"""Run the scheduled jobs (sweeps), the nightly integrity check and the treatments projection."""
+"""Run the scheduled jobs, the projection and the nightly integrity check.
+
+For example, the job that warns of expiring passwords is due at 6:00 AM. ``Scheduler.run_due`` finds that it has not run today.
+The job reads the accounts outside any write transaction, and its emails go into the outbox in steps of at most 200. The last step
+records that the run is complete. If the process dies before that, any scheduler runs the job again from the start, and the outbox
+drops the emails that it already has.
+
+Words with a special meaning:
+
+* A *sweep* is a scheduled job. A ``Sweep`` runs daily, an ``IntervalSweep`` every few minutes, and a ``ChoreSweep`` deletes old
+  rows. ``handlers.sweeps`` defines them, and their rules are in the features' folders.
+* A *run* is one execution of a job for a date or, for an interval job, for a *slot*, which is the start of its interval.
+* A ``Step`` is what one transaction of a run writes: outgoing messages, and *changes*, which are functions that write rows.
+* A job's ``notices`` is its function. In the log and the database, it is the number of emails and events.
+* The *projection* derives treatments, due reviews and clinical alerts from the records. Its *cursor* is the number (``seq``) of
+  the last message that it has read, and a *stale* patient is one who is flagged to be computed again.
+* The *catch-up* is the projection's work on older data, whereas a *rebuild* deletes its copy of the records and starts over.
+
+Read the main modules in this order:
+
+1. ``scheduler.py`` decides which job is due, and ``steps.py`` splits its work into steps.
+2. ``isolation.py`` keeps one person's failing change from stopping the others.
+3. ``projection.py`` decides what the projection computes next. Its rules are in ``handlers.reviews``.
+4. ``nightly_integrity_check.py`` runs `pmp prove` every night.
+"""
