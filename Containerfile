@@ -1,6 +1,7 @@
-# The image of PMP Workers. The base needs Python 3.11 or newer and, unless PMP_STORE names PostgreSQL, SQLite 3.38 or newer.
-# Debian 12 has both. The SQLite of Red Hat 9 and Ubuntu 22.04 is too old.
+# The container image of PMP Workers. docs/operations/containers.md explains how to run it.
 #     podman build -t pmp .          docker build -t pmp -f Containerfile .
+# Another base image needs Python 3.11 or newer and, unless the site uses PostgreSQL, SQLite 3.38 or newer. Debian 12 has both,
+# but the SQLite of Red Hat 9 and Ubuntu 22.04 is too old.
 ARG BASE=docker.io/library/python:3.13-slim
 FROM $BASE AS build
 WORKDIR /build
@@ -15,12 +16,13 @@ RUN /tmp/tools/bin/python -m hatchling build -t wheel -d /tmp/wheel \
 
 FROM $BASE
 COPY --from=build /opt/pmp /opt/pmp
-# A fixed number, so that the owner of a volume is known.
+# The user ID is fixed, so that operators know who must own a volume.
 RUN mkdir -m 700 /data && chown 10001:10001 /data
 USER 10001:10001
 WORKDIR /data
 VOLUME /data
-ENV PATH=/opt/pmp/bin:$PATH PMP_STORE=/data/pmp.db PMP_MAIL_FOLDER=/data/mail PMP_OPERATOR=container
+# The defaults become /data/pmp.db and /data/mail. Do not set PMP_STORE here, because a variable overrides the settings file.
+ENV PATH=/opt/pmp/bin:$PATH PMP_IMAGE_FOLDER=/data
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/opt/pmp/bin/pmp"]
 CMD ["run"]

@@ -26,19 +26,22 @@ from workers.broker.wake import WakeListener, publish_wake_signals
 from workers.consumer.deferred import DeferredProcessor, select_bulk_kinds
 from workers.consumer.processor import Processor
 from workers.consumer.queue_consumer import Consumer, until_consuming
-from workers.factory import build_management_client, build_renderer, build_transport
+from workers.factory import build_management_client, build_transport
 from workers.infrastructure.heartbeat import BEAT_SECONDS, Heartbeat
 from workers.infrastructure.systemd import notify, send_keepalives
+from workers.infrastructure.temporary_files import refuse_unusable_temporary_folder
 from workers.operator_tools.key_check import refuse_unusable_audit_key
 from workers.recovery.change_records import JournaledStore
 from workers.recovery.journal import refuse_unrecovered_backup
 from workers.relay.mail import MailSender
 from workers.relay.publish import OutboxPublisher
 from workers.settings import Settings
+from workers.settings.descriptions import describe_database
 from workers.startup.bulk_process import BulkProcess
 from workers.startup.bulk_work import BulkWork
 from workers.startup.checks import monitor_host_ownership, start_checks
 from workers.startup.consumers import ConsumerBuilder
+from workers.startup.email_check import build_checked_renderer
 from workers.startup.process import Process, open_process
 from workers.web.role import web_services
 
@@ -65,10 +68,14 @@ async def run(
             the handlers and sweeps that the caller has registered.
 
     Raises:
-        Misconfigured: a setting, a handler, a template or the broker's topology is wrong. No message was consumed.
+        Misconfigured: a setting, a handler, a template, the installation or the broker's topology is wrong. No message was
+            consumed.
     """
-    renderer = _checked(build_renderer(settings)) if "relay" in roles else None
+    renderer = build_checked_renderer(settings) if "relay" in roles else None
+    if "worker" in roles:  # Messages wait in a temporary file when too many have arrived.
+        refuse_unusable_temporary_folder()
     async with open_process(settings) as process:
+        log.info("database_opened", location=describe_database(settings))
         processor = process.processor
         is_worker = "worker" in roles
         await _check_site_configuration(settings, processor, roles)
@@ -140,12 +147,6 @@ async def refuse_bad_topology(settings: Settings) -> None:
         ),
     )
     refuse_to_start(findings)
-
-
-def _checked(renderer: Renderer) -> Renderer:
-    """Return the renderer after checking its email templates."""
-    renderer.check()
-    return renderer
 
 
 async def _start_relay(process: Process, renderer: Renderer) -> None:

@@ -45,7 +45,7 @@ def main(roles: Sequence[bootstrap.Role], variables: Mapping[str, str], log: Pat
         return [consumer for consumer in all_interactive(*given) if consumer.queue in _QUEUES]
 
     all_interactive, ConsumerBuilder.interactive = ConsumerBuilder.interactive, interactive
-    bootstrap.build_renderer, bootstrap._checked = lambda _settings: _renderer, lambda renderer: renderer
+    bootstrap.build_checked_renderer = lambda _settings: _renderer
     use_shared_clock()
     logs.configure()
     run(bootstrap.run(load_settings(), roles, bulk_command=(sys.executable, "-m", "tests.campaign.clock")))

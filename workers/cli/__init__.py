@@ -24,6 +24,8 @@ from __future__ import annotations
 
 import atexit
 import gc
+import os
+import signal
 import sys
 import textwrap
 from collections.abc import Sequence
@@ -48,6 +50,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     if argv is None:  # The process is ours. A program that calls this function keeps its own collector.
         gc.set_threshold(_GC_THRESHOLD)
         atexit.register(gc.freeze)  # Frozen objects are skipped by the collection at exit.
+        if os.getpid() == 1:  # Linux ignores SIGTERM for a container's first process, unless that has a handler.
+            signal.signal(signal.SIGTERM, lambda number, _frame: os._exit(128 + number))
     from workers.cli.app import run_command_line  # noqa: PLC0415 - it would slow down --help
 
     return run_command_line(arguments)

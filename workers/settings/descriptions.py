@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from urllib.parse import urlsplit, urlunsplit
 
 from pydantic import SecretStr
@@ -12,6 +13,8 @@ from pydantic.fields import FieldInfo
 from pydantic_core import to_jsonable_python
 
 from handlers.program.policy import Policy
+from store.contract import is_postgres
+from workers.settings.image import find_unmoved_database
 from workers.settings.model import Settings
 from workers.settings.sources import Origin, find_origin, read_file, settings_file
 from workers.settings.web import WebSettings
@@ -50,7 +53,9 @@ def fields() -> Mapping[str, FieldInfo]:
 
 def describe_settings(settings: Settings) -> Sequence[SettingDescription]:
     """Return all settings. The setting ``programme``, which has the program's policy, is expanded into its fields."""
-    file_values = read_file(settings_file())
+    file_values = dict(read_file(settings_file()))
+    if find_unmoved_database(file_values):  # The database in use is the image's default.
+        del file_values["store"]
     rows = []
     for name, info in fields().items():
         if name != "programme":
@@ -94,6 +99,12 @@ def _describe_secret(name: str, secret: object) -> str:
     if isinstance(secret, dict):
         return f"set, not shown: {', '.join(secret)}"
     return mask_url(str(secret)) if name in _URLS else "set, not shown"
+
+
+def describe_database(settings: Settings) -> str:
+    """Return the absolute path of the SQLite file, or the PostgreSQL URL without its secrets."""
+    location = settings.store.get_secret_value()
+    return mask_url(location) if is_postgres(location) else str(Path(location).absolute())
 
 
 def mask_url(url: str) -> str:

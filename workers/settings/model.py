@@ -6,6 +6,7 @@ import base64
 import binascii
 import os
 import re
+import secrets
 import socket
 from collections.abc import Mapping
 from hashlib import blake2b
@@ -23,6 +24,7 @@ from messages.message import Group
 from notifier.styles import PROGRAMME_NAME
 from store.contract import is_postgres
 from store.operations.audit import AuditKeys
+from workers.settings.image import with_image_defaults
 from workers.settings.names import explain_error
 from workers.settings.sources import Variables, read_file, settings_file
 from workers.settings.verified_tls import refuse_unverified, refuse_unverified_address
@@ -32,6 +34,9 @@ _AUDIT_KEY_CHARS_MIN = 16
 """A person with access to the database could guess a shorter key."""
 _KEY_BYTES = 32
 _BLAKE2B_KEY_BYTES_MAX = 64
+_CONTAINER_PIDS_END = 300
+"""Linux uses the process IDs below this number only while it boots, and in a new container."""
+_PROCESS_SUFFIX = secrets.token_hex(4)
 
 
 class Settings(WebSettings):
@@ -365,17 +370,26 @@ class Settings(WebSettings):
         dotenv_settings: PydanticBaseSettingsSource,  # noqa: ARG003 - the library passes it
         file_secret_settings: PydanticBaseSettingsSource,  # noqa: ARG003 - the library passes it
     ) -> tuple[PydanticBaseSettingsSource, ...]:
-        """Return the sources: variables first, then the file."""
+        """Return the sources: variables first, then the file, and then the image's defaults."""
+        file_values = dict(read_file(settings_file()))
+        if (
+            "store" in init_settings()
+        ):  # The caller has chosen the database, so the file cannot conflict with the image.
+            file_values.pop("store", None)
         return (
             init_settings,
             Variables(settings_cls),
-            InitSettingsSource(settings_cls, dict(read_file(settings_file()))),
+            InitSettingsSource(settings_cls, with_image_defaults(file_values)),
         )
 
     @property
     def machine(self) -> str:
-        """The name of this process in leases and job runs."""
-        return f"{socket.gethostname()}:{os.getpid()}"
+        """The name of this process in heartbeats, leases and job runs, as ``HOST:PID``.
+
+        Containers can have the same host name and process ID, so there the name ends with a random suffix.
+        """
+        name = f"{socket.gethostname()}:{os.getpid()}"
+        return f"{name}-{_PROCESS_SUFFIX}" if os.getpid() < _CONTAINER_PIDS_END else name
 
     def keys_of_audit(self) -> AuditKeys:
         """Return the keys of the audit trail, the current one first. PMP_AUDIT_KEY has the empty ID."""

@@ -23,8 +23,12 @@ Origin = Literal["environment", "file", "default"]
 
 PREFIX = "PMP_"
 DEFAULT_FILE = "pmp.toml"
-NON_SETTING_VARIABLES = frozenset({"PMP_SETTINGS_FILE", "PMP_TEST_POSTGRES_URL", "PMP_PRIVATE_RABBITMQ"})
-"""Variables that are not settings, but that this module, the tests or deploy/private-rabbitmq read."""
+IMAGE_FOLDER_VARIABLE = "PMP_IMAGE_FOLDER"
+"""The Containerfile sets this variable to the image's volume."""
+NON_SETTING_VARIABLES = frozenset(
+    {"PMP_SETTINGS_FILE", IMAGE_FOLDER_VARIABLE, "PMP_TEST_POSTGRES_URL", "PMP_PRIVATE_RABBITMQ"}
+)
+"""Variables that are not settings, but that this package, the tests or deploy/private-rabbitmq read."""
 _PLACE = re.compile(rf"^{PREFIX}(PROGRAM(ME)?_+)?")
 _MISPLACED_SIMILARITY = 0.8
 

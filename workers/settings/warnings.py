@@ -11,6 +11,7 @@ from handlers.program.roles import list_role_warnings
 from messages.errors import Misconfigured
 from workers.settings.model import Settings
 from workers.settings.names import warn_of_ignored_names
+from workers.settings.overrides import list_database_warnings
 from workers.settings.sources import read_file, settings_file
 
 _EXAMPLE_DOMAINS = ("example.org", "example.com", "example.net")  # RFC 2606: addresses for examples
@@ -22,6 +23,7 @@ def list_warnings(settings: Settings) -> list[str]:
     """Return a sentence for each warning. It names the setting and no secret."""
     return [
         *list_ineffective_settings(settings, datetime.now(UTC)),
+        *list_database_warnings(),
         *_audit_warnings(settings),
         *_address_warnings(settings),
         *_inbox_warnings(settings),

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
-import tempfile
 from collections.abc import Collection
 from pathlib import Path
 
@@ -12,6 +10,7 @@ from handlers.operations.alert_keys import AlertKey
 from store.contract import is_postgres
 from workers.infrastructure.disks import describe_low_space
 from workers.infrastructure.service_loop import FailureTracker
+from workers.infrastructure.temporary_files import find_temporary_folder
 from workers.settings import Settings
 
 
@@ -32,12 +31,5 @@ def _check_folders(settings: Settings, roles: Collection[str]) -> dict[str, str 
     if "relay" in roles and settings.transport == "folder":
         problems["mail"] = describe_low_space(settings.mail_folder.absolute(), "the mail folder")
     if "worker" in roles:
-        problems["temporary"] = describe_low_space(_temporary_folder(), "temporary files")
+        problems["temporary"] = describe_low_space(find_temporary_folder(), "temporary files")
     return problems
-
-
-def _temporary_folder() -> Path:
-    try:
-        return Path(tempfile.gettempdir())
-    except FileNotFoundError:  # Python found no folder that takes a file.
-        return Path(os.environ.get("TMPDIR", "/tmp"))  # noqa: S108 - only its space is looked at

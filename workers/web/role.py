@@ -229,11 +229,17 @@ def refuse_exposed_api(settings: Settings) -> None:
     """Refuse to take passwords from a network without encryption (rule 63).
 
     Raises:
-        Misconfigured: other machines can reach the HTTP API, but it has no certificate.
+        Misconfigured: other machines can reach the HTTP API, but it has no certificate, and its host is not exempt.
     """
     address = settings.entrance_listen
-    if remedy := explain_missing_tls("entrance", address, settings.entrance_certificate):
-        raise Misconfigured(f"Other machines can reach {address} (PMP_ENTRANCE_LISTEN). {remedy}")
+    if remedy := explain_missing_tls(
+        "entrance", address, settings.entrance_certificate, unverified_hosts=settings.unverified_hosts
+    ):
+        host, _, _ = address.rpartition(":")
+        raise Misconfigured(
+            f"Other machines can reach {address} (PMP_ENTRANCE_LISTEN). {remedy} If only an ingress that ends TLS can "
+            f"reach it, add {host} to PMP_UNVERIFIED_HOSTS."
+        )
 
 
 def _build_console_state(

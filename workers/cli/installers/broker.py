@@ -17,7 +17,7 @@ from messages.errors import PmpError
 from messages.message import kinds as all_kinds
 from workers.broker import declare as declaring
 from workers.broker.definitions import VHOST, build_permissions, list_permission_warnings, without_temporary_queues
-from workers.broker.findings import remedy, worst_first
+from workers.broker.findings import finding, remedy, worst_first
 from workers.broker.management import Management, parse_vhost
 from workers.broker.routing import list_journal_only_bindings
 from workers.broker.topology import Plan, plan_topology
@@ -27,7 +27,9 @@ from workers.cli.installers.login_sync import sync
 from workers.cli.installers.publishers import add, load_added_publishers, password, remove, require_management_api
 from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
 from workers.command_support.terminal import print_notice
-from workers.factory import build_management_client, build_renderer, examine_broker, examine_configuration
+from workers.factory import build_management_client, examine_broker, examine_configuration
+from workers.settings.overrides import list_overridden_settings
+from workers.startup.email_check import build_checked_renderer
 
 topology_app = App(
     name="topology", help="Show or create the queues, exchanges and policies that are required in RabbitMQ."
@@ -45,25 +47,26 @@ publishers_app.command(sync)
 async def doctor(*, json: AsJson = False) -> int:
     """Check the settings, the roles, RabbitMQ and the senders' logins, and list any problems in order of severity.
 
-    Exit code 1: a problem must be corrected. Exit code 78: one of this site's email templates is invalid.
+    Exit code 1: a problem must be corrected. Exit code 78: emails cannot be rendered, as with an invalid template.
     """
     settings = load_site_settings()
-    build_renderer(settings).check()  # This raises an error if an email template is invalid.
+    build_checked_renderer(settings)  # This raises an error if emails cannot be rendered.
     findings = await examine_configuration(settings)
+    findings += [finding("settings.overridden", "settings", warning=text) for text in list_overridden_settings()]
     try:
         require_broker_url(settings)  # This raises an error if no broker is set.
         findings = worst_first([*findings, *await examine_broker(settings)])
     except PmpError:
-        for finding in findings:  # A site that does not start may have no broker either.
-            print_notice(finding.sentence)
+        for result in findings:  # A site that does not start may have no broker either.
+            print_notice(result.sentence)
         raise
-    problems = [finding for finding in findings if finding.severity != "good"]
+    problems = [result for result in findings if result.severity != "good"]
     if json:
         print_json(findings)
     else:
-        for finding in problems:
-            print_line(f"{finding.severity.replace('_', ' ').upper()}  {finding.subject} ({finding.id})")
-            print_wrapped(finding.sentence, indent="    ")
+        for problem in problems:
+            print_line(f"{problem.severity.replace('_', ' ').upper()}  {problem.subject} ({problem.id})")
+            print_wrapped(problem.sentence, indent="    ")
         if advice := remedy(findings):  # It names the command that repairs the topology.
             print_wrapped(advice)
         passed = len(findings) - len(problems)

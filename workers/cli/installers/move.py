@@ -28,6 +28,7 @@ from workers.operator_tools.key_check import refuse_unusable_audit_key
 from workers.recovery.change_records import begin_chain
 from workers.recovery.journal import refuse_unrecovered_backup
 from workers.settings import Settings
+from workers.settings.sources import read_file, settings_file
 from workers.settings.verified_tls import postgres_tls, refuse_unverified_address
 from workers.startup.process import build_processor
 
@@ -71,9 +72,10 @@ async def move(
     url: Annotated[
         str,
         Parameter(
-            help="An empty database, as in postgresql://pmp@HOST/pmp. The password can be in the variable PGPASSWORD."
+            help="An empty database, as in postgresql://pmp@HOST/pmp. The password can be in the variable PGPASSWORD. "
+            "Default: the database in the settings file."
         ),
-    ],
+    ] = "",
     /,
     *,
     undo: Annotated[
@@ -89,6 +91,7 @@ async def move(
     Exit code 1: a process has the file open, the PostgreSQL database is in use, or it cannot store a value.
     """
     settings = load_site_settings()
+    url = url or str(read_file(settings_file()).get("store", ""))
     if not is_postgres(url):
         raise WrongUse("The URL must begin with postgresql://.")
     if is_postgres(settings.store.get_secret_value()):

@@ -12,7 +12,6 @@ from http.client import HTTPException, HTTPResponse
 from importlib import metadata
 from io import SEEK_END, BytesIO
 from pathlib import Path
-from tempfile import TemporaryFile
 from time import monotonic
 from typing import IO, Final
 from urllib.error import HTTPError
@@ -31,6 +30,7 @@ from store.dispensing.drugs import Composition
 from workers.cli.output import ProgressBar, print_json, print_line, progress_bar
 from workers.command_support.files import open_for_reading, prefix_errors_with_path, read_file_bytes
 from workers.command_support.terminal import print_notice
+from workers.infrastructure.temporary_files import open_temporary_file
 from workers.settings.verified_tls import refuse_unverified_address
 
 LIMITS: Final = ArchiveLimits(bytes_max=400 * 1024 * 1024)
@@ -112,7 +112,7 @@ def download_bulk(directory_url: str, ndc_digits: int, *, exempt: Collection[str
         PmpError: as ``download`` and ``read_stream``, or the file has something else.
     """
     files = DrugFiles(ndc_digits=ndc_digits)
-    with TemporaryFile() as file:
+    with open_temporary_file() as file:
         download(urljoin(directory_url, _BULK_FILE), file, exempt=exempt, quiet=quiet)
         read_stream(file, _BULK_FILE, files, quiet=quiet)
     if files.bulk is None or not files.bulk.products:

@@ -9,7 +9,6 @@ from __future__ import annotations
 from dataclasses import asdict
 from datetime import timedelta
 from pathlib import Path
-from tempfile import TemporaryFile
 from typing import Annotated
 
 from cyclopts import App, Parameter, validators
@@ -36,6 +35,7 @@ from workers.cli.program_staff.drug_loads import (
 )
 from workers.command_support.terminal import print_notice
 from workers.factory import now
+from workers.infrastructure.temporary_files import open_temporary_file
 from workers.local.example_drugs import add_examples
 from workers.settings import Settings
 
@@ -58,7 +58,7 @@ async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJ
     settings = load_site_settings()
     files = DrugFiles(ndc_digits=settings.programme.ndc_digits)
     async with store_to_change(settings, dry_run=dry_run) as store:
-        with TemporaryFile() as file:
+        with open_temporary_file() as file:
             # The hosts in ``exempt`` may be reached without verified TLS.
             download(settings.drug_directory_url, file, exempt=settings.unverified_hosts, quiet=json)
             read_stream(file, "the download", files, quiet=json)

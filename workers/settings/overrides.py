@@ -1,0 +1,64 @@
+"""Warn about values of the settings file that are not in use. The warnings name no value, because it may be a secret."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from operator import attrgetter
+from typing import Any
+
+from handlers.program.policy import Policy
+from messages.errors import Misconfigured
+from workers.settings.image import find_unmoved_database
+from workers.settings.model import Settings, load_settings
+from workers.settings.sources import PREFIX, find_origin, read_file, settings_file
+
+
+def list_overridden_settings() -> list[str]:
+    """Return a sentence for each value of the settings file that a variable or the image's database overrides."""
+    file_values = read_file(settings_file())
+    paths: list[tuple[str, ...]] = [(name,) for name in file_values if name != "programme"]
+    paths += [("programme", name) for name in Policy.model_fields]
+    variable_warnings = [_describe_override(path) for path in paths if _is_overridden(path, file_values)]
+    return [*_warn_of_unmoved_database(file_values), *variable_warnings]
+
+
+def list_database_warnings() -> list[str]:
+    """Return a sentence if the database in use is not the one in the settings file.
+
+    Only this override deserves a warning at every start. Others, such as a port for each process, are often intended.
+    """
+    file_values = read_file(settings_file())
+    if _is_overridden(("store",), file_values):
+        return [_describe_override(("store",))]
+    return list(_warn_of_unmoved_database(file_values))
+
+
+def _is_overridden(path: tuple[str, ...], file_values: Mapping[str, Any]) -> bool:
+    """Return whether a variable changes the file's value. Values are compared after validation, so "25" equals 25."""
+    name = path[0]
+    if name not in Settings.model_fields or find_origin(path, file_values) != "environment":
+        return False
+    value: Any = file_values
+    for key in path:
+        if not isinstance(value, Mapping) or key not in value:
+            return False
+        value = value[key]
+    try:
+        with_file_value = load_settings(**{name: value if len(path) == 1 else {path[1]: value}})
+    except Misconfigured:  # The variable's value is valid, so it must be a different one.
+        return True
+    read_setting = attrgetter(".".join(path))
+    return bool(read_setting(with_file_value) != read_setting(load_settings()))
+
+
+def _describe_override(path: tuple[str, ...]) -> str:
+    variable = PREFIX + "__".join(path).upper()
+    return f"The variable {variable} overrides a different value of {'.'.join(path)} in the settings file. Remove one of them."
+
+
+def _warn_of_unmoved_database(file_values: Mapping[str, Any]) -> Iterator[str]:
+    if database := find_unmoved_database(file_values):
+        yield (
+            f"The settings file names another database, but {database} has this site's data and stays in use. Remove store "
+            f"from the file, or stop all containers and move {database}* to the path that it names."
+        )
