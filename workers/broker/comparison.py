@@ -31,6 +31,10 @@ _ESSENTIAL_KEYS = frozenset(
     {"dead-letter-exchange", "dead-letter-strategy", "overflow", "alternate-exchange", "delivery-limit"}
 )
 """Keys of policies that keep messages from being lost."""
+_STORAGE_KEYS = frozenset(
+    "target-group-size max-in-memory-length max-in-memory-bytes queue-version ha-mode ha-params ha-sync-mode".split()
+)
+"""Keys of operator policies that change only where and how messages are stored. Managed brokers set them for all queues."""
 _REPLICAS = 3
 """Enough to survive the loss of one node."""
 _DEAD_LETTER_ARGUMENT = "x-dead-letter-exchange"
@@ -256,8 +260,9 @@ def _compare_policy(policy: Policy, broker: BrokerState) -> Iterator[Finding]:
     if isinstance(state, QueueState) and state.operator_policy:
         operator_policy = _find_policy(broker.operator_policies, state.operator_policy)
         # If the operator policy cannot be read, the finding says "settings" in place of its keys.
-        keys = sorted(operator_policy.definition) if operator_policy else ["settings"]
-        yield finding("operator_policy.tightens", name, other=state.operator_policy, keys=", ".join(keys))
+        keys = sorted(operator_policy.definition.keys() - _STORAGE_KEYS) if operator_policy else ["settings"]
+        if keys:
+            yield finding("operator_policy.tightens", name, other=state.operator_policy, keys=", ".join(keys))
 
 
 def _compare_definition(policy: Policy, actual: PolicyState, version: Version) -> Iterator[Finding]:

@@ -31,6 +31,7 @@ from messages.errors import BrokerAway, Misconfigured
 from messages.tls import client_context, explain_certificate_error
 from workers.broker import silent_nodes
 from workers.broker.amqp_frames import BufferedTransport
+from workers.broker.connection_limit import is_connection_limit
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 
 _HEARTBEAT_SECONDS = 15  # Three missed heartbeats close a connection. The URL can override this (?heartbeat=30).
@@ -161,6 +162,11 @@ def translate_connection_errors(amqp_url: str) -> Iterator[None]:
             "RabbitMQ rejected the credentials in the AMQP URL. Check the username and password."
         ) from error
     except (ConnectionNotAllowed, InvalidFrameError) as error:  # aiormq reports the refusal as a broken frame
+        if is_connection_limit(error):
+            raise BrokerAway(
+                "RabbitMQ refused the connection, because its connection limit for the virtual host, the user or the node is "
+                "reached. Raise the limit, or run fewer processes."
+            ) from error
         raise Misconfigured(
             "RabbitMQ denied access to the virtual host in the AMQP URL. "
             "Either it does not exist, or the user has no permissions on it."

@@ -49,6 +49,8 @@ ATTEMPTS_MAX = 7
 """The API answers with 5xx for about a second while a virtual host is created or removed, and for several seconds after
 RabbitMQ 4 has started on a busy machine. The pauses between seven attempts add up to about 11 seconds."""
 FIRST_PAUSE_SECONDS = 0.2
+_DEFAULT_PORTS = {"http": 15672, "https": 15671}
+"""RabbitMQ's own ports, which apply to a URL without a port."""
 _REASON_END_LENGTH = 250
 """A long reason repeats the rejected value between the error and its cause, so only its two ends are shown."""
 
@@ -248,10 +250,7 @@ class Management:
                 "To use your own certificate authority, set SSL_CERT_FILE."
             ) from error
         except (OSError, http.client.HTTPException) as error:
-            host_and_port = urlsplit(self.url).netloc.rpartition("@")[2]
-            raise BrokerAway(
-                f"The management API is not responding at {host_and_port} ({type(error).__name__})."
-            ) from error
+            raise BrokerAway(_describe_silence(self.url, error)) from error
         if status in also_ok or 200 <= status < 300:
             return response
         raise _build_status_error(status, method, path, response)
@@ -276,15 +275,26 @@ class Management:
             return response.status, response.read(ANSWER_BYTES_MAX)
 
 
+def _describe_silence(management_url: str, error: Exception) -> str:
+    """Return the error text for an API that does not respond. It names the port that was tried, but not the login."""
+    url = urlsplit(management_url)
+    address = url.netloc.rpartition("@")[2]
+    advice = ""
+    if url.port is None:
+        address += f":{_DEFAULT_PORTS[url.scheme]}"
+        advice = " PMP_MANAGEMENT_URL names no port. If your provider uses the usual port of HTTPS, add :443."
+    return f"The management API is not responding at {address} ({type(error).__name__}).{advice}"
+
+
 def _create_connection(scheme: str, host: str, port: int | None, timeout_seconds: float) -> http.client.HTTPConnection:
     """Return an open connection. ``http.client`` itself would wait for a silent node again in every request."""
     match scheme:
         case "http":
-            connection = http.client.HTTPConnection(host, port or 15672)
+            connection = http.client.HTTPConnection(host, port or _DEFAULT_PORTS[scheme])
             connection.sock = _connect_to_any_node(host, connection.port, timeout_seconds)
         case "https":
             context = client_context()
-            connection = http.client.HTTPSConnection(host, port or 15671, context=context)
+            connection = http.client.HTTPSConnection(host, port or _DEFAULT_PORTS[scheme], context=context)
             plain_socket = _connect_to_any_node(host, connection.port, timeout_seconds)
             connection.sock = context.wrap_socket(plain_socket, server_hostname=host)
         case _:
