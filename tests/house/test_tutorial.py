@@ -67,12 +67,12 @@ def follow_tutorial(project: Path) -> None:
     handler.append("handlers/help_desk/tickets.py", handler.blocks[0])
     handler.insert("handlers/replays/exempt.py", '"ticket.rated", ', before='"ticket.opened",')
 
-    *templates, journey_step = email.blocks
+    template, declaration, journey_step = email.blocks
     folder = email.locate("notifier/templates/ticket/rated/")
     folder.mkdir()
-    for template in templates:
-        file_name = template.split()[1]  # The first line is a comment with the file's name.
+    for file_name in ("subject.txt", "body.txt", "body.html"):
         (folder / file_name).write_text(template, "utf-8")
+    (folder / "notice.toml").write_text(declaration, "utf-8")
     email.insert("tests/helpers/email_journeys.py", import_model, before="from messages")
     email.insert("tests/helpers/email_journeys.py", f"    {journey_step}", before="\n\nasync def _help_desk(")
 
