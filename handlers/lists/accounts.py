@@ -106,7 +106,7 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
         ListedAccount,
         row,
         **_profile_fields(row, details, registration),
-        **review_fields,
+        **(dict.fromkeys(("delisted_by", "shared_numbers", "conflicts")) | review_fields),
         causes=[row_to_model(SuspensionCause, cause_row) for cause_row in cause_rows],
         decisions=_list_possible_decisions(row["state"], cause_rows) if is_for_staff else (),
         has_factor=await factors.get(tx, account_id) is not None,  # whether MFA is set up
