@@ -3,7 +3,8 @@ groups:
   - name: pmp
     rules:
       - alert: PmpNeedsAPerson
-        expr: pmp_need > 0
+        # Every web process reports the whole site. While the only one is being replaced, its last values count.
+        expr: (max by (job, need, urgency) (pmp_need) or max by (job, need, urgency) (last_over_time(pmp_need[5m]))) > 0
         for: 1m
         labels:
           severity: '{{ if eq $labels.urgency "now" }}critical{{ else }}warning{{ end }}'

@@ -19,6 +19,25 @@ tests:
             exp_annotations: {summary: 'PMP operator alert mail_stands_still is active. Run `pmp console` for details and troubleshooting steps.'}
           - exp_labels: {need: failures, urgency: today, severity: warning}
             exp_annotations: {summary: 'PMP operator alert failures is active. Run `pmp console` for details and troubleshooting steps.'}
+  - name: Two web processes report one alert, which outlasts the replacement of both and ends with its cause
+    interval: 1m
+    input_series:
+      - series: 'pmp_need{job="pmp",instance="app1:9464",need="failures",urgency="today"}'
+        values: '1x3 stale'
+      - series: 'pmp_need{job="pmp",instance="app2:9464",need="failures",urgency="today"}'
+        values: '1x5 stale'
+      - series: 'pmp_need{job="pmp",instance="app3:9464",need="failures",urgency="today"}'
+        values: '_x8 1 0x5'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: PmpNeedsAPerson
+        exp_alerts: &one_alert
+          - exp_labels: {job: pmp, need: failures, urgency: today, severity: warning}
+            exp_annotations: {summary: 'PMP operator alert failures is active. Run `pmp console` for details and troubleshooting steps.'}
+      - {eval_time: 4m, alertname: PmpNeedsAPerson, exp_alerts: *one_alert}
+      - {eval_time: 7m, alertname: PmpNeedsAPerson, exp_alerts: *one_alert}
+      - {eval_time: 8m, alertname: PmpNeedsAPerson, exp_alerts: *one_alert}
+      - {eval_time: 9m, alertname: PmpNeedsAPerson}
   - name: Missing metrics fire an alert
     interval: 1m
     input_series:

@@ -22,7 +22,9 @@ BATCH_SECONDS = prometheus_client.Histogram("pmp_batch_seconds", "Duration of a 
 WAIT_SECONDS = prometheus_client.Histogram(
     "pmp_wait_seconds", "Time from the sender's timestamp to the commit.", buckets=_BUCKET_SECONDS
 )
-CONSUMING = prometheus_client.Gauge("pmp_consuming", "Whether this process consumes the queue.", ["queue"])
+CONSUMING = prometheus_client.Gauge(
+    "pmp_consuming", "Whether this process reads the queue, or stands by for it.", ["queue"]
+)
 BUILD_INFO = prometheus_client.Gauge("pmp_build_info", "The release of this process.", ["version"])
 
 

@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 
 import pytest
-from prometheus_client import REGISTRY
+from prometheus_client import REGISTRY, Gauge
 
 from workers.infrastructure import metrics
 from workers.web import health
@@ -45,3 +45,11 @@ def test_a_table_of_the_dashboard_shows_the_present_and_not_the_whole_period():
     panels = json.loads((ROOT / "deploy/grafana/pmp.json").read_text())["panels"]
     targets = [target for panel in panels if panel["type"] == "table" for target in panel["targets"]]
     assert {(target.get("instant"), target.get("format")) for target in targets} == {(True, "table")}
+
+
+@pytest.mark.parametrize("file", ["prometheus", "grafana"])
+def test_what_every_web_process_reports_is_counted_once(file):
+    gauges = [gauge._name for gauge in vars(health).values() if isinstance(gauge, Gauge)]
+    queries = [query for query in expressions()[file] if set(NAME.findall(query)) & set(gauges)]
+    assert queries
+    assert [query for query in queries if not re.match(r"\(?max by |absent\(", query) or "instance" in query] == []
