@@ -39,3 +39,16 @@ async def test_a_damaged_store_ends_every_role(file_site: SubprocessSite, roles:
     async with asyncio.timeout(30):
         while await ready_in(file_site, "pmp.ticket") < 3:
             await asyncio.sleep(0.05)
+
+
+async def test_nothing_is_acknowledged_into_a_deleted_file(file_site):
+    process = await file_site.start()
+    for file in file_site.folder.glob("pmp.db*"):
+        file.unlink()
+    await publish(file_site.amqp_url, tickets(3))
+    assert await file_site.ended(process) == 1
+    assert "was deleted or replaced while in use" in file_site.log()
+    async with asyncio.timeout(30):
+        while await ready_in(file_site, "pmp.ticket") < 3:
+            await asyncio.sleep(0.05)
+    assert not list(file_site.folder.glob("mail/**/*.eml"))
