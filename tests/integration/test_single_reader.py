@@ -3,7 +3,7 @@
 import asyncio
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import aio_pika
 import pytest
@@ -15,9 +15,10 @@ from tests.fault.wire import proxy_to, through
 from tests.helpers.databases import sqlite_store
 from tests.helpers.site import until
 from workers.broker import reader_lock
+from workers.broker.management import Management, parse_vhost
 from workers.broker.probe import find_competing_readers
 from workers.broker.topology import Plan, Queue
-from workers.consumer import single_reader
+from workers.consumer import queue_consumer, single_reader
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.infrastructure.service_loop import FailureTracker
 
@@ -72,12 +73,13 @@ class OrderedQueue:
     """Who first committed each message, in the order of the commits."""
     deliveries: set = field(default_factory=set)
     published: int = 0
+    locks: list = field(default_factory=list)
 
-    async def start(self, name, **more):
+    async def start(self, name, *, later=timedelta(), **more):
         reader = Reader(name, self, await self.stack.enter_async_context(proxy_to(self.url)))
         reader.awake.set()
         settings = ConsumerSettings(QUEUE, prefetch=6, reconnect_seconds=0.05, is_ordered=True, **more)
-        failures = FailureTracker(reader, lambda: datetime.now(UTC), name)
+        failures = FailureTracker(reader, lambda: datetime.now(UTC) + later, name)
         reader.consumer = QueueConsumer(through(reader.line, self.url), settings, reader.handle, failures)
         running = asyncio.create_task(reader.consumer.run())
         self.stack.push_async_callback(end, reader.consumer, running)
@@ -101,6 +103,11 @@ class OrderedQueue:
             while (await single_reader.count_queue(self.channel, QUEUE, 30)).consumers != count:
                 await asyncio.sleep(0.02)
 
+    async def delete_lock(self):
+        """Delete the first reader's lock without telling it, as a policy does. Only its own connection can."""
+        async with self.locks[0].connection.channel() as channel:
+            await channel.queue_delete(LOCK)
+
     async def doctor(self):
         return [
             found.id for found in await find_competing_readers(self.connection, Plan((), (Queue(QUEUE),), (), ()), 30)
@@ -117,7 +124,14 @@ async def queue(amqp_url, tmp_path, monkeypatch):
         connection = await stack.enter_async_context(await aio_pika.connect(amqp_url))
         channel = await connection.channel()
         await channel.declare_queue(QUEUE, durable=True, arguments={"x-queue-type": "quorum"})
-        yield OrderedQueue(amqp_url, store, stack, connection, channel)
+        queue = OrderedQueue(amqp_url, store, stack, connection, channel)
+
+        def create_lock(*arguments):
+            queue.locks.append(reader_lock.ReaderLock(*arguments))
+            return queue.locks[-1]
+
+        monkeypatch.setattr(queue_consumer, "ReaderLock", create_lock)
+        yield queue
 
 
 async def until_probed(reader):
@@ -205,7 +219,7 @@ async def test_a_standby_that_has_not_noticed_a_pause_does_not_take_over(queue):
     assert await queue.readers_in_order() == ["b"]
 
 
-async def test_a_worker_joins_a_consumer_that_ignores_the_lock_and_the_doctor_says_so(queue, monkeypatch):
+async def test_a_worker_outranks_a_consumer_that_ignores_the_lock_and_the_doctor_says_so(queue, monkeypatch):
     monkeypatch.setattr(single_reader, "_RETURN_SECONDS", 0.2)
 
     async def of_an_earlier_release(message):
@@ -215,9 +229,8 @@ async def test_a_worker_joins_a_consumer_that_ignores_the_lock_and_the_doctor_sa
     await (await queue.channel.get_queue(QUEUE)).consume(of_an_earlier_release)
     await queue.start("new")
     await queue.until_consumers(2)
-    await queue.publish(20)
-    await until(lambda: len(queue.inbox) == 20, "all messages are committed")
-    assert set(queue.inbox.values()) == {"old", "new"}
+    await queue.publish(6)  # the worker's prefetch
+    assert await queue.readers_in_order() == ["new"]
     assert await queue.doctor() == ["order.unprotected"]
 
 
@@ -255,9 +268,47 @@ async def test_a_spare_name_replaces_a_stranded_lock_and_still_counts_when_the_n
 
 
 async def test_a_reader_gives_way_if_a_partition_has_left_two_holders_of_the_lock(queue):
-    await queue.start("a", watch_seconds=1.0)
+    await queue.start("a", watch_seconds=600.0)  # It must not take that long.
     await queue.until_consumers(1)
     await queue.channel.declare_queue("pmp.doctor.reader.ticket.1", exclusive=True)
     await (await queue.channel.get_queue(QUEUE)).consume(aio_pika.IncomingMessage.ack)
     await queue.until_consumers(1)
     assert await queue.doctor() == []
+
+
+async def test_a_reader_whose_lock_is_deleted_leaves_before_the_next_one_begins(queue, monkeypatch):
+    monkeypatch.setattr(single_reader, "_RETURN_SECONDS", 5.0)
+    first = await queue.start("a")
+    first.awake.clear()
+    await queue.publish(30)
+    await until(lambda: first.holds, "the reader has messages")
+    await queue.delete_lock()
+    await queue.start("b")
+    await until(lambda: queue.inbox or first.line.connections > 2, "a worker has reacted")
+    first.awake.set()
+    await queue.readers_in_order()
+
+
+async def test_a_former_reader_that_has_not_noticed_anything_gets_no_messages(queue, monkeypatch):
+    """It is like a reader on a node that was cut off: it stays subscribed, and its own lock looks right to it."""
+    monkeypatch.setattr(single_reader, "_RETURN_SECONDS", 0.2)
+    monkeypatch.setattr(single_reader.SingleReader, "until_lock_is_lost", lambda *_: asyncio.Event().wait())
+    await queue.start("a")
+    await queue.delete_lock()
+    await queue.start("b", later=timedelta(seconds=30))
+    await queue.until_consumers(2)
+    await queue.publish(6)  # the reader's prefetch
+    assert await queue.readers_in_order() == ["b"]
+
+
+async def test_a_policy_does_not_expire_the_lock_of_a_running_reader(queue, rabbitmq):
+    management = Management(rabbitmq.management_url, parse_vhost(queue.url))
+    policy = {"pattern": "reader", "definition": {"expires": 3000}, "apply-to": "queues"}
+    await management.ask("PUT", f"policies/{management.vhost}/unused", body=policy)
+    await queue.start("a")
+    await queue.channel.declare_queue("younger.reader", durable=True)
+    async with asyncio.timeout(60):
+        while b"younger" in await management.ask("GET", f"queues/{management.vhost}?disable_stats=true"):
+            await asyncio.sleep(0.5)
+    assert not await reader_lock.ReaderLock(queue.connection, queue.url, QUEUE).acquire()
+    assert len(queue.locks) == 1

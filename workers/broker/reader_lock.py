@@ -66,6 +66,11 @@ class ReaderLock:
         return "held" in await self._inspect([name for name in self._names if name != self._own_name])
 
     @property
+    def own_name(self) -> str | None:
+        """The name that this connection has locked, if any."""
+        return self._own_name
+
+    @property
     def _names(self) -> list[str]:
         return [f"{CANARY_PREFIX}reader.{self.queue.removeprefix('pmp.')}.{number}" for number in range(_NAMES)]
 

@@ -3,6 +3,10 @@
 For example, worker A has received messages 1 and 2 and freezes. RabbitMQ ends its connection, which returns both messages to the
 head of the queue and frees the lock. Worker B takes the lock, and processes 1, 2 and 3. When A wakes up, it finds 1 and 2 in the
 inbox. A former reader therefore needs no fencing: it too begins a message only after all earlier ones are committed.
+
+A former reader stays subscribed if its lock is deleted, or if its node is cut off from the other nodes. It gives way within
+seconds of the deletion, or of the partition's end. Until then, RabbitMQ prefers the new reader, which subscribes with a higher
+priority, as long as that reader's prefetch has room.
 """
 
 from __future__ import annotations
@@ -16,15 +20,16 @@ from typing import Final, Literal, NamedTuple
 
 from aio_pika.abc import AbstractChannel
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError
+from aiormq.exceptions import ChannelLockedResource, ChannelNotFoundEntity
 
-from messages.errors import BrokerAway, StoreAway
+from messages.errors import BrokerAway, Misconfigured, StoreAway
 from store.contract import Store
 from store.operations import paused
 from workers.broker.reader_lock import ReaderLock
 from workers.infrastructure.service_loop import wait_for_any
 
 _LOOK_SECONDS: Final = 2.0
-"""How often a standby asks the broker whether the queue has a reader. A takeover is this much later at most."""
+"""How often a standby asks the broker whether the queue has a reader, and a reader whether it is still the only one."""
 _SUSPICION_SECONDS: Final = 10.0
 """How long messages wait before a standby tries the lock although the queue has a consumer, which may be on a lost node."""
 _RETURN_SECONDS: Final = 10.0
@@ -34,6 +39,7 @@ _PROBE_SECONDS: Final = 10.0
 """A database that answers no query in this time counts as unreachable."""
 _YIELD_SECONDS: Final = 30.0
 """How long a reader keeps its messages without a database. Giving them back costs a delivery, and a failover takes less time."""
+_BROKER_ERRORS: Final = (BrokerAway, Misconfigured, AMQPError, ChannelInvalidStateError, OSError)
 
 
 class QueueCounts(NamedTuple):
@@ -105,10 +111,30 @@ class SingleReader:
     async def until_rivaled(self, has_other_readers: Callable[[], bool]) -> None:
         """Return when a second worker holds the lock, too. That can happen when a partition of the cluster ends."""
         while True:
-            await asyncio.sleep(self.watch_seconds)
-            with suppress(BrokerAway, AMQPError, ChannelInvalidStateError, OSError):
-                if has_other_readers() and await self.lock.has_rival():
+            await asyncio.sleep(_LOOK_SECONDS)
+            if has_other_readers():
+                with suppress(*_BROKER_ERRORS):
+                    if await self.lock.has_rival():
+                        return
+                await asyncio.sleep(self.watch_seconds)  # The other consumer ignores the lock, and may stay for long.
+
+    async def until_lock_is_lost(self, report: Callable[[QueueCounts], None]) -> None:
+        """Return when somebody has deleted the lock. ``report`` gets the queue's counts meanwhile.
+
+        The next reader waits longer than this takes (``_wait_for_returns``). Asking also keeps a policy from expiring the lock.
+        """
+        channel = None
+        while True:
+            await asyncio.sleep(_LOOK_SECONDS)
+            with suppress(*_BROKER_ERRORS):
+                if channel is None or channel.is_closed:
+                    channel = await self.lock.connection.channel(publisher_confirms=False)
+                try:
+                    if self.lock.own_name is not None:
+                        await count_queue(channel, self.lock.own_name, self.watch_seconds)
+                except (ChannelNotFoundEntity, ChannelLockedResource):
                     return
+                report(await count_queue(channel, self.lock.queue, self.watch_seconds))
 
     async def _probe_store(self) -> Literal["ready", "paused", "unreachable"]:
         """Read the pauses, because the former reader may have left for one that this process has not noticed yet."""
