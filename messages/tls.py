@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ssl
+from functools import lru_cache
 from pathlib import Path
 
 
@@ -19,6 +20,21 @@ def client_context(
     # PostgreSQL's manual. The other one lets an intermediate authority be the trusted one.
     context.verify_flags = (context.verify_flags & ~ssl.VERIFY_X509_STRICT) | ssl.VERIFY_X509_PARTIAL_CHAIN
     return context
+
+
+def current_client_context(cafile: str | Path | None = None) -> ssl.SSLContext:
+    """Return a shared ``client_context``, which is rebuilt when the authorities' file changes. Call this for each connection.
+
+    Raises:
+        OSError: an authority cannot be read.
+    """
+    file = cafile or ssl.get_default_verify_paths().cafile
+    return _build_shared_context(cafile, Path(file).read_bytes() if file else b"")
+
+
+@lru_cache(maxsize=4)  # Parsing the system's authorities takes a thousand times as long as reading them.
+def _build_shared_context(cafile: str | Path | None, _content: bytes) -> ssl.SSLContext:
+    return client_context(cafile)
 
 
 def explain_certificate_error(error: BaseException | None) -> str | None:

@@ -56,7 +56,7 @@ class TokenCache:
 
     def __init__(self, client: OAuthClient, context: ssl.SSLContext | None, timeout_seconds: float) -> None:
         self._client = client
-        self._context = context
+        self.context = context
         self._timeout_seconds = timeout_seconds
         self._lock = asyncio.Lock()
         self._cached: str | Temporary | ServerMisconfigured = ""
@@ -117,7 +117,7 @@ class TokenCache:
             form["scope"] = client.scope
         connection: http.client.HTTPConnection
         if url.scheme == "https":
-            ssl_context = self._context or client_context()  # The default trusts the system's certificate authorities.
+            ssl_context = self.context or client_context()  # The default trusts the system's certificate authorities.
             connection = http.client.HTTPSConnection(url.netloc, timeout=self._timeout_seconds, context=ssl_context)
         else:
             connection = http.client.HTTPConnection(url.netloc, timeout=self._timeout_seconds)

@@ -25,7 +25,7 @@ from aiosmtplib import (
 )
 
 from messages import errors
-from messages.tls import client_context, explain_certificate_error
+from messages.tls import current_client_context, explain_certificate_error
 from notifier.conversation import ConnectionExpired, Stage, deliver, result_of_reply
 from notifier.oauth import NoToken, OAuthClient, TokenCache
 from notifier.render import Mail
@@ -118,20 +118,24 @@ class SmtpTransport:
         self._connection_slots = asyncio.Semaphore(settings.connections)
         self._idle: list[_Connection] = []
         self._in_use = 0
-        self._context: ssl.SSLContext | None = None
         self._tokens: TokenCache | None = None
         self._local_hostname = settings.local_hostname or socket.gethostname()
 
     async def __aenter__(self) -> Self:
-        if self._settings.tls != "none":
-            try:
-                self._context = client_context(self._settings.ca_file)
-            except OSError as error:
-                reason = "does not contain a certificate" if isinstance(error, ssl.SSLError) else "cannot be read"
-                raise errors.Misconfigured(f"smtp_ca_file {self._settings.ca_file} {reason}") from error
+        context = self._load_context()
         if self._settings.oauth is not None:
-            self._tokens = TokenCache(self._settings.oauth, self._context, self._settings.connect_seconds)
+            self._tokens = TokenCache(self._settings.oauth, context, self._settings.connect_seconds)
         return self
+
+    def _load_context(self) -> ssl.SSLContext | None:
+        """Return the TLS context with the current authorities, or None without TLS."""
+        if self._settings.tls == "none":
+            return None
+        try:
+            return current_client_context(self._settings.ca_file)
+        except OSError as error:
+            reason = "does not contain a certificate" if isinstance(error, ssl.SSLError) else "cannot be read"
+            raise errors.Misconfigured(f"smtp_ca_file {self._settings.ca_file} {reason}") from error
 
     async def __aexit__(self, *_: object) -> None:
         idle = self._idle
@@ -216,6 +220,12 @@ class SmtpTransport:
     async def _open(self) -> _Connection | Temporary | ServerMisconfigured:
         """Connect and log in. Return the connection, or the failure."""
         settings = self._settings
+        try:
+            context = self._load_context()
+        except errors.Misconfigured as error:
+            return ServerMisconfigured(str(error))
+        if self._tokens:
+            self._tokens.context = context
         # None for start_tls would mean "only if the server offers it".
         smtp = SMTP(
             hostname=settings.host,
@@ -227,7 +237,7 @@ class SmtpTransport:
             timeout=settings.connect_seconds,
             use_tls=settings.tls == "tls",
             start_tls=settings.tls == "starttls",
-            tls_context=self._context,
+            tls_context=context,
         )
         connection = _Connection(smtp)
         try:

@@ -55,7 +55,7 @@ async def open_store(settings: Settings) -> AsyncIterator[Store]:
     if is_postgres(location):
         from store.engines.postgres import open_postgres
 
-        store = await open_postgres(location, tls=postgres_tls(location, settings.unverified_hosts))
+        store = await open_postgres(location, tls=lambda: postgres_tls(location, settings.unverified_hosts))
     else:
         store = await open_sqlite(Path(location))
     try:

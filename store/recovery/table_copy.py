@@ -32,6 +32,7 @@ _REJECTED_VALUE = (
 _INDEXES = """
     SELECT CAST(CAST(indexrelid AS regclass) AS text) AS name, pg_get_indexdef(indexrelid) AS definition FROM pg_index
     WHERE indrelid = to_regclass($1) AND NOT EXISTS (SELECT 1 FROM pg_constraint WHERE conindid = indexrelid)
+        AND NOT indisreplident  -- A new index would not be the table's replica identity.
 """
 
 

@@ -120,6 +120,23 @@ async def own_database(server_url: str, name: str, *, template: str = "template1
         await _on_server(server_url, f'DROP DATABASE "{name}" WITH (FORCE)')
 
 
+async def list_tables_without_replica_identity(url: str) -> list[str]:
+    """Return the tables whose updates PostgreSQL would reject under logical replication."""
+    connection: asyncpg.Connection[Any] = await asyncpg.connect(url)
+    try:
+        rows = await connection.fetch(
+            """
+            SELECT relname FROM pg_class WHERE relkind = 'r' AND relnamespace = 'public'::regnamespace AND NOT EXISTS (
+                SELECT FROM pg_index WHERE indrelid = pg_class.oid
+                    AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END)
+            ORDER BY relname
+            """
+        )
+    finally:
+        await connection.close()
+    return [row["relname"] for row in rows]
+
+
 async def _on_server(server_url: str, statement: str) -> None:
     try:
         connection: asyncpg.Connection[Any] = await asyncpg.connect(server_url)

@@ -199,6 +199,21 @@ async def test_a_certificate_nobody_vouches_for_is_refused(tmp_path: Path) -> No
         assert "mail" not in sink.commands
 
 
+async def test_a_renewed_authority_is_trusted_without_a_restart(tmp_path: Path) -> None:
+    ca_file, context = certificate(tmp_path)
+    async with (
+        MailSink(tls_context=context) as sink,
+        SmtpTransport(settings(sink, tls="starttls", ca_file=ca_file)) as transport,
+    ):
+        assert await transport.probe() is None
+        ca_file.unlink()
+        assert "cannot be read" in (await transport.probe()).why
+        certificate(tmp_path)
+        assert "certificate was not accepted" in (await transport.probe()).why
+        context.load_cert_chain(ca_file, tmp_path / "key.pem")
+        assert await transport.probe() is None
+
+
 async def test_a_server_that_is_away_is_temporary(sink: MailSink) -> None:
     """Nobody listens: no code, try again later."""
     nobody = SmtpSettings(sink.host, 1, connect_seconds=5)

@@ -16,6 +16,7 @@ import pytest
 from messages.errors import Misconfigured
 from store.recovery import move, table_copy
 from tests.helpers.forked import Forked, run_pmp
+from tests.helpers.postgres import list_tables_without_replica_identity
 from tests.helpers.servers import fresh_database
 from tests.releases.stores.copies import HERE, STORES, restore, settings_of
 from workers import cli, factory
@@ -150,6 +151,7 @@ async def test_every_row_of_a_release_arrives_and_the_numbering_continues(site, 
         for table, column in await site.query(identities)
     )
     assert await site.query(lags) == []
+    assert await list_tables_without_replica_identity(site.url) == []
     code, said = await site.pmp("prove", store=site.url)
     assert "Integrity check passed" in said, said
     assert (await site.can_start_on(site.file), await site.can_start_on(site.url)) == (False, True)

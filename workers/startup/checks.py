@@ -6,6 +6,10 @@ from collections.abc import Collection
 from datetime import timedelta
 from functools import partial
 
+import structlog
+
+from store.contract import is_postgres
+from store.engines.frozen_sessions import FROZEN_CHECK_SECONDS
 from workers.broker.intake import CHECK_SECONDS, IntakeCheck
 from workers.broker.replicas import check_nodes, check_replicas
 from workers.factory import build_management_client
@@ -16,6 +20,8 @@ from workers.recovery import ownership
 from workers.recovery.journal_check import JournalCheck
 from workers.startup.disk_check import check_disks
 from workers.startup.process import Process
+
+log = structlog.get_logger("pmp")
 
 
 def start_checks(process: Process, roles: Collection[str]) -> None:
@@ -32,6 +38,17 @@ def start_checks(process: Process, roles: Collection[str]) -> None:
     # A relay leases outbox rows, so its clock must also agree with the database's to within the lease.
     lease = timedelta(seconds=settings.lease_seconds) if "relay" in roles else None
     process.serve("clock", ClockCheck(failures, lease).run_once, poll_seconds=CHECK_SECONDS)
+    if is_postgres(settings.store.get_secret_value()):
+        process.serve("frozen sessions", partial(_end_frozen_sessions, process), poll_seconds=FROZEN_CHECK_SECONDS)
+
+
+async def _end_frozen_sessions(process: Process) -> int:
+    from store.engines.postgres import PostgresStore  # noqa: PLC0415 - a site on SQLite never loads the driver
+
+    store = process.processor.store
+    if isinstance(store, PostgresStore) and await store.end_frozen_sessions():
+        log.warning("frozen_session_ended", next_step="Look for a process that is stopped or paused, and restart it.")
+    return 0
 
 
 async def monitor_host_ownership(process: Process, *, is_worker: bool) -> None:

@@ -17,7 +17,6 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from functools import cache
 from typing import Annotated, Any, Final, TypeVar
 from urllib.parse import urlsplit
 
@@ -32,7 +31,7 @@ from joserfc.jwk import RSAKey
 from joserfc.jws import JWSRegistry
 from pydantic import BaseModel, ConfigDict, Field, JsonValue, ValidationError
 
-from messages.tls import client_context, explain_certificate_error
+from messages.tls import current_client_context, explain_certificate_error
 from workers.portal.launch import oauth
 from workers.portal.launch.keys import LaunchKeys
 from workers.portal.site import Ehr
@@ -51,9 +50,6 @@ _LEEWAY_SECONDS: Final = 60
 _FHIR_ID: Final = r"(?!\.+(?:/|$))[A-Za-z0-9._-]{1,256}"
 """Allows more than FHIR's 64 characters, but never more than one path segment."""
 _PRACTITIONER: Final = re.compile(rf"Practitioner/({_FHIR_ID})(?:/_history/{_FHIR_ID})?")
-
-_tls_context: Final = cache(client_context)
-"""Loading the CA certificates blocks, so it is done only once."""
 
 
 class EhrFailed(Exception):
@@ -167,7 +163,9 @@ class EhrClient:
     def _create_http_client(self) -> httpx2.AsyncClient:
         """Return a client for one step, so that no cookie of the EHR passes from one user to another."""
         headers = {"Accept": "application/json", "Accept-Encoding": "identity"}
-        return httpx2.AsyncClient(verify=_tls_context(), headers=headers, follow_redirects=False, timeout=None)
+        return httpx2.AsyncClient(
+            verify=current_client_context(), headers=headers, follow_redirects=False, timeout=None
+        )
 
     async def _fetch_endpoints(self, http: httpx2.AsyncClient) -> _Endpoints:
         url = f"{self.ehr.fhir_url}/.well-known/smart-configuration"

@@ -20,7 +20,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from messages.tls import client_context
+from messages.tls import current_client_context
 from workers.infrastructure.logs import list_frames
 from workers.settings.web import Right, WebSettings
 from workers.web.console.request_context import ConsoleState, redirect_signed_in, signed_out_page
@@ -50,7 +50,6 @@ class IdentityProvider:
                 "code_challenge_method": "S256",
                 "encode_client_credentials": False,  # Not every provider decodes a secret in the Basic header.
                 "timeout": _TIMEOUT_SECONDS,
-                "verify": client_context(),
             },
         )
 
@@ -70,6 +69,7 @@ class IdentityProvider:
         ]
 
     async def _redirect_to_provider(self, request: Request) -> Response:
+        self._trust_current_authorities()
         try:
             response: Response = await self._client.authorize_redirect(
                 request, f"{self._settings.console_url}/signed-in"
@@ -79,6 +79,7 @@ class IdentityProvider:
         return response
 
     async def _handle_callback(self, request: Request) -> Response:
+        self._trust_current_authorities()
         try:
             token = await self._client.authorize_access_token(request)
             claims: dict[str, object] = dict(token["userinfo"])
@@ -101,6 +102,9 @@ class IdentityProvider:
             )
         session_cookie = self._site.sessions.begin(format_operator_name(claims), rights)
         return redirect_signed_in(self._site, session_cookie)
+
+    def _trust_current_authorities(self) -> None:
+        self._client.client_kwargs["verify"] = current_client_context()
 
     async def _has_userinfo(self) -> bool:
         return "userinfo_endpoint" in await self._client.load_server_metadata()
