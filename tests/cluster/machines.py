@@ -18,6 +18,7 @@ ADDRESSES = {
     "db1": "10.77.0.21", "db2": "10.77.0.22",
     "app1": "10.77.0.31", "app2": "10.77.0.32",
 }  # fmt: skip
+_NOBODY = "02:00:00:00:00:01"
 _AS_HOST = 'hostname "$0" && exec "$@"'
 
 
@@ -72,6 +73,14 @@ class Machine:
         """Keep sending to a machine that is off, as through a firewall. Otherwise the kernel reports it as unreachable."""
         hardware_address = run(f"ip -n {other.name} -brief link show eth0").split()[2]
         run(f"ip -n {self.name} neigh replace {ADDRESSES[other.name]} lladdr {hardware_address} dev eth0 nud permanent")
+
+    def ignore(self, other: Machine) -> None:
+        """Send the packets for one machine to a hardware address that nobody has, until ``rediscover``."""
+        run(f"ip -n {self.name} neigh replace {ADDRESSES[other.name]} lladdr {_NOBODY} dev eth0 nud permanent")
+
+    def rediscover(self, other: Machine) -> None:
+        """Reach the machine again."""
+        run(f"ip -n {self.name} neigh del {ADDRESSES[other.name]} dev eth0")
 
     def lose_power(self) -> None:
         """Cut the machine off and kill all its processes, so that nobody hears of their end."""

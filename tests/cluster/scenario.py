@@ -12,6 +12,7 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +22,7 @@ from tests.cluster.machines import DISK, Machine, network
 from tests.cluster.servers import AWAY, PASSWORD, PostgreSQL, RabbitMQ, address, primary
 from tests.helpers.site import SubprocessSite
 from workers.broker.management import Management
+from workers.broker.topology import FILES
 from workers.infrastructure import logs
 
 ROLES = ("worker", "relay", "scheduler")
@@ -127,6 +129,19 @@ class Cluster:
         queue = await self.ask("queues/pmp/pmp.ticket")
         return self.rabbitmq[queue["leader"].partition("@")[2]]
 
+    async def find_readers_node(self, queue: str) -> RabbitMQ:
+        """Return the node to which a queue's reader is connected. Its lock is on that node."""
+        (lock,) = await self._list_locks(queue)
+        return self.rabbitmq[lock["node"].partition("@")[2]]
+
+    async def has_one_reader(self, queue: str) -> bool:
+        """Return whether a queue has one lock and one consumer."""
+        return len(await self._list_locks(queue)) == 1 and (await self.ask(f"queues/pmp/{queue}")).get("consumers") == 1
+
+    async def _list_locks(self, queue: str) -> list[Any]:
+        prefix = f"pmp.doctor.reader.{queue.removeprefix('pmp.')}"
+        return [lock for lock in await self.ask("queues/pmp") if lock["name"].rpartition(".")[0] == prefix]
+
 
 async def answers(host: str, port: int) -> bool:
     """Return whether somebody listens there."""
@@ -157,6 +172,7 @@ class Scenario:
         faults = {
             "nothing, for comparison": self.nothing,
             "RabbitMQ: the queue's leader cut off for 40 s": self.broker_cut_off,
+            "RabbitMQ: a partition between a reader's node and the other nodes for 55 s, twice": self.nodes_partitioned,
             "RabbitMQ: the queue's leader lost its power, and came back after 6 min": self.broker_lost,
             "app1, then app2 cut off from everything for 40 s": self.worker_cut_off,
             "app2 with 100 ms more delay in each direction for 20 s": self.worker_slow,
@@ -227,6 +243,24 @@ class Scenario:
         await asyncio.sleep(40)
         node.machine.heal()
 
+    async def nodes_partitioned(self) -> None:
+        """The workers still reach all nodes, so the former reader stays subscribed while a standby takes over."""
+        failures_before = count_failed_attempts()
+        for queue in ("pmp.ticket", FILES):
+            isolated = (await self.cluster.find_readers_node(queue)).machine
+            others = [node.machine for node in self.cluster.rabbitmq.values() if node.machine is not isolated]
+            links = [link for other in others for link in ((isolated, other), (other, isolated))]
+            for sender, receiver in links:
+                sender.ignore(receiver)
+            await asyncio.sleep(55)
+            for sender, receiver in links:
+                sender.rediscover(receiver)
+            await until(self.cluster.is_whole, f"{isolated.name} is back")
+            await until(partial(self.cluster.has_one_reader, queue), f"{queue} has one reader")
+            await until(self.load.is_calm, "the workers have caught up")
+        if failures := count_failed_attempts() - failures_before:
+            raise SystemExit(f"{failures} attempts failed, as when two readers process one record at the same time.")
+
     async def broker_lost(self) -> None:
         """The other two elect a leader, and an alert names the node."""
         node = await self.cluster.leader()
@@ -278,6 +312,11 @@ class Scenario:
     def _promote(self) -> None:
         self.databases.reverse()
         self.databases[0].promote()
+
+
+def count_failed_attempts() -> int:
+    """Return how often a handler has failed so far."""
+    return sum(log.read_text().count('"handler_failed"') for log in DISK.glob("app*-worker.log"))
 
 
 def sweeps_run_twice() -> list[str]:
