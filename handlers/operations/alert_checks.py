@@ -23,6 +23,7 @@ from handlers.operations.operator_alerts import (
     list_running_processes,
     sanitize_kind,
 )
+from handlers.operations.unsent_reasons import summarize_unsent
 from handlers.program.dates import format_age, format_count
 from handlers.program.policy import Policy
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
@@ -59,12 +60,8 @@ _UNROUTED_ADVICE: Final = (
     "with a journal, stop all processes and run `pmp recover`, and without one, replay the dead letters."
 )
 _CHANNEL_LABELS = {"mail": ("email", "emails"), "event": ("event", "events"), "answer": ("reply", "replies")}
-_HELD_STATES: Final = {
-    "held": ("on hold", "The message may already have been delivered, so resending it could create a duplicate."),
-    "refused": ("rejected", "The mail server or RabbitMQ did not accept the message."),
-    "unknown": ("unconfirmed", "Delivery was not confirmed, but the message may have arrived."),
-}
-"""The outbox states that require an operator's decision, each with its label and explanation."""
+_HELD_STATES: Final = {"held": "on hold", "refused": "rejected", "unknown": "unconfirmed"}
+"""The outbox states that require an operator's decision, each with its label."""
 
 
 def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
@@ -381,7 +378,12 @@ def _describe_many_failures(
 def _check_held_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
     for group in status.outbox:
         if group.state in _HELD_STATES:
-            state_label, detail = _HELD_STATES[group.state]
+            state_label = _HELD_STATES[group.state]
+            detail = summarize_unsent(
+                unsent
+                for unsent in status.unsent_reasons
+                if (unsent.channel, unsent.state) == (group.channel, group.state)
+            )
             singular, plural = _CHANNEL_LABELS[group.channel]
             text = f"{format_capped_count(group.count)} {plural if group.count > 1 else singular} {state_label}"
             yield OperatorAlert(

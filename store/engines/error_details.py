@@ -20,7 +20,7 @@ def describe_error(name: str, error: BaseException) -> str:
     # If the rollback has failed too, its error is raised, and the statement's error is only the context.
     errors = [error] if error.__context__ is None else [error, error.__context__]
     details = [name]
-    if sqlstate := next(filter(None, (getattr(one, "sqlstate", None) for one in errors)), None):
+    if sqlstate := next(filter(None, (getattr(raised, "sqlstate", None) for raised in errors)), None):
         details.append(f"SQLSTATE {sqlstate}")
     if statement := next(filter(None, map(_find_statement, errors)), None):
         details.append(f"statement {statement}")

@@ -6,9 +6,9 @@ States of an outgoing message:
 * ``claimed``: A relay works on it. If its lease ends, the message is due again.
 * ``handed_over``: The mail server may already have the email. If the lease ends, the state is unknown.
 * ``sent``: The server accepted it.
-* ``refused``: The server refused the address permanently, or the address is impossible.
+* ``refused``: The server refused the address permanently, or the email is too late or could not be rendered.
 * ``unknown``: Nobody knows whether the email was sent. A relay sends it once more or holds it.
-* ``held``: An operator must decide about it.
+* ``held``: It may have been delivered, so an operator must decide about it.
 * ``discarded``: It is never sent. An operator decided so, or it is no longer true.
 
 An answer is a reply to a sender. A message's ``facts`` are its payload: for an email, the template variables. The

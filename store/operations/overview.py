@@ -30,6 +30,7 @@ from store.operations.integrity_checks import IntegrityResult
 from store.operations.message_checks import Offender, Offenders
 from store.operations.sweep_progress import Progress
 from store.operations.unprocessed import SenderBacklog
+from store.operations.unsent import UnsentReason, list_reasons
 from store.paging import iter_page_totals
 
 STATES = message_checks.STATES
@@ -122,6 +123,8 @@ class Status:
     """What is received and waits for its sender's turn. The sender with the oldest message comes first."""
     progress: tuple[Progress, ...] = ()
     """The scheduled jobs whose long runs are making progress."""
+    unsent_reasons: tuple[UnsentReason, ...] = ()
+    """Why the outgoing messages that await an operator's decision were not sent."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -252,6 +255,7 @@ async def status(tx: Transaction, now: datetime) -> Status:
         proof=await integrity_checks.last(tx, now),
         backlog=tuple(await unprocessed.summarize_by_sender(tx)),
         progress=await sweep_progress.list_recent(tx, now),
+        unsent_reasons=await list_reasons(tx, limit=COUNTED_MAX),
     )
 
 

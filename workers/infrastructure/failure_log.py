@@ -25,7 +25,14 @@ _LINES_MAX: Final = 60
 _WINDOW_SECONDS: Final = 60.0
 
 _Event = Literal[
-    "message_rejected", "message_invalid", "dead_letter", "handler_failed", "request_invalid", "not_published"
+    "message_rejected",
+    "message_invalid",
+    "dead_letter",
+    "handler_failed",
+    "request_invalid",
+    "not_published",
+    "mail_not_sent",
+    "mail_failed",
 ]
 _LIST_COMMANDS: Final[dict[_Event, str]] = {
     "message_rejected": "pmp messages --state refused",
@@ -102,6 +109,8 @@ class FailureLog:
 def _advise_on_omitted(event: _Event, sender: str) -> str:
     if event == "request_invalid":
         return _ASK_SENDER
+    if event in ("mail_not_sent", "mail_failed"):
+        return "Run `pmp outbox list` to list the emails."
     if event == "not_published":
         return (
             "Run `pmp outbox list --state refused` to list them. Replies with personal data are not stored or listed."

@@ -21,6 +21,7 @@ from store.engines.long_reads import long_reads
 from store.messaging import dead_letters, outbox
 from store.messaging.dead_letters import Filter
 from store.messaging.deferred import read_envelope
+from store.operations import unsent
 from store.operations.audit import Operator, record_operator_action
 from store.patients import alerts
 
@@ -128,6 +129,13 @@ SEND_AGAIN = Action(
     only_if_named=frozenset({"held"}),
     read=outbox.get,
     write=as_action_writer(outbox.release),
+)
+RERENDER = Action(
+    "rerender",
+    states=frozenset({"refused", "held"}),
+    only_if_named=frozenset(),
+    read=unsent.get_unrendered,
+    write=as_action_writer(unsent.requeue_unrendered),
 )
 # A due message only waits for its turn.
 NEVER_SEND = Action(

@@ -19,6 +19,7 @@ from store.contract import Store, Transaction
 from store.messaging import outbox
 from store.messaging.outbox import SendingOutcome
 from workers.infrastructure.metrics import count_outgoing
+from workers.relay.unsent_log import UnsentLog
 
 log = structlog.get_logger("pmp.sending")
 
@@ -52,6 +53,7 @@ class HandoverLog:
         self._leased_by = leased_by
         self._lease = lease
         self._clock = clock
+        self.unsent_log = UnsentLog()
         self._group = _Group()
         self._held: set[int] = set()
         """The emails whose leases are being renewed."""
@@ -182,4 +184,5 @@ class HandoverLog:
                 marked.cancel()
         for outcome in group.outcomes:
             log.info("mail_settled", outbox=outcome.no, state=outcome.state)
+            self.unsent_log.log_result(outcome.no, outcome.state, outcome.reply)
         return None

@@ -12,7 +12,9 @@ from cyclopts import App, Parameter
 
 from handlers.program.dates import format_age, format_count
 from store.contract import Row, Store, Transaction, parse_timestamp
+from store.engines.long_reads import long_reads
 from store.messaging import outbox
+from store.operations import unsent
 from store.operations.message_history import format_destination
 from workers.cli.app import (
     POSITIVE,
@@ -29,6 +31,7 @@ from workers.cli.output import print_json, print_line, print_list
 from workers.factory import now
 from workers.operator_tools.operator_actions import (
     NEVER_SEND,
+    RERENDER,
     SEND_AGAIN,
     Action,
     find_outgoing_numbers,
@@ -175,6 +178,30 @@ async def discard(
         dry_run=dry_run,
         json=json,
     )
+
+
+@app.command
+async def rerender(*, dry_run: DryRun = False, why: ReasonOption, json: AsJson = False) -> int:
+    """Send the emails that could not be rendered, after you have repaired the cause.
+
+    Reminders are checked again, and emails that have missed their deadline are not sent.
+    """
+
+    async def select_unrendered(store: Store) -> Sequence[int]:
+        with long_reads():
+            return await store.read(unsent.list_unrendered)
+
+    exit_code, _ = await apply_operator_action(
+        RERENDER,
+        (),
+        select_unrendered,
+        words=("queued", "not_queued"),
+        has_filters=False,
+        reason=why,
+        dry_run=dry_run,
+        json=json,
+    )
+    return exit_code
 
 
 @app.command

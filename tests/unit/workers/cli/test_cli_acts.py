@@ -63,6 +63,15 @@ def test_a_rate_that_is_none_is_2(store: Path, pmp: Pmp, rate: str) -> None:
     assert rows(store, "SELECT state FROM dead_letters WHERE no = 1") == [("open",)]
 
 
+def test_rerender_queues_the_emails_that_could_not_be_rendered(store: Path, pmp: Pmp) -> None:
+    change(store, "UPDATE outbox SET state = 'refused', reply = 'not sent: TypeError, see the log' WHERE no = 1")
+    assert "pmp outbox rerender" in " ".join(pmp("status")[1].split())
+    assert json.loads(pmp("outbox", "rerender", "--why", "mended", "--dry-run", "--json")[1])["numbers"] == [1]
+    assert pmp("outbox", "rerender", "--why", "mended")[:2] == (0, "Queued: 1.\n")
+    assert pmp("outbox", "rerender", "--why", "once more")[:2] == (0, "Queued: 0.\n")
+    assert rows(store, "SELECT act, why FROM operator_acts ORDER BY no")[-1] == ("outbox released", "mended")
+
+
 def test_retry_ends_the_pause_between_attempts(store: Path, pmp: Pmp) -> None:
     change(
         store,

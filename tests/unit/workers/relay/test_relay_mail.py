@@ -166,12 +166,12 @@ async def test_nothing_is_sent_while_the_store_is_away(bench: RelayBench) -> Non
     assert sorted(bench.server.recipients) == ["p0@example.org", "p1@example.org"]
 
 
-async def test_a_damaged_row_is_held_and_the_others_are_sent(bench: RelayBench) -> None:
+async def test_a_damaged_row_is_refused_and_the_others_are_sent(bench: RelayBench) -> None:
     await bench.stage(3)
     with closing(sqlite3.connect(bench.store.path)) as connection, connection:
         connection.execute("UPDATE outbox SET facts = '{' WHERE key = 'k1'")
     assert await bench.sender().run_once() == 3
-    assert bench.states() == ["sent", "held", "sent"]
+    assert bench.states() == ["sent", "refused", "sent"]
     assert await bench.sender().run_once() == 0
 
 

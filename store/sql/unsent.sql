@@ -1,0 +1,17 @@
+-- name: reasons
+-- Why some of the messages that await an operator's decision were not sent.
+SELECT channel, state, reply, unknowns FROM outbox
+WHERE state IN ('refused', 'unknown', 'held') AND coalesce(reply, '') NOT LIKE 'undeliverable: %'
+    AND NOT (state = 'refused' AND channel = 'answer') LIMIT :most
+
+-- name: given_up_by_relay
+-- The emails that the relay gave up by itself, oldest first.
+SELECT no, channel, state, reply, unknowns FROM outbox
+WHERE state IN ('refused', 'unknown', 'held') AND reply LIKE 'not sent: %' AND no > :after ORDER BY no LIMIT :most
+
+-- name: one
+SELECT channel, state, reply, unknowns FROM outbox WHERE no = :no
+
+-- name: requeue
+-- The email is due like a new one. Unlike a release, this does not lift its deadline.
+UPDATE outbox SET state = 'due', due_at = :now, settled_at = NULL, reply = NULL WHERE no = :no AND state IN ('refused', 'held')
