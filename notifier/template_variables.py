@@ -182,8 +182,8 @@ def short_id(reference: str) -> str:
 
 
 def format_highlights(counts: Sequence[int | None]) -> str:
-    """Format the numbers of urgent, newly late and new items, such as "1 urgent, 12 new". Zeros are left out."""
-    labeled = zip(counts, ("urgent", "newly late", "new"), strict=True)
+    """Format the numbers of urgent, newly late, new and (optionally) still late items, as in "1 urgent, 12 new"."""
+    labeled = zip(counts, ("urgent", "newly late", "new", "still late"), strict=False)
     return ", ".join(f"{count:,} {label}" for count, label in labeled if count)
 
 

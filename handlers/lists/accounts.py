@@ -16,7 +16,7 @@ from handlers.lists.changes import describe_change_request
 from handlers.lists.reading import newest_first, row_to_model
 from handlers.lists.word_patterns import build_search_parameters
 from handlers.operations import unverified_registrations
-from handlers.registration.access_conflicts import ACCESS_TO_VERIFY, list_open_conflicts
+from handlers.registration.access_conflicts import ACCESS_TO_VERIFY, Conflict, list_open_conflicts
 from messages.list import ListRequested
 from messages.lists.accounts import (
     AccessConflict,
@@ -27,7 +27,9 @@ from messages.lists.accounts import (
     SharedNumber,
     SuspensionCause,
 )
+from messages.values.sentences import join_with_and
 from messages.values.typed import normalize_identifier
+from store.accounts import accounts as accounts_store
 from store.accounts import change_requests, factors, last_uses, numbers
 from store.accounts.accounts import OPEN_STATES
 from store.accounts.credentials import HeldCredential, match_key
@@ -99,14 +101,16 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     # The costly parts are loaded only for a single account, not for a page of them.
     is_single = not is_for_staff or context.message.only is not None
     open_requests = await _list_open_requests(context, account_id, is_for_staff=is_for_staff) if is_single else []
-    review_fields = await _load_review_fields(context, row) if is_single and is_for_staff else {}
+    review_fields: dict[str, object] = dict.fromkeys(("delisted_by", "shared_numbers", "conflicts", "date_of_birth"))
+    if is_single and is_for_staff:
+        review_fields = await _load_review_fields(context, row, registration, credential_rows)
 
     # Fields that are not passed here come from the columns of ``row``. Fields that are None are left out of the reply.
     return row_to_model(
         ListedAccount,
         row,
         **_profile_fields(row, details, registration),
-        **(dict.fromkeys(("delisted_by", "shared_numbers", "conflicts")) | review_fields),
+        **review_fields,
         causes=[row_to_model(SuspensionCause, cause_row) for cause_row in cause_rows],
         decisions=_list_possible_decisions(row["state"], cause_rows) if is_for_staff else (),
         has_factor=await factors.get(tx, account_id) is not None,  # whether MFA is set up
@@ -123,13 +127,16 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     )
 
 
-async def _load_review_fields(context: AnyContext, row: Row) -> dict[str, object]:
+async def _load_review_fields(
+    context: AnyContext, row: Row, registration: Registration, credential_rows: Sequence[Row]
+) -> dict[str, object]:
     """Return what an administrator needs to review one account's access."""
     account_id = row["account_id"]
     return {
         "delisted_by": await _find_delisting_agency(context, row),
         "shared_numbers": await _list_shared_numbers(context, account_id) or None,
-        "conflicts": await _list_conflicts(context, account_id) or None,
+        "conflicts": await _list_conflicts(context, account_id, credential_rows) or None,
+        "date_of_birth": registration.applicant.date_of_birth,
     }
 
 
@@ -197,12 +204,9 @@ async def _list_shared_numbers(context: AnyContext, account_id: str) -> list[Sha
     return shared
 
 
-async def _list_conflicts(context: AnyContext, account_id: str) -> list[AccessConflict]:
-    conflicts = []
-    for entry in await list_open_conflicts(context, account_id):
-        other = await registrations.get(context.tx, entry.by) if entry.by else None
-        text = f"This account is {entry.text_with(other.name if other else '')}."
-        conflicts.append(AccessConflict(text=text, section=ACCESS_TO_VERIFY, other_id=entry.by or None))
+async def _list_conflicts(context: AnyContext, account_id: str, credential_rows: Sequence[Row]) -> list[AccessConflict]:
+    open_conflicts = await list_open_conflicts(context, account_id)
+    conflicts = [await _describe_conflict(context, conflict, credential_rows) for conflict in open_conflicts]
     unverified_accounts = await unverified_registrations.find_accounts(
         context.tx, context.policy, context.programme.roles, context.now, overdue=None, among=[account_id]
     )
@@ -211,6 +215,25 @@ async def _list_conflicts(context: AnyContext, account_id: str) -> list[AccessCo
             text = f"This user’s CSP registration {unverified.reason}, so the status below may be out of date."
             conflicts.append(AccessConflict(text=text, section=unverified_registrations.FOLLOW_UP))
     return conflicts
+
+
+async def _describe_conflict(context: AnyContext, conflict: Conflict, credential_rows: Sequence[Row]) -> AccessConflict:
+    text = f"This account is {conflict.problem}."
+    if conflict.by and (other := await accounts_store.get(context.tx, conflict.by)):
+        details = join_with_and(conflict.matching_details)
+        text += f" It has the same {details} as the {other.state} account of {other.name} ({other.email})."
+    concerned = next(
+        (row for row in credential_rows if conflict.concerns_number(row["credential"], row["number"])), None
+    )
+    return AccessConflict(
+        text=text,
+        section=ACCESS_TO_VERIFY,
+        other_id=conflict.by or None,
+        is_urgent=conflict.is_urgent,
+        credential=concerned["credential"] if concerned else None,
+        number=concerned["number"] if concerned else None,
+        sanction=conflict.sanction.status if conflict.sanction else None,
+    )
 
 
 def _describe_credential(context: AnyContext, row: Row) -> ListedCredential:

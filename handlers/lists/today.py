@@ -7,9 +7,10 @@ The list has the first rows of every section, or else one page of one section. R
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import date, timedelta
 from functools import partial
 from operator import itemgetter
 from typing import Final, NamedTuple
@@ -28,9 +29,18 @@ from handlers.digest import (
 )
 from handlers.lists import owners
 from handlers.lists.reading import computed_list
-from handlers.operations.highlights import HighlightedRows, highlight_rows, load_listings
+from handlers.operations.highlights import (
+    Highlight,
+    Listings,
+    choose_highlights,
+    count_days_waiting,
+    estimate_counts,
+    highlight_rows,
+    load_listings,
+    rank_section,
+)
 from handlers.program.dates import format_long_date
-from messages.lists.today import PAGE_ROWS, TOP_ROWS, TodayRow, TodaySection, TodayTask
+from messages.lists.today import PAGE_ROWS, TOP_ROWS, TodayCounts, TodayRow, TodaySection, TodayTask
 from store.accounts import accounts, numbers
 from store.contract import Row, Transaction
 from store.help_desk import tickets
@@ -48,6 +58,7 @@ class _Explanation(NamedTuple):
     instructions: str
     freshness: str = ""
     """One sentence that says how old the rows are, if they are not current."""
+    checked_on: date | None = None
 
     @property
     def full(self) -> str:
@@ -57,6 +68,15 @@ class _Explanation(NamedTuple):
     def brief(self) -> str:
         sentences = re.split(r"(?<=\.) (?=[A-Z])", self.instructions)
         return f"{sentences[0]} {self.freshness}".strip() if self.freshness else " ".join(sentences[:2])
+
+
+class _RankedRows(NamedTuple):
+    """A section's rows in the order in which they are shown."""
+
+    rows: SectionRows
+    counts: Counter[Highlight | None]
+    listings: Listings | None
+    """What the last email had, or None if the rows are no tasks."""
 
 
 class _Request(NamedTuple):
@@ -96,17 +116,21 @@ async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
         if not section.is_listed:
             continue
         content, explanation = await _load_section(digest, section, is_summary=is_summary)
-        ordered = await _order_like_email(digest, section, content)
-        if item := await _describe_section(digest, section, ordered.rows, explanation, request):
-            ranked_items.append((ordered.rank, item))
+        ranked = await _rank_like_email(digest, section, content)
+        if item := await _describe_section(digest, section, ranked, explanation, request):
+            ranked_items.append((rank_section(section, ranked.counts), item))
     return [item for _, item in sorted(ranked_items, key=itemgetter(0))]
 
 
-async def _order_like_email(digest: DigestContext, section: Section, content: SectionRows) -> HighlightedRows:
-    """Put the urgent and new tasks first. A list that only the database can page quickly keeps its own order."""
-    if not section.needs_you or not content.number or content.is_paged_by_database:
-        return HighlightedRows(content, entries=())
-    return await highlight_rows(digest, section, content, await load_listings(digest, section))
+async def _rank_like_email(digest: DigestContext, section: Section, content: SectionRows) -> _RankedRows:
+    """Order a section's tasks by their rank. A list that only the database can page quickly keeps its own order."""
+    if not section.needs_you or not content.number:
+        return _RankedRows(content, Counter(), listings=None)
+    listings = await load_listings(digest, section)
+    if content.is_paged_by_database:
+        return _RankedRows(content, estimate_counts(digest, content, listings), listings)
+    ordered = await highlight_rows(digest, section, content, listings)
+    return _RankedRows(ordered.rows, ordered.count(), listings)
 
 
 def _select_sections(key: str | None) -> Sequence[Section]:
@@ -133,15 +157,27 @@ async def _has_many_accounts(tx: Transaction) -> bool:
 
 
 async def _describe_section(
-    digest: DigestContext, section: Section, content: SectionRows, explanation: _Explanation, request: _Request
+    digest: DigestContext, section: Section, ranked: _RankedRows, explanation: _Explanation, request: _Request
 ) -> TodaySection | None:
     """Return a section with the requested page of its rows, or None if that page is empty."""
+    content, counts, listings = ranked
     entries = await content.read(request.offset, request.limit)
     if not entries:
         return None
-    if section.add_details:
-        entries = [await section.add_details(digest, entry) for entry in entries]
-    rows = [await _describe_entry(digest.tx, entry, section) for entry in entries]
+    detailed = [await section.add_details(digest, entry) for entry in entries] if section.add_details else entries
+    rows = [await _describe_entry(digest.tx, entry, section) for entry in detailed]
+    task_counts = None
+    if listings is not None:
+        highlights = choose_highlights(digest, section, entries, listings)
+        rows = [
+            row.model_copy(
+                update={"rank": highlight or "open", "age_days": count_days_waiting(digest, entry, listings)}
+            )
+            for row, entry, highlight in zip(rows, entries, highlights, strict=True)
+        ]
+        task_counts = TodayCounts(
+            urgent=counts["urgent"], newly_late=counts["newly late"], new=counts["new"], late=counts["late"]
+        )
     return TodaySection(
         title=section.title,
         to_do=explanation.full,
@@ -154,6 +190,8 @@ async def _describe_section(
         follow_up=section.follow_up or None,
         key=section.key,
         is_standing=section.is_standing,
+        counts=task_counts,
+        checked_on=explanation.checked_on,
     )
 
 
@@ -183,7 +221,7 @@ async def _load_summary(digest: DigestContext, section: Section) -> tuple[Sectio
     if current.left_out and len(current.entries) < TOP_ROWS:
         return None
     freshness = f"This summary is updated daily, most recently on {format_long_date(checked_on)}."
-    return current, _Explanation(section.to_do, freshness)
+    return current, _Explanation(section.to_do, freshness, checked_on)
 
 
 async def _load_slow_section(digest: DigestContext, section: Section) -> tuple[SectionRows, _Explanation]:
@@ -196,10 +234,12 @@ async def _load_slow_section(digest: DigestContext, section: Section) -> tuple[S
     current = await _drop_done_rows(digest, section, stored)
     checked_text = f"This check runs once a day, and last ran on {format_long_date(checked_on)}."
     if current.rows:
-        return current, _Explanation(section.to_do, checked_text)
+        return current, _Explanation(section.to_do, checked_text, checked_on)
     if stored.rows:
-        return _placeholder("All items from the last check have been completed."), _Explanation(checked_text)
-    return _placeholder("The last check found no items."), _Explanation(checked_text)
+        return _placeholder("All items from the last check have been completed."), _Explanation(
+            checked_text, checked_on=checked_on
+        )
+    return _placeholder("The last check found no items."), _Explanation(checked_text, checked_on=checked_on)
 
 
 async def _drop_done_rows(digest: DigestContext, section: Section, stored: SectionRows) -> SectionRows:

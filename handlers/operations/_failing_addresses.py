@@ -104,7 +104,7 @@ async def _describe_contact(context: DigestContext, failure: _Failure) -> Digest
 
 async def _count_others(context: DigestContext, failures: Sequence[_Failure]) -> list[DigestEntry]:
     """Return one row for each problem. The email counts only the new addresses, because the row names nobody to call."""
-    period_start, _ = context.since_last
+    period_start, _ = context.while_new
     listed = [failure for failure in failures if context.includes_today or failure.address.since_at >= period_start]
     if not listed:
         return []
@@ -122,6 +122,7 @@ async def _count_others(context: DigestContext, failures: Sequence[_Failure]) ->
                     task=f"(others){problem.task_suffix}",
                     newest=format_db_timestamp(max(times)),
                     number=len(times),
+                    new_number=sum(since_at >= period_start for since_at in times),
                     since=context.policy.local_date(min(times)),
                 )
             )

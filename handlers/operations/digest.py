@@ -121,7 +121,10 @@ async def unconfirmed_expirations(context: DigestContext) -> SectionRows:
     async def load_entries(offset: int, limit: int) -> list[DigestEntry]:
         return [
             DigestEntry(
-                f"expired {format_date(account.lapses_on - timedelta(days=1))}", account.account_id, separator=":"
+                f"expired {format_date(account.lapses_on - timedelta(days=1))}",
+                account.account_id,
+                separator=":",
+                since=account.lapses_on,
             )
             for account in await load_awaiting(context.tx, overdue, offset=offset, limit=limit)
         ]
@@ -139,8 +142,8 @@ async def dead_letters(context: DigestContext) -> list[DigestEntry]:
 
 @follow_up_section(81, "Emails that were not sent", _FORWARD, key="mails-not-left")
 async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
-    """Return how many emails are held, and how many were refused since the last digest."""
-    period_start, period_end = context.since_last
+    """Return how many emails are held, and how many were refused since the last business day."""
+    period_start, period_end = context.while_new
     counts = await overview.count_unsent_emails(context.tx, refused_since=period_start, refused_until=period_end)
     return [_describe_unsent_emails(emails, context) for emails in counts]
 
@@ -186,7 +189,8 @@ def _describe_cause(cause: FailureGroup, context: DigestContext) -> DigestEntry:
 def _describe_unsent_emails(emails: OutboxCount, context: DigestContext) -> DigestEntry:
     state = _UNSENT_STATE_TEXTS.get(emails.state, emails.state)
     text = f"{format_count(emails.count, 'email')} {state} (oldest: {_format_age(emails, context)})"
-    return DigestEntry(text, task=emails.state, newest=emails.newest_at, number=emails.count)
+    since = context.policy.local_date(emails.oldest_at) if emails.oldest_at else None
+    return DigestEntry(text, task=emails.state, newest=emails.newest_at, number=emails.count, since=since)
 
 
 def _format_age(group: FailureGroup | OutboxCount, context: DigestContext) -> str:
@@ -203,12 +207,15 @@ async def failing(context: DigestContext) -> list[DigestEntry]:
 
 
 def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
-    since = format_date(context.policy.local_date(failure.since_at))
+    since = context.policy.local_date(failure.since_at)
     component = describe_component(failure.part)
     job = component.removeprefix("scheduled job ")
     subject = f"The component “{component}”" if job == component else f"The scheduled job “{job}”"
-    text = f"{subject} has failed {format_times(failure.failures)} since {since} (error: {failure.error.removesuffix('.')})"
-    return DigestEntry(text, task=failure.part, newest=format_db_timestamp(failure.since_at), is_urgent=True)
+    text = f"{subject} has failed {format_times(failure.failures)} since {format_date(since)}"
+    text += f" (error: {failure.error.removesuffix('.')})"
+    return DigestEntry(
+        text, task=failure.part, newest=format_db_timestamp(failure.since_at), since=since, is_urgent=True
+    )
 
 
 @digest_section(

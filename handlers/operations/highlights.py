@@ -1,4 +1,4 @@
-"""Find the rows of the daily email and the Dashboard that come first: those that are urgent, newly late or new (rule 11).
+"""Rank the tasks of the daily email and the Dashboard: urgent, then newly late, then new, then the rest (rule 11).
 
 Each daily email stores which items every section had. An item is new if the previous email lacked it, or if it has had a later
 event since. It stays new through the next business day's email, so that Monday's email covers the weekend.
@@ -10,16 +10,18 @@ import json
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import date, timedelta
+from datetime import date
 from functools import partial
 from typing import Final, Literal, NamedTuple
 
 from handlers.context import Context
 from handlers.digest import DigestContext, DigestEntry, Section, SectionRows, first_rows
-from handlers.program.dates import is_business_day
 from store.operations import digest_sections
 
-Highlight = Literal["urgent", "newly late", "new"]
+Highlight = Literal["urgent", "newly late", "new", "late"]
+"""Why a row stands out. A row that was late before is only marked, and keeps its place among the rest."""
+
+_RANKED_FIRST: Final[Sequence[Highlight]] = ("urgent", "newly late", "new")
 
 _PLACE_OFFSET: Final = 10_000
 """The items are stored beside the rows of their section, under positions that no section has."""
@@ -47,21 +49,27 @@ class HighlightedRows:
         """Return how many items have each highlight."""
         counts: Counter[Highlight | None] = Counter()
         for entry, highlight in self.entries:
-            counts[highlight] += entry.number
+            number = entry.new_number if highlight == "new" and entry.new_number else entry.number
+            counts[highlight] += number
+            counts[None] += entry.number - number
         return counts
 
     @property
     def rank(self) -> int:
         """Return the section's rank, which is that of its most pressing row."""
-        return min((_rank(highlight) for _, highlight in self.entries), default=_rank(None))
+        return _rank_counts(self.count())
 
 
 def find_baseline(context: DigestContext) -> date:
     """Return the last business day whose email the reader has had. Whatever appeared later is new."""
-    day = context.last_on or context.today - timedelta(days=1)
-    while not is_business_day(day, context.policy):
-        day -= timedelta(days=1)
-    return day
+    return context.baseline_on
+
+
+def rank_section(section: Section, counts: Counter[Highlight | None]) -> tuple[int, bool]:
+    """Return the sort key of a section of tasks. Among the rest, sections with late rows come first."""
+    rank = _rank_counts(counts)
+    is_leading = section.leads_when_urgent if counts["urgent"] else rank == _rank(None) and counts["late"] > 0
+    return rank, not is_leading
 
 
 async def load_listings(context: Context, section: Section) -> Listings:
@@ -87,16 +95,36 @@ async def update_listings(context: DigestContext, section: Section, rows: Sectio
 async def highlight_rows(
     context: DigestContext, section: Section, rows: SectionRows, listings: Listings
 ) -> HighlightedRows:
-    """Put the urgent rows first, and then those that are new or newly late. Otherwise the section's own order stays."""
-    baseline = find_baseline(context).isoformat()
-    entries = [
-        (entry, _choose_highlight(entry, is_new=section.is_news or _is_new(entry, listings, baseline)))
-        for entry in await rows.read(0, rows.row_count)
-    ]
+    """Order the rows by their rank. Within a rank, the section's own order stays."""
+    all_entries = await rows.read(0, rows.row_count)
+    entries = list(zip(all_entries, choose_highlights(context, section, all_entries, listings), strict=True))
     if section.is_standing:  # Its first rows are the worst cases, and not the latest.
         return HighlightedRows(rows, entries)
     entries.sort(key=lambda pair: _rank(pair[1]))
     return HighlightedRows(first_rows([entry for entry, _ in entries], rows.number), entries)
+
+
+def choose_highlights(
+    context: DigestContext, section: Section, entries: Sequence[DigestEntry], listings: Listings
+) -> list[Highlight | None]:
+    """Return the highlight of each row."""
+    baseline = find_baseline(context).isoformat()
+    return [_choose_highlight(entry, is_new=section.is_news or _is_new(entry, listings, baseline)) for entry in entries]
+
+
+def estimate_counts(context: DigestContext, rows: SectionRows, listings: Listings) -> Counter[Highlight | None]:
+    """Count the new rows of a list that is too long to read: those of the last email, and as many as it has grown by since."""
+    baseline = find_baseline(context).isoformat()
+    new_in_email = sum(listing.new_on > baseline for listing in listings.values())
+    growth = max(rows.number - len(listings), 0)
+    return Counter({"new": min(new_in_email + growth, rows.number)})
+
+
+def count_days_waiting(context: DigestContext, entry: DigestEntry, listings: Listings) -> int:
+    """Return a task's age. If its beginning is unknown, it counts from the email that first had it."""
+    listing = listings.get(entry.identity)
+    began_on = entry.since or (date.fromisoformat(listing.new_on) if listing else context.today)
+    return max((context.today - began_on).days, 0)
 
 
 def _find_listing(listings: Listings, entry: DigestEntry) -> _Listing | None:
@@ -116,14 +144,16 @@ def _choose_highlight(entry: DigestEntry, *, is_new: bool) -> Highlight | None:
     if entry.is_urgent:
         return "urgent"
     if not is_new:
-        return None
+        return "late" if entry.is_late or entry.has_missed_deadline else None
     return "newly late" if entry.is_late else "new"
 
 
 def _rank(highlight: Highlight | None) -> int:
-    if highlight == "urgent":
-        return 0
-    return 1 if highlight else 2
+    return _RANKED_FIRST.index(highlight) if highlight in _RANKED_FIRST else len(_RANKED_FIRST)
+
+
+def _rank_counts(counts: Counter[Highlight | None]) -> int:
+    return min((_rank(highlight) for highlight, count in counts.items() if count), default=_rank(None))
 
 
 async def _store(context: Context, section: Section, listings: Listings) -> None:

@@ -210,21 +210,25 @@ async def _recheck_access(context: DigestContext, entries: Sequence[DigestEntry]
     involved_ids = {account_id for entry in entries for account_id in (entry.reference, entry.by)}
     changed_ids = await bans.list_changed(context.tx, involved_ids, since=context.policy.day_begins(checked_on))
     stale_ids = {entry.reference for entry in entries if changed_ids & {entry.reference, entry.by}}
+    if not any(
+        entry.is_urgent or entry.since for entry in entries
+    ):  # An earlier release stored the rows without a rank.
+        stale_ids = {entry.reference for entry in entries}
     current = await (await ConflictFinder.load(context)).list_conflicts(stale_ids) if stale_ids else []
-    current += [entry for entry in entries if entry.reference not in stale_ids]
-    return await filter_open_tasks(context, ACCESS_TO_VERIFY, current, stays_done=True)
+    unchanged = [entry for entry in entries if entry.reference not in stale_ids]
+    return await filter_open_tasks(context, ACCESS_TO_VERIFY, [*current, *unchanged], stays_done=True)
 
 
 @digest_section(
     _ACCESS_PLACE,
     "Access to verify",
-    "The access of these accounts disagrees with a sanction, an administrator’s decision or another number on file. Open "
-    "each one, and check it with the licensing office if necessary. Then suspend the account, correct its number, or mark "
-    "the task as done.",
+    "Open each account to see why it is listed, and ask the licensing office if you are unsure. Then suspend the account, "
+    "correct its number, or mark the task as done.",
     key=ACCESS_TO_VERIFY,
     page="admin_account",
     follow_up=ACCESS_TO_VERIFY,
     recheck=_recheck_access,
+    leads_when_urgent=True,
 )
 async def access_to_verify(context: DigestContext) -> SectionRows:
     """Return the accounts that a ban may have missed, and those that may be suspended for the wrong number (rule 21)."""

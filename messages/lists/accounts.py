@@ -100,6 +100,13 @@ class AccessConflict(Shown):
     section: str
     """The key of the task's section in the list ``today``."""
     other_id: str | None = None
+    is_urgent: bool = False
+    """Whether a barred person appears to have access. A match by the digits of a number alone is not urgent."""
+    sanction: str | None = None
+    """``suspended``, ``surrendered`` or ``revoked``, if the task is about a sanction."""
+    credential: str | None = None
+    number: str | None = None
+    """With ``credential``, the item of the account's ``credentials`` that the sanction may concern."""
 
 
 class ListedAccount(Shown):
@@ -111,7 +118,7 @@ class ListedAccount(Shown):
     which the user signed in, searched or came from an EHR, unless no use is recorded.
 
     A single account also has ``requests`` (its pending changes). For administrators, it has ``shared_numbers``,
-    ``conflicts`` and ``delisted_by``, the agency that no longer lists the user.
+    ``conflicts``, the registration's ``date_of_birth``, and ``delisted_by``, the agency that no longer lists the user.
     """
 
     account_id: str
@@ -144,3 +151,4 @@ class ListedAccount(Shown):
     conflicts: tuple[AccessConflict, ...] | None = None
     specialty: str | None = None
     last_used_on: Day | None = None
+    date_of_birth: Day | None = None

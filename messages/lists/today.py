@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final, Literal
 
 from messages.history_report import Shown
+from messages.message import Day
 
 PAGE_ROWS: Final = 50
 """The number of rows on a page of a section's complete list."""
@@ -32,6 +33,19 @@ class TodayRow(Shown):
     about: Literal["account", "alert"] | None = None
     task: TodayTask | None = None
     prescriber: str | None = None
+    rank: str | None = None
+    """Only a task has one: ``urgent``, ``newly late``, ``new``, ``late`` or ``open``."""
+    age_days: int | None = None
+    """How long a task has waited, or else for how long it has been listed."""
+
+
+class TodayCounts(Shown):
+    """How many of a section's tasks have each rank. ``late`` counts those that were late before the last business day."""
+
+    urgent: int = 0
+    newly_late: int = 0
+    new: int = 0
+    late: int = 0
 
 
 class TodaySection(Shown):
@@ -56,3 +70,7 @@ class TodaySection(Shown):
     is_standing: bool = False
     brief: str | None = None
     """The beginning of ``to_do``, in at most two sentences, for a page that shows many sections."""
+    counts: TodayCounts | None = None
+    """Only a section of tasks has them."""
+    checked_on: Day | None = None
+    """The date of the daily email whose rows these are, if they are not current."""

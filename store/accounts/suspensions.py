@@ -8,7 +8,7 @@ account, an administrator must check it.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Literal
 
@@ -25,6 +25,8 @@ class Suspension:
 
     account_id: str
     cause: Cause
+    sanction: str | None = field(default=None, compare=False)
+    """The status of the credential that is the cause, if it is suspended, surrendered or revoked."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,3 +19,9 @@ async def load(tx: Transaction, position: int) -> tuple[date, str] | None:
     """Return the day and the JSON of a section, or None if no digest has stored it."""
     row = await tx.row("sweeps.kept_section", place=position)
     return None if row is None else (date.fromisoformat(row["for_date"]), row["found"])
+
+
+async def load_latest(tx: Transaction, position: int, later_position: int) -> tuple[date, str] | None:
+    """Return the day and the JSON of whichever position was stored on the later day. ``later_position`` wins a tie."""
+    row = await tx.row("digest_sections.latest", place=position, later_place=later_position)
+    return None if row is None else (date.fromisoformat(row["for_date"]), row["found"])

@@ -186,7 +186,12 @@ WHERE ended_at IS NULL AND cause LIKE 'credential:%' AND since_at >= :moment
 
 -- name: suspended_since
 -- Open accounts that were suspended since a moment because of a credential, and still are, page by page.
-SELECT no, account_id, cause FROM suspensions
+SELECT no, account_id, cause, (
+    SELECT status FROM held_credentials AS held
+    JOIN credentials ON credentials.credential = held.credential || held.scope AND credentials.match_key = held.match_key
+    WHERE held.account_id = suspensions.account_id AND 'credential:' || held.credential = cause
+        AND (status IN ('suspended', 'surrendered', 'revoked')) IS TRUE) AS sanction
+FROM suspensions
 WHERE ended_at IS NULL AND cause LIKE 'credential:%' AND since_at >= :moment AND no > :after_no
     AND (SELECT state FROM accounts WHERE accounts.account_id = suspensions.account_id) = 'suspended'
 ORDER BY no LIMIT :most

@@ -57,9 +57,12 @@ async def test_urgent_tickets_are_the_first_task_until_they_are_answered(portal)
             subject=f"A {category} matter", description="Please help.",
         )  # fmt: skip
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
-    first_card = admin.main.all("section")[0]
-    assert first_card.text.startswith("Tickets awaiting the help desk (4)")
-    assert re.findall(r"A (\w+) matter", first_card.text) == ["critical", "high", "medium", "low"]
+    urgent, other = admin.main.all("section")[:2]
+    assert urgent.text.startswith("Tickets awaiting the help desk (4)")
+    ranked = re.compile(r"A (\w+) matter .*? (\w+) Waiting: Today")
+    assert ranked.findall(urgent.text) == [("critical", "Urgent"), ("high", "Urgent")]
+    assert ranked.findall(other.text) == [("medium", "New"), ("low", "New")]
+    assert (urgent.get("id"), other.get("id")) == ("tickets-awaiting-the-help-desk", "")
     await portal.does(TicketAnswered, ticket_id="critical", actor=ADMINISTRATOR, answer="We are on it.")
     assert re.findall(r"A (\w+) matter", (await admin.open("/admin/today")).text) == ["high", "medium", "low"]
 
@@ -73,7 +76,7 @@ async def test_a_pending_applicant_is_not_listed_as_without_an_account_and_a_car
     await portal.does(CredentialRosterReceived, as_of=portal.clock(), holders=holders)
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
     assert "Prescribers without an account (1)" in admin.text and "Has Applied" not in admin.text
-    assert "remind them to register" in admin.text and "have retired" not in admin.text
+    assert "remind them to register" not in admin.text
     decision = {"decision": "reject", "reason": "Incomplete.", "administrator": ADMINISTRATOR}
     await portal.does(ApprovalAdministratorDecided, registration_id=applicant.id, **decision)
     await admin.follow("Mark as done: Prescribers without an account")

@@ -87,7 +87,7 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     ):
         assert row in staff.text
     assert re.search(
-        rf"before drawing any conclusions. {doctor.name}: \d+ prescriptions? \(most recent: \w+ \d+, ",
+        rf"Prescribers with no matching PMP search {doctor.name}: \d+ prescriptions? \(most recent: \w+ \d+, ",
         staff.text,
     )
     assert not re.search("[0-9a-f]{32}", staff.text)

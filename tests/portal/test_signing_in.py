@@ -26,7 +26,11 @@ async def test_each_refusal_says_what_to_do_and_keeps_the_address(portal):
     await portal.does(AccountSuspended, account_id=other.id, administrator=ADMINISTRATOR, ground="other")
     assert "suspended" in (await signed_in(portal, other)).errors[0]
     portal.clock.later(days=85)
-    assert "expires in 5 days" in (await signed_in(portal, doctor, at="/account/password")).text
+    for path, links in (("/account/password", []), ("/search", ["/account/password"])):
+        browser = await signed_in(portal, doctor, at=path)
+        (warning,) = [node for node in browser.main.all("p") if "expires in 5 days" in node.text]
+        assert (warning.get("class"), [link.get("href") for link in warning.all("a")]) == ("warning", links)
+    assert "expires in" not in (await browser.open("/search")).text
     portal.clock.later(days=6)
     assert "has expired" in (await signed_in(portal, doctor)).errors[0]
 

@@ -1,13 +1,14 @@
 """Every task on the page Today can be ended in the browser."""
 
 import re
-from datetime import timedelta
+from datetime import date, timedelta
 
 import pytest
 
 from handlers.digest import sections
 from messages.approval import ApprovalFollowedUp
 from messages.conduct import ConductOutcomeRecorded, ConductReported
+from messages.credential import CredentialChanged
 from messages.history import HistoryRequested
 from messages.list import ListRequested
 from messages.mail import MailBounced
@@ -135,3 +136,21 @@ async def test_an_unknown_section_is_refused(portal):
     task = {"key": "x", "newest": ""}
     with pytest.raises(Refused, match="section_unknown"):
         await portal.does(ApprovalFollowedUp, section="none", tasks=[task], administrator=ADMINISTRATOR)
+
+
+async def test_a_barred_pharmacist_leads_the_dashboard_and_her_page_says_why(portal):
+    first = await portal.person("Pharmacist", license_number="PCT.0012345")
+    same_name = {"last_name": first.form["last_name"], "phone": "203-555-0111"}
+    second = await portal.person("Pharmacist", license_number="12345", date_of_birth=date(1980, 3, 1), **same_name)
+    await refuse(portal, await portal.person())
+    await portal.does(CredentialChanged, credential="license", status="revoked", account_id=first.id)
+    admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
+    assert re.search(r"1 Urgent .* 0 Late .* 1 New .* 0 Other", admin.text)
+    assert admin.main.all("section")[0].text == (
+        f"Access to verify (1) {second.name}: Pharmacist account is still active, although the same person’s "
+        "state license PCT0012345 was revoked Urgent Waiting: Today"
+    )
+    await admin.open(f"/admin/accounts/{second.id}")
+    assert f"It has the same name and license number as the suspended account of {first.name}" in admin.text
+    assert "Date of birth March 1, 1980" in admin.text
+    assert "State license 12345 Revoked" in admin.text and "Unknown" not in admin.text

@@ -21,4 +21,5 @@ async def test_a_sanction_that_another_number_has_hidden_is_a_task(empty_store_u
         await store.migrate()
         bench = HandlerBench(store, example_programme(), now=evening(10))
         tasks = await rows_of(bench, sections_by_key()["access-to-verify"].place)
-    assert "doctor: active, although it is linked to the suspended state license APRN77" in tasks.rows
+    rows = [row for row in tasks.rows if row.startswith("doctor: ")]
+    assert any(row.endswith("still active, although this user’s state license APRN77 was suspended") for row in rows)

@@ -22,6 +22,8 @@ from workers.portal.site import PortalSettings
 SESSION_COOKIE = "pmp-portal"
 """The cookie with the session secret, which changes at each sign-in and sign-out."""
 NOTICE_COOKIE = "pmp-notice"
+PASSWORD_WARNING, CODES_WARNING = "password-expires", "few-recovery-codes"
+"""A notice that consists of these names is shown as warnings with links, about the password or the recovery codes."""
 NEXT_PAGE_COOKIE = "pmp-wanted"
 """The cookie with the page to open after the user has followed a one-time link."""
 BROWSER_COOKIE = "pmp-browser"

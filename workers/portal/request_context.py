@@ -31,8 +31,10 @@ from messages.session import SessionChecked, SignedIn, session_hash
 from workers.portal.acting import NotAllowed, add_acting_user
 from workers.portal.cookies import (
     BROWSER_COOKIE,
+    CODES_WARNING,
     NEXT_PAGE_COOKIE,
     NOTICE_COOKIE,
+    PASSWORD_WARNING,
     SESSION_COOKIE,
     BrowserSecret,
     cookie_name,
@@ -278,8 +280,10 @@ class RequestContext:
         # Forms with errors turn the status 200 into 422. The templates call this context ``visit``.
         failed_forms = [form for form in self.forms if form.errors]
         page_template = templates().get_template(template)
+        words = self._notice.split()
+        warnings = words if set(words) <= {PASSWORD_WARNING, CODES_WARNING} else []
         html = page_template.render(
-            {"notice": self._notice} | variables,
+            {"notice": "" if warnings else self._notice, "sign_in_warnings": warnings} | variables,
             visit=self,
             user=self.visitor,
             site=self.site.settings,

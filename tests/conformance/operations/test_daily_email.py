@@ -78,7 +78,7 @@ async def test_a_task_is_shown_when_it_is_new_and_when_it_becomes_late_and_is_ot
         "Tasks: 1 new – June 16",
         "No new tasks today – June 17",
         "Tasks: 1 newly late – June 30",
-        "No new tasks today – July 1",
+        "Tasks: 1 still late – July 1",
     ]
     assert ["REG-1" in mail.text for mail in mails] == [True, False, True, False]
     assert re.search(
@@ -101,7 +101,7 @@ async def test_old_tickets_push_a_new_one_out_of_no_list(site):
     await site.next_morning(days=28)
     await site.do(opened("T-new", "low"))
     mail = await read_next_email(site)
-    assert (mail.subject, list_tickets(mail.text)) == ("Tasks: 1 new – July 14", [51])
+    assert (mail.subject, list_tickets(mail.text)) == ("Tasks: 1 new, 50 still late – July 14", [51])
     assert "and 50 more" in mail.text
     (support_list,) = site.to(STAFF)
     assert list_tickets(support_list.text)[:3] == [51, 1, 2]

@@ -13,7 +13,7 @@ from tests.helpers.histories import SearchOffice
 from tests.helpers.inboxes import ADMINISTRATOR, OTHER_ADMINISTRATOR, Inboxes
 from tests.helpers.people import open_account
 
-SEARCHES, ALERTS, NAMES = "Unusual search activity", "New patient alerts", "Name changes to confirm"
+SEARCHES, ALERTS, NAMES = "Unusual search activity", "Patient alerts to review", "Name changes to confirm"
 
 
 @pytest.fixture

@@ -35,7 +35,7 @@ async def test_an_administrator_settles_bans_that_missed_an_account(site):
     await site.does(CredentialChanged, credential="license", status="active", account_id=nurse.id, number="RN.987650")
     page = await site.browser(await site.person(ADMIN))
 
-    await _open_task(page, second, "which an administrator has revoked")
+    await _open_task(page, second, "an administrator has revoked the same person’s other account")
     assert (await page.get_by_role("link", name="View the other account").get_attribute("href")).endswith(first.id)
     await page.get_by_role("link", name="suspend this account").click()
     await page.get_by_role("radio").first.check()

@@ -198,7 +198,7 @@ SECTIONS: Mapping[str, Section] = {
     "Pending law enforcement requests": Section(_approve_request),
     "Possible patient mix-ups": Section(_keep_as_one_patient),
     "Possible patient matches": Section(_decline_matches),
-    "New patient alerts": Section(_mark_as_done, Facts.posted_alerts),
+    "Patient alerts to review": Section(_mark_as_done, Facts.posted_alerts),
     "Denied patient searches": Section(_mark_as_done, Facts.users_with_denied_searches),
     "Prescribers with no matching PMP search": Section(_mark_as_done, Facts.prescribers_who_did_not_search, _task_key),
     "Tickets awaiting the help desk": Section(_resolve_ticket, Facts.unresolved_tickets, _ticket_id),

@@ -15,7 +15,7 @@ RULE_OF = {
     "Users who may no longer be eligible": "rule 22", "Prescribers without an account": "rule 5",
     "Tickets awaiting the help desk": "rule 74", "Overdue submissions": "rule 42",
     "Overdue submissions from low-volume dispensers": "rule 42",
-    "Submissions with uncorrected errors": "rule 47", "New patient alerts": "rule 28",
+    "Submissions with uncorrected errors": "rule 47", "Patient alerts to review": "rule 28",
     "Denied patient searches": "rule 24",
     "Prescribers with no matching PMP search": "rule 51",
 }  # fmt: skip
@@ -71,7 +71,7 @@ def _records(of: Parts, today: date) -> dict[str, int]:
         "Overdue submissions": len(overdue) - len(small),
         "Overdue submissions from low-volume dispensers": len(small),
         "Submissions with uncorrected errors": len(late) + len(unreported),
-        "New patient alerts": sum(1 <= (today - reviewing.posted_on[one]).days <= 30 for one in reviewing.alerts),
+        "Patient alerts to review": sum(1 <= (today - reviewing.posted_on[one]).days <= 30 for one in reviewing.alerts),
         "Denied patient searches": len({(who, why) for day, who, why in reviewing.refusals if day == today - DAY}),
         "Prescribers with no matching PMP search": len(reviewing.listed(recent)),
     }

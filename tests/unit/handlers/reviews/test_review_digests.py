@@ -288,7 +288,7 @@ async def test_rule_28_administrators_find_yesterdays_alerts_and_refused_queries
     today = NOW.date()
     assert [await listed(clinic, day) for day in (today, today + 31 * DAY)] == [{}, {}]
     assert await listed(clinic, today + DAY) == {
-        "New": ["ALERT-1, posted by DR-1"],
+        "Patient": ["ALERT-1, posted by DR-1"],
         "Denied": ["OFF-1: training missing (2 attempts)", "NOBODY: account not active (1 attempt)"],
     }
 

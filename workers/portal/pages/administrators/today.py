@@ -7,7 +7,8 @@ complete list instead.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote
@@ -47,16 +48,19 @@ class _ShownRow:
     path: str
     audit_path: str
     prescriber: str | None
+    rank: str | None
+    age_days: int | None
 
 
 @page("/admin/today", "administer")
 async def show_tasks(context: RequestContext) -> Response:
-    """Show the total and the first rows of each section. Each row leads to the page where one acts."""
+    """Show the counts of tasks, the urgent rows, and the first rows of each section."""
     sections = await context.read_list("today", limit=TOP_ROWS)
     return context.render(
         "dashboard/overview.html",
         "Dashboard",
         sections=sections.items,
+        totals=_count_tasks(sections.items),
         present_row=_present_row,
         for_operator=_OPERATOR_SECTION_TEXTS,
     )
@@ -97,6 +101,16 @@ async def follow_up(context: RequestContext) -> Response:
         offset=offset,
         row_count=row_count,
     )
+
+
+def _count_tasks(sections: Iterable[object]) -> Counter[str]:
+    """Return the sum of each field of ``TodayCounts``, and the number of the remaining tasks as ``other``."""
+    totals: Counter[str] = Counter()
+    for section in sections:
+        if isinstance(section, TodaySection) and section.needs_you:
+            counts = section.counts.model_dump() if section.counts else {}
+            totals.update(counts, other=section.number - sum(counts.values()))
+    return totals
 
 
 async def _read_section(context: RequestContext, offset: int) -> TodaySection | None:
@@ -147,6 +161,8 @@ def _present_row(section: TodaySection, row: TodayRow) -> _ShownRow:
         path=_build_row_link(section, row),
         audit_path=_build_audit_link(section, row),
         prescriber=row.prescriber,
+        rank=row.rank,
+        age_days=row.age_days,
     )
 
 

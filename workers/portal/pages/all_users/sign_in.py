@@ -18,6 +18,7 @@ from messages.session import (
     SessionLinkRequested,
     SignedIn,
 )
+from workers.portal.cookies import CODES_WARNING, PASSWORD_WARNING
 from workers.portal.fields import LinkSecret, Password, Text
 from workers.portal.forms import Form
 from workers.portal.request_context import RequestContext, parse_result
@@ -117,15 +118,9 @@ async def enter_code(context: RequestContext) -> Response:
 def _redirect_after_sign_in(context: RequestContext, answer: Answer) -> Response:
     user = parse_result(answer, LoginResult).user
     assert user is not None
-    reminders = []
-    if user.remind:  # The password expires soon.
-        when = "tomorrow" if user.days_left == 1 else f"in {user.days_left} days"
-        reminders.append(f"Your password expires {when}. Change it under “My account”.")
-    if user.recovery_codes_left is not None and user.recovery_codes_left <= _LOW_RECOVERY_CODES:
-        reminders.append(
-            f"Recovery codes remaining: {user.recovery_codes_left}. You can generate new codes under “My account”."
-        )
-    return context.redirect(context.next_page, " ".join(reminders))
+    has_few_codes = user.recovery_codes_left is not None and user.recovery_codes_left <= _LOW_RECOVERY_CODES
+    warnings = [name for name, is_due in ((PASSWORD_WARNING, user.remind), (CODES_WARNING, has_few_codes)) if is_due]
+    return context.redirect(context.next_page, " ".join(warnings))
 
 
 def explain_lockout(context: RequestContext, form: Form) -> None:

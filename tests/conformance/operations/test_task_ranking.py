@@ -1,0 +1,216 @@
+"""One ranking and one meaning of "new" serve the daily email, its subject and the Dashboard (rules 11, 21, 74)."""
+
+import re
+from datetime import date
+
+import pytest
+
+from handlers.outcomes import Done
+from messages.account import AccountProfileChanged
+from messages.approval import ApprovalFollowedUp
+from messages.conduct import ConductOutcomeRecorded, ConductReported
+from messages.credential import CredentialChanged, CredentialRosterReceived
+from messages.mail import MailBounced
+from store.reviews import reviews
+from tests.helpers.account_life import suspension
+from tests.helpers.databases import change
+from tests.helpers.help_desk import opened, ticket_acts
+from tests.helpers.inboxes import ADMINISTRATOR, Inboxes
+from tests.helpers.license_lists import EXPIRES, add_accounts, day, licenses, load_list
+from tests.helpers.people import open_account
+from tests.helpers.vendor import account
+
+ACCESS, TICKETS = "access-to-verify", "tickets-awaiting-the-help-desk"
+REVOKED = CredentialChanged(credential="license", status="revoked", account_id="OLD")
+BARRED_ROW = (
+    "Account NEW: Pharmacist account is still active, although the same person’s state license PCT7 was revoked"
+)
+
+
+@pytest.fixture
+def site(store):
+    """It is Monday, June 15."""
+    return Inboxes.of(store)
+
+
+@pytest.fixture(params=["small", "large"])
+def any_size(request, monkeypatch):
+    """A large site's Dashboard shows the stored rows of the last email."""
+    if request.param == "large":
+        monkeypatch.setattr("handlers.lists.today._QUICK_ACCOUNTS_MAX", 0)
+
+
+async def send(site, *messages):
+    """Handle messages without sending their emails."""
+    for message in messages:
+        assert isinstance(await site.bench.send(message), Done)
+    await change(site.bench.store, "UPDATE outbox SET state = 'discarded' WHERE state = 'due'")
+
+
+async def read_next_email(site, *, days=1):
+    await site.next_morning(days=days)
+    return next((mail for mail in site.to(ADMINISTRATOR) if "Go to the Dashboard" in mail.text), None)
+
+
+async def read_cards(site):
+    return {card.key: card for card in await site.read_dashboard()}
+
+
+async def add_two_accounts(site):
+    """One pharmacist has two accounts. Only the name and the license number match."""
+    person = {"last_name": "Alder", "date_of_birth": None}
+    await add_accounts(
+        site.bench,
+        account("OLD", "Pharmacist", license_number="PCT.7", phone="860-555-0142", **person),
+        account("NEW", "Pharmacist", license_number="007", phone="203-555-0111", **person),
+    )
+
+
+async def test_a_barred_persons_access_is_urgent_every_morning_until_it_is_settled(site, any_size):
+    await add_two_accounts(site)
+    await send(site, REVOKED)
+    for days, age in ((1, 1), (1, 2), (20, 22)):
+        mail = await read_next_email(site, days=days)
+        assert (mail.subject.startswith("Tasks: 1 urgent"), BARRED_ROW in mail.text) == (True, True)
+        card, *_ = await site.read_dashboard()
+        assert (card.counts.urgent, [(row.rank, row.age_days) for row in card.rows]) == (1, [("urgent", age)])
+    await send(site, suspension("NEW"))
+    assert ACCESS not in await read_cards(site)
+    assert "urgent" not in (await read_next_email(site, days=6)).subject
+
+
+async def test_a_barred_persons_access_precedes_an_urgent_ticket(site):
+    await add_two_accounts(site)
+    await send(site, opened(category="high"), REVOKED)
+    text = (await read_next_email(site)).text
+    assert text.index("Access to verify") < text.index("Tickets awaiting")
+    assert list(await read_cards(site))[:2] == [ACCESS, TICKETS]
+
+
+async def test_a_match_by_digits_alone_is_not_urgent_and_hides_no_certain_ban(site, any_size):
+    await add_two_accounts(site)
+    await add_accounts(site.bench, account("LEE", "Pharmacist", license_number="555"))
+    await send(site, CredentialChanged(credential="license", status="revoked", number="0555"))
+    await send(site, CredentialChanged(credential="license", status="revoked", number="7"), REVOKED)
+    await site.next_morning()
+    ranks = [(row.reference, row.rank) for row in (await read_cards(site))[ACCESS].rows]
+    assert ranks == [("NEW", "urgent"), ("LEE", "new"), ("NEW", "new")]
+
+
+async def test_a_task_that_is_marked_as_done_is_no_longer_urgent(site, any_size):
+    await add_two_accounts(site)
+    await send(site, REVOKED)
+    await site.next_morning()
+    (row,) = (await read_cards(site))[ACCESS].rows
+    await send(site, ApprovalFollowedUp(section=ACCESS, tasks=(row.task.model_dump(),), administrator=ADMINISTRATOR))
+    assert ACCESS not in await read_cards(site)
+    assert "urgent" not in (await read_next_email(site, days=6)).subject
+
+
+async def test_a_phone_number_that_only_the_barred_accounts_profile_has_is_recognized(site):
+    person = {"last_name": "Alder", "date_of_birth": None}
+    await add_accounts(
+        site.bench, account("OLD", phone="860-555-0142", **person), account("NEW", phone="203-555-0111", **person)
+    )
+    await send(site, AccountProfileChanged(account_id="OLD", phone="203-555-0111"), suspension("OLD"))
+    assert [row.reference for row in (await read_cards(site))[ACCESS].rows] == ["NEW"]
+
+
+async def test_rows_that_0_10_0_stored_without_a_rank_are_urgent_after_the_upgrade(site, monkeypatch):
+    monkeypatch.setattr("handlers.lists.today._QUICK_ACCOUNTS_MAX", 0)
+    await add_two_accounts(site)
+    await send(site, REVOKED)
+    await site.next_morning(days=2)
+    await change(site.bench.store, "DELETE FROM digest_sections WHERE place >= 20000")
+    assert [row.rank for row in (await read_cards(site))[ACCESS].rows] == ["urgent"]
+
+
+async def test_a_backlog_that_is_urgent_or_becomes_late_leaves_room_for_new_rows(site):
+    await send(site, *(opened(f"T-high-{number}", "high") for number in range(12)))
+    await send(site, *(opened(f"T-old-{number}", "medium") for number in range(6)))
+    await site.next_morning()
+    site.practice.set_clock(date(2026, 6, 23), 12)
+    await send(site, *(opened(f"T-new-{number}", "low") for number in range(4)))
+    mail = await read_next_email(site)
+    assert mail.subject == "Tasks: 12 urgent, 6 newly late, 4 new – June 24"
+    assert re.findall(r"- ([\w ]+): Ticket", mail.text) == ["Urgent"] * 10 + ["Newly late"] * 2 + ["New"] * 3
+    card = (await read_cards(site))[TICKETS]
+    assert [row.rank for row in card.rows] == ["urgent"] * 12 + ["newly late"] * 6 + ["new"] * 4
+    assert card.counts.model_dump() == {"urgent": 12, "newly_late": 6, "new": 4, "late": 0}
+
+
+async def test_an_overdue_ticket_stays_late_after_a_reply(site):
+    acts = ticket_acts("T-1")
+    await send(site, opened("T-1", "medium"), acts["answered"])
+    await site.next_morning(days=28)
+    await send(site, acts["reply_received"])
+    subjects = [(await read_next_email(site)).subject for _ in range(2)]
+    assert subjects == ["Tasks: 1 new – July 14", "Tasks: 1 still late – July 15"]
+    assert [row.rank for row in (await read_cards(site))[TICKETS].rows] == ["late"]
+
+
+async def test_the_subject_does_not_deny_the_new_rows_of_a_standing_list(site):
+    holders = ({"csp_number": "CSP.77", "name": "Never Applied"},)
+    await send(site, CredentialRosterReceived(as_of=site.bench.now, holders=holders))
+    first, second = await read_next_email(site), await read_next_email(site)
+    assert ("(1), 1 new" in first.text, "no new tasks" in f"{first.subject} {first.text}".lower()) == (True, False)
+    assert second.subject == "No new tasks today – June 17"
+
+
+async def test_a_list_that_is_too_long_to_rank_still_counts_its_new_rows(site, monkeypatch):
+    monkeypatch.setattr("handlers.digest.ROWS_MAX", 1)
+    names = ["A", "B", "C"]
+    await add_accounts(site.bench, *(account(name) for name in names))
+    await load_list(site.bench, licenses(names, -60, expires_on=EXPIRES), on=-60)
+    site.practice.set_clock(day(44), 12)
+    counts = []
+    for _ in range(2):
+        await site.next_morning()
+        card = (await read_cards(site))["expired-registrations-that-no-license-list-has-confirmed"]
+        counts.append((card.counts.new, {row.rank for row in card.rows}))
+    assert counts == [(3, {"new"}), (0, {"open"})]
+
+
+NEWS = {
+    "queries-refused": "searched without an open case",
+    "accounts-suspended-for-an-expired-license-or-registration": "state license was revoked",
+    "profile-changes-made-by-users": "updated their job title",
+    "closed-complaints": "closed as unfounded",
+    "addresses-marked": "1 address belonging to",
+}
+
+
+async def cause_news(site):
+    await open_account(site.bench.store, "DR")
+    await add_accounts(site.bench, account("OLD", "Pharmacist", license_number="PCT.7"))
+    refusal = {"requester_id": "DR", "on_behalf_of": None, "code": "no_active_case", "now": site.bench.now, "seq": 1}
+    await site.bench.store.write(lambda tx: reviews.log_refusal(tx, **refusal))
+    await send(
+        site,
+        REVOKED,
+        AccountProfileChanged(account_id="DR", job="Dentist"),
+        ConductReported(case_id="1", what="suspected_misuse", text="Snoops."),
+        ConductOutcomeRecorded(case_id="1", actor=ADMINISTRATOR, outcome="unfounded"),
+        MailBounced(address="somebody@example.org", permanence="permanent"),
+    )
+
+
+@pytest.mark.parametrize(
+    ("happens_on", "days_between_emails"),
+    [
+        pytest.param(date(2026, 6, 26), [1, 1, 1], id="Friday"),
+        pytest.param(date(2026, 6, 27), [1, 1], id="Saturday"),
+        pytest.param(date(2026, 9, 4), [1, 1, 1, 1], id="before Labor Day"),
+        pytest.param(date(2026, 6, 26), [1, 4], id="outage after Saturday"),
+    ],
+)
+async def test_the_next_business_day_has_all_news_and_the_day_after_none(site, happens_on, days_between_emails):
+    await site.next_morning(days=(happens_on - site.bench.today).days)
+    await cause_news(site)
+    for days in days_between_emails:
+        mail = await read_next_email(site, days=days)
+    assert [key for key, row in NEWS.items() if row not in mail.text] == []
+    assert NEWS.keys() <= (await read_cards(site)).keys()
+    mail = await read_next_email(site)
+    assert [key for key, row in NEWS.items() if mail and row in mail.text] == []
+    assert NEWS.keys() & (await read_cards(site)).keys() == {"addresses-marked"}
