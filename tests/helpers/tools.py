@@ -1,4 +1,4 @@
-"""Optional tools of the tests: PHP, Java, Node, promtool, OpenSSH, curl and a browser.
+"""Optional tools of the tests: PHP, Java, Node, promtool, OpenSSH, curl, bubblewrap and a browser.
 
 A tool that is not installed is unpacked from Debian's package. If that fails too, the test is skipped, but in CI it fails.
 """
@@ -12,6 +12,7 @@ import pytest
 
 UNPACK = Path(__file__).parents[2] / "deploy/unpack-debian"
 PACKAGES = {
+    "bwrap": "bubblewrap",
     "chromium-headless-shell": "chromium-headless-shell",
     "curl": "curl",
     "java": "default-jdk-headless",

@@ -66,7 +66,8 @@ class WebSettings(BaseSettings):
     )
     entrance_certificate: Path | None = Field(
         None,
-        description="A PEM file with the certificate and its key. Without one, only this machine can use the HTTP API.",
+        description="A PEM file with the certificate and its key. Without one, only this machine can use the HTTP API, "
+        "unless PMP_UNVERIFIED_HOSTS has the host on which it listens.",
     )
     portal_listen: str = Field(
         "",
