@@ -1,32 +1,32 @@
-# RabbitMQ, PostgreSQL and PMP Workers on one machine: for a trial. First write three secrets into the file .env, and then start:
+# This file runs a trial site with RabbitMQ and PostgreSQL on one machine. Write three secrets into the file .env, and start it:
 #     printf 'PASSWORD=%s\nSEALING_KEY=%s\nAUDIT_KEY=%s\n' $(openssl rand -hex 16) $(openssl rand -base64 32) $(openssl rand -hex 16) >.env
 #     docker compose up
-# The messages stay in the volumes. Emails are files in the volume `data`. The console cannot be opened from outside its container.
-# The portal is at http://127.0.0.1:8480. In this trial it shares the workers' broker user and sealing key; on a server it must not.
+# The data is kept in volumes, and emails are written to the volume `data`. The console cannot be opened from outside its container.
+# The portal is at http://127.0.0.1:8480. In this trial it shares the workers' broker user and sealing key, which is unsafe for real data.
 # SFTP is at sftp://pmp@127.0.0.1:2222/CT/, with the same password.
 services:
   rabbitmq:
-    image: docker.io/library/rabbitmq:4.2-management # RabbitMQ opens its volume only if no release series is skipped
-    hostname: rabbitmq # RabbitMQ finds its data by this name
+    image: docker.io/library/rabbitmq:4.2-management # An upgrade must not skip a release series.
+    hostname: rabbitmq # RabbitMQ stores its data under the host name, so the name must not change.
     environment:
       RABBITMQ_DEFAULT_USER: pmp
       RABBITMQ_DEFAULT_PASS: ${PASSWORD:?}
       RABBITMQ_DEFAULT_VHOST: pmp
     ports: ["127.0.0.1:5672:5672"]
     volumes: ["rabbitmq:/var/lib/rabbitmq"]
-    # As root the check could create the Erlang cookie first, and then the server cannot read it.
+    # If the check ran as root, it could create the Erlang cookie file first, which the server then could not read.
     healthcheck: { test: gosu rabbitmq rabbitmq-diagnostics -q check_port_connectivity, interval: 10s, retries: 30 }
 
   postgres:
     image: docker.io/library/postgres:17
     environment: { POSTGRES_USER: pmp, POSTGRES_PASSWORD: "${PASSWORD:?}", POSTGRES_INITDB_ARGS: --lc-collate=C }
     volumes: ["postgres:/var/lib/postgresql/data"]
-    # Over TCP, because the image first runs a temporary server on the Unix socket.
+    # The check uses TCP, because the image first runs a temporary server on the Unix socket.
     healthcheck: { test: pg_isready -h 127.0.0.1 -U pmp, interval: 5s, retries: 30 }
 
   topology:
     <<: &pmp { image: pmp, pull_policy: never }
-    # Only here, because parallel builds of one tag can fail.
+    # Only this service builds the image, because parallel builds of one tag can fail.
     build: { context: ., dockerfile: Containerfile }
     command: [topology, declare, --journal]
     depends_on: { rabbitmq: { condition: service_healthy }, postgres: { condition: service_healthy } }
