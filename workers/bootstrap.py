@@ -42,6 +42,7 @@ from workers.startup.bulk_work import BulkWork
 from workers.startup.checks import monitor_host_ownership, start_checks
 from workers.startup.consumers import ConsumerBuilder
 from workers.startup.email_check import build_checked_renderer
+from workers.startup.login_check import LoginCheck
 from workers.startup.process import Process, open_process
 from workers.web.role import web_services
 
@@ -97,7 +98,10 @@ async def run(
             await bulk.until_ready()
             await report_ready(roles, consumers, on_ready)
 
-        services = web_services(settings, roles, processor, consuming, process.stopping)
+        logins = LoginCheck(settings, process.failures, consumers)
+        services = web_services(
+            settings, roles, processor, consuming, process.stopping, find_obstacle=logins.describe_blocked_takeover
+        )
         # This starts the consumers. Below, ``start`` runs a task that a shutdown waits for, ``start_until_exit`` runs one that
         # is canceled at the exit, and ``serve`` calls a function in a background loop.
         await process.begin([*consumers, *bulk.consumers], has_low_priority=set(roles) == {"scheduler"})
@@ -113,6 +117,7 @@ async def run(
         process.stack.push_async_callback(heartbeat.finish)
         process.serve("heartbeat", heartbeat.run_once, poll_seconds=BEAT_SECONDS)
         start_checks(process, roles)
+        process.start_until_exit(logins.run(process))
         process.start(send_keepalives(process.stopping))  # This feeds systemd's watchdog.
         process.start_until_exit(become_ready())
         await process.until_done(settings.drain_seconds)

@@ -321,7 +321,8 @@ def _build_status_error(status: int, method: str, path: str, response: bytes) ->
     match status:
         case 401 | 403:
             return MayNotLook(
-                f"The management user does not have permission to {method} {path}. Check its password and tags.{explanation}"
+                f"The management user does not have permission to {method} {path}. Check its password and tags, "
+                f"and restart this process if the password has changed.{explanation}"
             )
         case 404:
             return Misconfigured(

@@ -44,6 +44,7 @@ def health_app(
     consuming: Callable[[], Mapping[str, bool]],
     snapshots: SnapshotCache | None,
     count_queues: _CountQueues | None = None,
+    find_obstacle: Callable[[], str | None] = lambda: None,
 ) -> Starlette:
     """Return the web application with the three endpoints.
 
@@ -52,6 +53,7 @@ def health_app(
         consuming: returns, for each queue of this process, whether RabbitMQ is delivering from it.
         snapshots: set only in the web role, so that one process reports the metrics of the whole site.
         count_queues: asks RabbitMQ for the lengths of the queues. It is also set only in the web role.
+        find_obstacle: returns another reason why the process is not ready, if there is one.
     """
     queue_lengths = _QueueLengths(count_queues) if count_queues else None
     probe = WriteProbe(store, patience_seconds=PROBE_SECONDS)
@@ -66,7 +68,7 @@ def health_app(
         return PlainTextResponse("The process is running.\n")
 
     async def ready(_: Request) -> Response:
-        failure = await _call_database(check_database)
+        failure = find_obstacle() or await _call_database(check_database)
         if failure is not None:
             return PlainTextResponse(f"{failure}\n", 503)
         idle_queues = [queue for queue, is_consuming in consuming().items() if not is_consuming]

@@ -55,10 +55,12 @@ async def web_services(
     processor: Processor,
     consuming: Callable[[], Mapping[str, bool]],
     stopping: asyncio.Event,
+    find_obstacle: Callable[[], str | None] = lambda: None,
 ) -> AsyncIterator[list[Coroutine[None, None, None]]]:
     """Open this process's ports, and yield the coroutines that serve them. Other roles keep working if a port is in use.
 
-    ``consuming`` returns, for each queue of this process, whether RabbitMQ is delivering from it.
+    ``consuming`` returns, for each queue of this process, whether RabbitMQ is delivering from it. ``find_obstacle``
+    returns another reason why the process is not ready.
 
     Raises:
         Misconfigured: the console would be exposed insecurely, a certificate is unusable, or ``web`` is the only role and
@@ -104,7 +106,7 @@ async def web_services(
             count_queues = (
                 partial(depths, amqp_url, build_management_client(settings)) if "web" in roles and amqp_url else None
             )
-            endpoints = health_app(store, consuming, snapshots, count_queues)
+            endpoints = health_app(store, consuming, snapshots, count_queues, find_obstacle)
             services += servers.serve_and_check("The health endpoint", health, endpoints)
         yield services
 
