@@ -44,10 +44,10 @@ async def update_deadlines(
         periods = tuple(period for place in places for period in zero_periods[place])
         if not (periods or any(checked.report.pharmacies[place].total for place in places)):
             continue
-        fills = sum((filled_on[place] for place in places), Counter())
-        sales = sum((sold_on[place] for place in places), Counter())
+        fills = _add_up_blocks(filled_on, places)
+        sales = _add_up_blocks(sold_on, places)
         stored_count = sum(counts[place].stored for place in places) if counts else 0
-        voids = sum((voided_on[place] for place in places), Counter())
+        voids = _add_up_blocks(voided_on, places)
         voided_count = sum(counts[place].voided for place in places) if counts else 0
         reported = ReportedDays(
             made_on=made_on,
@@ -61,6 +61,11 @@ async def update_deadlines(
         )
         reported_by_dispenser.append(DispenserSubmission(context, dispenser, reported))
     await record_coverage(reported_by_dispenser)
+
+
+def _add_up_blocks(days_by_place: defaultdict[int, Counter[str]], places: Collection[int]) -> Counter[str]:
+    """Return the counts by day of one pharmacy, from those of its blocks."""
+    return sum((days_by_place[place] for place in places), Counter())
 
 
 def _collect_accepted_days(

@@ -158,14 +158,9 @@ async def store_imported(
         return changed_count
     batch = RecordBatch(tx, now=now)
     await batch.load((content.identity for content in contents), seq=seq)
-    just_inserted = {key for key, stored in batch.records.items() if stored.said.seq == seq}
     confirmations: dict[RecordKey, MessageStamp] = {}
-    for index, content in enumerate(contents):
+    for index, content in _select_skipped_rows(contents, batch, seq):
         key = content.identity
-        # The insert took the first row with this key. Further rows with it are compared below.
-        if key in just_inserted:
-            just_inserted.remove(key)
-            continue
         stored = batch.records[key]
         last_message = confirmations.get(key, stored.last_message)
         this_message = MessageStamp(content.said_at, seq)
@@ -188,6 +183,18 @@ async def store_imported(
         batch.confirm(batch.records[key], message)
     await batch.save()
     return changed_count
+
+
+def _select_skipped_rows(contents: Sequence[Content], batch: RecordBatch, seq: int) -> list[tuple[int, Content]]:
+    """Return the rows that the insert skipped, each with its index. Of several rows with a new key, it took the first."""
+    just_inserted = {key for key, stored in batch.records.items() if stored.said.seq == seq}
+    skipped = []
+    for index, content in enumerate(contents):
+        if content.identity in just_inserted:
+            just_inserted.remove(content.identity)
+        else:
+            skipped.append((index, content))
+    return skipped
 
 
 def _classify_imported_row(
