@@ -67,7 +67,7 @@ FIGURES: Mapping[str, Figure] = {
 }
 QUICK = Size(
     rounds=1, record_rounds=1, records=2_000, files=24, seconds=4, big_file_records=5_000, growth_rows=100_000,
-    entrance_seconds=5, switching_fills=50_000, switching_accounts=1_000, quarter_fills=100_000, past_searches=5_000,
+    entrance_seconds=5, switching_fills=20_000, quarter_fills=100_000, past_searches=5_000,
     memory_units=5, round_trips=1_000, day_fills=200,
 )  # fmt: skip
 SHORT = Size(
@@ -85,17 +85,18 @@ def main() -> None:
     parser.add_argument(
         "--growth-rows", type=int, help="growth, reports, catch-up, integrity, study: the fills in the larger store"
     )
+    parser.add_argument("--switching-fills", type=int, help="switching: the fills of the larger state")
     parser.add_argument("--only", choices=FIGURES, action="append", help="this figure alone; may be repeated")
     parser.add_argument("--rounds", type=int, help="how often each figure is measured; the table shows medians")
     compared = parser.add_argument_group(
-        "backlog, corrections, files, integrity, night, records, vacuum, versions and waiting"
+        "backlog, corrections, files, integrity, night, records, switching, vacuum, versions and waiting"
     )
     compared.add_argument("--other", type=Path, metavar="FOLDER", help="also measure the version in this checkout")
     compared.add_argument("--store", choices=Size().engines, help="this store alone")
     compared.add_argument("--files", type=int, help="the number of files in the backlog")
     compared.add_argument("--file-records", type=int, help="the records in each of them")
     compared.add_argument(
-        "--drugs", type=Path, metavar="FOLDER", help="versions: the FDA's product.txt and package.txt"
+        "--drugs", type=Path, metavar="FOLDER", help="switching, versions: the FDA's product.txt and package.txt"
     )
     compared.add_argument(
         "--journal", action="store_true", help="versions: only single messages, as installed, with the journal"
@@ -108,18 +109,7 @@ def main() -> None:
     if asked.journal and asked.only != ["versions"]:
         parser.error("--journal needs --only versions.")
     names = asked.only or list(PUBLISHED)
-    size = asked.size
-    size = replace(
-        size,
-        rounds=asked.rounds or size.rounds,
-        record_rounds=asked.rounds or size.record_rounds,
-        growth_rows=asked.growth_rows or size.growth_rows,
-        backlog_files=asked.files or size.backlog_files,
-        big_file_records=asked.file_records or size.big_file_records,
-        engines=(asked.store,) if asked.store else size.engines,
-        drugs=asked.drugs and asked.drugs.resolve(),
-        journal=asked.journal,
-    )
+    size = _choose_size(asked)
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.WARNING))
     print(f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}; medians of {size.rounds} round(s)")
     with ExitStack() as stack:
@@ -127,6 +117,22 @@ def main() -> None:
         if asked.other:
             stage.other = replace(_new_stage(stack), checkout=asked.other.resolve())
         asyncio.run(_measured(stage, names, size))
+
+
+def _choose_size(asked: argparse.Namespace) -> Size:
+    size: Size = asked.size
+    return replace(
+        size,
+        rounds=asked.rounds or size.rounds,
+        record_rounds=asked.rounds or size.record_rounds,
+        growth_rows=asked.growth_rows or size.growth_rows,
+        switching_fills=asked.switching_fills or size.switching_fills,
+        backlog_files=asked.files or size.backlog_files,
+        big_file_records=asked.file_records or size.big_file_records,
+        engines=(asked.store,) if asked.store else size.engines,
+        drugs=asked.drugs and asked.drugs.resolve(),
+        journal=asked.journal,
+    )
 
 
 def _new_stage(stack: ExitStack) -> Stage:

@@ -42,20 +42,20 @@ async def wait_during_catch_up(stage: Stage, size: Size) -> list[Row]:
 async def _time_alerts(template: Template, *, is_catching_up: bool) -> list[float]:
     chance = random.Random(1)
     async with template.running(**(_CHANGED_THRESHOLD if is_catching_up else {})) as site:
-        await _time_alert(site, 0)  # The first file of a process takes longer.
+        await time_alert(site, 0)  # The first file of a process takes longer.
         if is_catching_up:
             await site.until("SELECT numbers NOT LIKE 'flagging %' FROM projections WHERE name = 'treatments'")
         waits = []
         for number in range(1, _FILLS + 1):
             await asyncio.sleep(chance.uniform(0, _PAUSE_SECONDS_MAX))
-            waits.append(await _time_alert(site, number))
+            waits.append(await time_alert(site, number))
         remaining = await site.store.read(catch_up.count_remaining)
     if is_catching_up and not remaining.patients:
         raise Misconfigured("The recomputation ended before the measurement. Raise --growth-rows.")
     return waits
 
 
-async def _time_alert(site: Installation, number: int) -> float:
+async def time_alert(site: Installation, number: int) -> float:
     """Return the seconds from sending a new patient's high dose until its prescriber has an alert."""
     prescriber = dea_number(900_000 + number)  # The stored fills have none of these numbers.
     body = write_high_dose(number, prescriber, now())

@@ -27,14 +27,14 @@ class Size:
     day_fills: int = 1_000
     """The fills, each with a request, that ``growth`` measures."""
     entrance_seconds: int = 60
-    switching_fills: int = 200_000
-    switching_accounts: int = 10_000
-    switching_pharmacies: int = 1_500
+    switching_fills: int = 100_000
+    switching_accounts: int = 300
+    switching_pharmacies: int = 100
     quarter_fills: int = 1_500_000
     past_searches: int = 200_000
     memory_units: int = 50
     engines: tuple[str, ...] = ("sqlite", "postgres")
     drugs: Path | None = None
-    """The folder with the FDA's directory that ``versions`` loads."""
+    """The folder with the FDA's directory that ``versions`` and ``switching`` load."""
     journal: bool = False
     """Whether ``versions`` runs with the journal."""

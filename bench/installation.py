@@ -58,9 +58,11 @@ class Installation:
     _seconds_by_session: dict[int, float] = field(default_factory=dict, init=False)
     """A session that has ended keeps its last reading, or the total would fall."""
 
-    async def until(self, condition: str, *, poll_seconds: float = 0.02) -> None:
+    async def until(
+        self, condition: str, *, poll_seconds: float = 0.02, deadline_seconds: float = _DEADLINE_SECONDS
+    ) -> None:
         """Wait until a query returns true."""
-        async with asyncio.timeout(_DEADLINE_SECONDS):
+        async with asyncio.timeout(deadline_seconds):
             while not (await rows(self.store, condition))[0][0]:
                 if any(process.poll() is not None for process in self.processes):
                     raise Misconfigured("A command has ended.")
@@ -134,7 +136,7 @@ class Template:
         async with (
             _new_store(self.stage, self.server, self.where) as where,
             open_store(load_settings(store=where)) as store,
-            self.stage.running(where, *commands, **_settings(self.stage) | settings) as processes,
+            self.stage.running(where, *commands, **build_site_settings(self.stage) | settings) as processes,
         ):
             yield Installation(self.stage, where, store, processes)
             if self.stage.has_journal:
@@ -195,13 +197,14 @@ async def _new_store(stage: Stage, server: str | None, original: str = "") -> As
             yield str(Path(folder, "pmp.db"))
 
 
-def _settings(stage: Stage) -> dict[str, str]:
+def build_site_settings(stage: Stage) -> dict[str, str]:
+    """Return the senders and the keys of an installation."""
     senders, keys = (
         (user(stage.amqp_url), CORNER_PHARMACY, *GATEWAYS),
         json.dumps({"bench": base64.b64encode(_KEY).decode()}),
     )
     return {
-        "PMP_PUBLISHERS": json.dumps(dict.fromkeys(senders, ("*",))),
+        "PMP_PUBLISHERS": json.dumps(dict.fromkeys(senders, ("*", "import.*"))),
         "PMP_SPEAKS_FOR": json.dumps(dict.fromkeys(senders, GROUPS)),
         "PMP_SEALING_KEYS": keys,
         "PMP_REPORT_KEYS": keys,

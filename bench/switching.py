@@ -1,173 +1,249 @@
-"""Import a state's pharmacies, accounts and fills, and compare with the same fills in daily files."""
+"""Migrate a state by the guide, as installed on PostgreSQL, and report what each stage costs.
+
+The projection is held back during the imports, so that no two stages overlap. CPU time includes the database server's.
+"""
 
 from __future__ import annotations
 
 import asyncio
-import io
-import time
-from collections.abc import Iterator
-from datetime import UTC, datetime, timedelta
+import random
+from collections.abc import AsyncIterator, Awaitable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from datetime import timedelta
 from pathlib import Path
+from statistics import mean
 from typing import Final, NamedTuple
 
+import aio_pika
+from aio_pika.abc import AbstractIncomingMessage
+
+from bench import usage
+from bench.catch_up import time_alert
+from bench.extracts import OldSystem, describe_fill, describe_review, write_table
 from bench.figures import Row, Size
-from bench.load import FILE_KIND, dea_number, file_body, fill, user
-from bench.stage import Stage, reading
-from bench.usage import peak_mib
-from messages.asap.stream import split_records
+from bench.installation import Installation, Template, build_site_settings, templates
+from bench.load import user
+from bench.stage import Stage
 from messages.errors import Misconfigured
-from messages.fill_columns import COLUMNS, EXTRACTED_AT, convert_record_to_row
-from messages.values.identifiers import npi_is_valid
-from tests.helpers.vendor import PHARMACY, account, spreadsheet
+from tests.helpers.databases import change, rows
+from workers.broker.topology import JOURNAL
+from workers.factory import now
 
-_FILE_RECORDS: Final = 500
-_MONTHS: Final = 72
-_ROLES: Final = ("worker", "relay")
-"""An import waits for answers, which the relay sends."""
+_POLL_SECONDS: Final = 0.25
+_LEASE_SECONDS: Final = 8
+"""The projection notices within this time that it has lost its lease."""
+_WAITS: Final = 12
+_SETTINGS: Final = {"PMP_PROGRAMME__BEGINS_ON": str(now().date() - timedelta(days=1))}
+_IS_STARTED: Final = "SELECT numbers <> '' AND numbers NOT LIKE 'flagging %' FROM projections WHERE name = 'treatments'"
+_HAS_PASSED = """(SELECT passed_seq FROM projections WHERE name = '{}')
+    >= greatest((SELECT max(seq) FROM dispensations), (SELECT max(seq) FROM reviews))"""
+_IS_INDEXED: Final = f"SELECT {_HAS_PASSED.format('treatments')}"
+_IS_COMPUTED: Final = f"{_IS_INDEXED} AND NOT EXISTS (SELECT 1 FROM stale_patients WHERE since_on <> '')"
+_IS_DONE: Final = f"""SELECT {_HAS_PASSED.format("proposals")} AND NOT EXISTS (SELECT 1 FROM stale_patients)
+    AND NOT EXISTS (SELECT 1 FROM patient_identities WHERE last_sound = '' AND is_animal = 0)
+    AND NOT EXISTS (SELECT 1 FROM patient_proposals WHERE state = 'open' AND is_checked = 0 AND other_id <> '')
+    AND NOT EXISTS (SELECT 1 FROM patient_proposals WHERE state = 'merged' AND is_checked = 0 AND merge_seq < 0)"""
+_PROJECTION: Final = {"index": _IS_INDEXED, "treatments": _IS_COMPUTED, "duplicates and merges": _IS_DONE}
+"""The stages of the projection, each with the condition that ends it."""
+_FIRST_IMPORT: Final = ("fills", "reviews", *_PROJECTION)
 
 
-class _Run(NamedTuple):
-    """The fills stored a second, and the peak memory of the command and of the worker."""
+class _Cost(NamedTuple):
+    """What one stage needed. The time and the bytes are for each fill."""
 
-    rate: float
-    command_mib: float
-    worker_mib: float
+    cpu_ms: float
+    peak_mb: float
+    journal_bytes: float
+
+
+_Costs = dict[str, _Cost]
 
 
 async def switching(stage: Stage, size: Size) -> list[Row]:
-    """Measure imports at full size and at a tenth of it."""
-    pharmacies, fills = stage.folder / "pharmacies.csv", size.switching_fills
-    spreadsheet(pharmacies, _pharmacies(size.switching_pharmacies, user(stage.amqp_url)))
-    rows = await _people(stage, size, pharmacies)
-    daily = await _daily(stage, size, pharmacies)
-    rows.append((f"records/s in daily files of {_FILE_RECORDS}, {fills:,} in all", f"{daily:,.0f}", ""))
-    for form, write in (("ASAP", _write_asap), ("CSV", _write_csv)):
-        file, runs = stage.folder / "fills", []
-        for number in (fills // 10, fills):
-            write(file, number, size.switching_pharmacies)
-            runs.append(await _imported(stage, pharmacies, file, number))
-        small, full = runs
-        rows.append((f"fills/s, imported from {form}", f"{full.rate:,.0f}", f"{full.rate / daily:.2f}x of daily"))
-        for who, first, second in (
-            ("pmp import", small.command_mib, full.command_mib),
-            ("worker", small.worker_mib, full.worker_mib),
-        ):
-            name = f"peak MiB, {form}, {fills // 10:,} / {fills:,} fills: {who}"
-            rows.append((name, f"{first:.0f} / {second:.0f}", f"{second / first:.2f}x"))
-    return rows
+    """Migrate the full size and a tenth of it. Another version migrates only the tenth."""
+    small_size, full_size = size.switching_fills // 10, size.switching_fills
+    async with templates(stage.as_installed(), "postgres", drugs=size.drugs) as (template, *others):
+        small = await _migrate(template, size, small_size)
+        found = _describe(small, small_size)
+        for other in others:
+            found += _compare_versions(small, await _migrate(other, size, small_size), small_size)
+        found.append(await _compare_waits(template, size, small_size))
+        full = await _migrate(template, size, full_size)
+    return found + _describe(full, full_size) + _compare_sizes(full, small)
 
 
-async def _people(stage: Stage, size: Size, pharmacies: Path) -> list[Row]:
-    accounts, store = stage.folder / "accounts.csv", await stage.fresh_store()
-    spreadsheet(accounts, _accounts(size.switching_accounts))
-    rows = []
-    async with stage.running(store, *_ROLES):
-        for what, file, number in (
-            ("dispensers", pharmacies, size.switching_pharmacies),
-            ("accounts", accounts, size.switching_accounts),
-        ):
-            begun = time.monotonic()
-            await _import(stage, store, what, file, number)
-            rows.append((f"seconds to import {number:,} {what}, with startup", f"{time.monotonic() - begun:.1f}", ""))
-    return rows
+@dataclass(slots=True)
+class _Migration:
+    """A running site, and what its stages have cost so far."""
+
+    site: Installation
+    old_system: OldSystem
+    server_pid: int
+    costs: _Costs = field(default_factory=dict)
+    journal_bytes: int = 0
+    _command_seconds: float = 0
+    """The CPU time of all commands so far, without their startup."""
+    _startup_seconds: float = 0
+    _command_mb: float = 0
+
+    async def prepare(self) -> None:
+        """Import the small tables. The last one has a single row, and so shows what starting a command costs."""
+        folder = self.site.stage.folder
+        await self.site.until(_IS_STARTED)
+        await self.hold_projection()
+        accounts = self.old_system.list_accounts()
+        dispensers = self.old_system.list_dispensers(user(self.site.stage.amqp_url))
+        await self.run("import", "dispensers", write_table(folder / "dispensers.csv", dispensers))
+        await self.run("import", "accounts", write_table(folder / "accounts.csv", accounts))
+        self._command_seconds = 0
+        await self.run("import", "accounts", write_table(folder / "accounts.csv", accounts[:1]))
+        self._startup_seconds = self._command_seconds
+
+    async def hold_projection(self) -> None:
+        await change(self.site.store, "UPDATE projections SET leased_by = 'bench', leased_until = '9999'")
+        await asyncio.sleep(_LEASE_SECONDS)
+
+    async def release_projection(self) -> None:
+        await change(self.site.store, "UPDATE projections SET leased_until = NULL")
+
+    async def run(self, *arguments: str | Path) -> None:
+        """Run a command to its end. An import fails if it rejects a row."""
+        reason = ("--why", "Benchmark") if arguments[0] == "import" else ()
+        settings = build_site_settings(self.site.stage) | _SETTINGS
+        seconds = 0.0
+        with self.site.stage.pmp(self.site.where, *map(str, arguments), *reason, **settings) as command:
+            while command.poll() is None:
+                seconds = max(seconds, usage.cpu_seconds(command.pid))
+                self._command_mb = max(self._command_mb, usage.resident_mb(command.pid))
+                await asyncio.sleep(0.05)
+        if command.returncode:
+            raise Misconfigured(f"`pmp {arguments[0]}` has failed.")
+        self._command_seconds += seconds - self._startup_seconds
+
+    async def measure(self, name: str, work: Awaitable[None]) -> None:
+        """Add the cost of a stage."""
+        seconds_before, bytes_before = self._read_cpu_seconds(), self.journal_bytes
+        self._command_mb = 0
+        async with self.site.sampling_memory() as samples:
+            await work
+        fills = self.old_system.fills
+        self.costs[name] = _Cost(
+            cpu_ms=1000 * (self._read_cpu_seconds() - seconds_before) / fills,
+            peak_mb=max(samples) + self._command_mb,
+            journal_bytes=(self.journal_bytes - bytes_before) / fills,
+        )
+
+    async def count_journal_bytes(self, message: AbstractIncomingMessage) -> None:
+        self.journal_bytes += len(message.body)
+        await message.ack()
+
+    def write_extracts(self) -> tuple[Path, Path]:
+        """Write the files of fills and of reviews."""
+        folder, visits = self.site.stage.folder, self.old_system.list_visits()
+        fills = write_table(folder / "fills.csv", map(describe_fill, visits))
+        return fills, write_table(folder / "reviews.csv", map(describe_review, visits))
+
+    def _read_cpu_seconds(self) -> float:
+        pids = (self.server_pid, *(process.pid for process in self.site.processes))
+        return self._command_seconds + sum(map(usage.cpu_seconds, pids))
 
 
-async def _daily(stage: Stage, size: Size, pharmacies: Path) -> float:
-    store = await _store_with(stage, pharmacies, size.switching_pharmacies)
-    files = _files(size.switching_fills, size.switching_pharmacies, months=1)
-    await fill(stage.amqp_url, FILE_KIND, files, in_flight=20)
-    with stage.pmp(store, "worker") as worker:
-        rate = await stage.rate(store, size.switching_fills, [worker])
-    _remove(store)
-    return rate
+@asynccontextmanager
+async def _start_migration(template: Template, size: Size, fills: int) -> AsyncIterator[_Migration]:
+    async with template.running(**_SETTINGS) as site, await aio_pika.connect(site.stage.amqp_url) as connection:
+        old_system = OldSystem(
+            fills=fills,
+            ndcs=await _choose_ndcs(site),
+            last_on=now().date() - timedelta(days=4),
+            prescribers=size.switching_accounts,
+            pharmacies=size.switching_pharmacies,
+        )
+        [(session_pid,)] = await rows(site.store, "SELECT pg_backend_pid()")
+        migration = _Migration(site, old_system, usage.parent_pid(session_pid))
+        channel = await connection.channel()
+        await channel.set_qos(prefetch_count=100)
+        await (await channel.get_queue(JOURNAL)).consume(migration.count_journal_bytes)
+        await migration.prepare()
+        yield migration
 
 
-async def _imported(stage: Stage, pharmacies: Path, file: Path, number: int) -> _Run:
-    store = await _store_with(stage, pharmacies, len(pharmacies.read_text().splitlines()) - 1)
-    async with stage.running(store, *_ROLES) as [worker, _]:
-        async with asyncio.TaskGroup() as tasks:
-            rate = tasks.create_task(stage.rate(store, number, [worker]))
-            command_mib = await _import(stage, store, "fills", file, number)
-        run = _Run(rate.result(), command_mib, peak_mib(worker.pid))
-    with reading(store) as count:
-        if count() != number:
-            raise Misconfigured(f"The store has {count():,} fills instead of {number:,}.")
-    _remove(store)
-    return run
+async def _choose_ndcs(site: Installation) -> list[str]:
+    """Return up to 500 scheduled products, from the FDA's directory if it is loaded."""
+    scheduled = await rows(
+        site.store, "SELECT ndc FROM drugs WHERE schedule IN ('II', 'IV') ORDER BY md5(ndc) LIMIT 500"
+    )
+    return [ndc.ljust(11, "0") for (ndc,) in scheduled]
 
 
-async def _store_with(stage: Stage, pharmacies: Path, number: int) -> Path:
-    store = await stage.fresh_store()
-    async with stage.running(store, *_ROLES):
-        await _import(stage, store, "dispensers", pharmacies, number)
-    return store
+async def _migrate(template: Template, size: Size, fills: int) -> _Costs:
+    async with _start_migration(template, size, fills) as migration:
+        site = migration.site
+        fills_file, reviews_file = migration.write_extracts()
+        first, last = (f"--extracted-at={now() - timedelta(days=days):%Y-%m-%dT%H:%M}" for days in (3, 2))
+        await migration.measure("fills", migration.run("import", "fills", fills_file, first))
+        await migration.measure("reviews", migration.run("import", "reviews", reviews_file))
+        await migration.release_projection()
+        deadline_seconds = 900 + fills / 100
+        for name, condition in _PROJECTION.items():
+            await migration.measure(
+                name, site.until(condition, poll_seconds=_POLL_SECONDS, deadline_seconds=deadline_seconds)
+            )
+        if template.stage.checkout == Path(__file__).resolve().parents[1]:
+            period = f"--complete-for=2000-01-01..{migration.old_system.last_on}"
+            await migration.measure("complete extract", migration.run("import", "fills", fills_file, last, period))
+            await migration.run("prove")
+        return migration.costs
 
 
-async def _import(stage: Stage, store: Path, what: str, file: Path, number: int) -> float:
-    """Run `pmp import`, check that it stored every row, and return its peak memory."""
-    peak = 0.0
-    with stage.pmp(store, "import", what, str(file), "--why", "Benchmark") as command:
-        while command.poll() is None:
-            peak = max(peak, peak_mib(command.pid))
-            await asyncio.sleep(0.05)
-    if f"{number:,} read = {number:,} accepted" not in (said := stage.said(command)):
-        raise Misconfigured(f"The import of {what} did not store every row: {said[-500:]}")
-    return peak
+async def _compare_waits(template: Template, size: Size, fills: int) -> Row:
+    """Measure how long a new fill waits for its alert while an import is processed, and afterward."""
+    chance = random.Random(1)
+    async with _start_migration(template, size, fills) as migration:
+        site = migration.site
+        await site.warm_up()
+        for table, file in zip(("fills", "reviews"), migration.write_extracts(), strict=True):
+            await migration.run("import", table, file)
+        await migration.release_projection()
+        busy: list[float] = []
+        idle: list[float] = []
+        while len(idle) < _WAITS:
+            await asyncio.sleep(chance.uniform(0, 1))  # An idle scheduler looks for work once a second.
+            [(is_done,)] = await rows(site.store, _IS_DONE)
+            waits = idle if is_done or idle else busy
+            waits.append(await time_alert(site, len(busy) + len(idle)))
+    busy_ms, idle_ms = 1000 * mean(busy), 1000 * mean(idle)
+    details = f"{busy_ms:.0f} ms (mean of {len(busy)}) ÷ {idle_ms:.0f} ms"
+    return f"{fills:,} fills: wait for an alert, behind the import ÷ idle", f"{busy_ms / idle_ms:.2f}", details
 
 
-def _remove(store: Path) -> None:
-    for file in store.parent.glob(f"{store.name}*"):
-        file.unlink()
-
-
-def _files(fills: int, pharmacies: int, *, months: int) -> Iterator[bytes]:
-    """Yield ASAP files with unique records, spread over the pharmacies and over so many months before today."""
-    now, number = datetime.now(UTC), fills // _FILE_RECORDS
-    models = [file_body(0, _FILE_RECORDS, now - timedelta(days=30 * month)) for month in reversed(range(months))]
-    for no in range(number):
-        body = models[no * months // number].replace(b"RX0-", b"RX%d-" % no).replace(b"BENCH-0", b"BENCH-%d" % no)
-        yield body.replace(dea_number(0).encode(), dea_number(no % pharmacies).encode())
-
-
-def _write_asap(file: Path, fills: int, pharmacies: int) -> None:
-    """Write one transaction with all fills."""
-    with file.open("wb") as out:
-        for no, body in enumerate(_files(fills, pharmacies, months=_MONTHS)):
-            out.write(body[body.index(b"PHA*") if no else 0 : body.rindex(b"TT*")])
-        out.write(b"TT*BENCH-0*%d~" % (fills * 4 + fills // _FILE_RECORDS * 2 + 3))
-
-
-def _write_csv(file: Path, fills: int, pharmacies: int) -> None:
-    """Write the same fills as a table."""
-    now, number = datetime.now(UTC), fills // _FILE_RECORDS
-    with file.open("w") as out:
-        month, model = -1, ""
-        for no in range(number):
-            if month != no * _MONTHS // number:
-                month = no * _MONTHS // number
-                header, model = _as_table(file_body(0, _FILE_RECORDS, now - timedelta(days=30 * (_MONTHS - 1 - month))))
-                out.write("" if no else header)
-            out.write(model.replace("RX0-", f"RX{no}-").replace(dea_number(0), dea_number(no % pharmacies)))
-
-
-def _as_table(body: bytes) -> tuple[str, str]:
-    """Return the header and the rows of a file, with the columns that it uses."""
-    rows = [convert_record_to_row(record, datetime.now(UTC)) for record in split_records(io.BytesIO(body))]
-    used = [place for place, name in enumerate(COLUMNS) if rows[0][place] and name != EXTRACTED_AT]
-    header, *lines = (",".join(row[place] for place in used) + "\n" for row in (COLUMNS, *rows))
-    return header, "".join(lines)
-
-
-def _pharmacies(number: int, sender: str) -> list[dict[str, str]]:
+def _describe(costs: _Costs, fills: int) -> list[Row]:
     return [
-        PHARMACY | {"dea": dea_number(no), "contact_email": f"rx{no}@example.org", "submitters": sender}
-        for no in range(number)
+        (
+            f"{fills:,} fills: CPU ms per fill, {name}",
+            f"{cost.cpu_ms:.3f}",
+            f"{cost.peak_mb:.0f} MB, {cost.journal_bytes:.0f} journal bytes per fill",
+        )
+        for name, cost in costs.items()
     ]
 
 
-def _accounts(number: int) -> list[dict[str, str]]:
-    return [account(f"U{no}", dea_number=f"AS{dea_number(no)[2:]}", npi=_npi(no)) for no in range(number)]
+def _compare_versions(costs: _Costs, other: _Costs, fills: int) -> list[Row]:
+    groups = {name: [name] for name in _FIRST_IMPORT} | {"projection": [*_PROJECTION], "all": [*_FIRST_IMPORT]}
+    found = []
+    for label, names in groups.items():
+        own_ms, other_ms = (sum(version[name].cpu_ms for name in names) for version in (costs, other))
+        name = f"{fills:,} fills: CPU time ÷ other version, {label}"
+        found.append((name, f"{own_ms / other_ms:.2f}", f"{own_ms:.3f} ms ÷ {other_ms:.3f} ms"))
+    return found
 
 
-def _npi(no: int) -> str:
-    return next(filter(npi_is_valid, (f"1{no:08}{digit}" for digit in range(10))))
+def _compare_sizes(full: _Costs, small: _Costs) -> list[Row]:
+    return [
+        (
+            f"CPU time per fill ÷ that of a tenth, {name}",
+            f"{cost.cpu_ms / small[name].cpu_ms:.2f}",
+            f"memory {cost.peak_mb / small[name].peak_mb:.2f}x",
+        )
+        for name, cost in full.items()
+    ]

@@ -13,6 +13,11 @@ def cpu_seconds(pid: int) -> float:
     return sum(ticks) / os.sysconf("SC_CLK_TCK")
 
 
+def parent_pid(pid: int) -> int:
+    """Return the process that started this one."""
+    return int(_read(Path(f"/proc/{pid}/stat")).rpartition(")")[2].split()[1])
+
+
 def resident_mb(pid: int) -> float:
     """Return the sum of the memory in use now."""
     return _kib(pid, "VmRSS:") * 1024 / 1e6
