@@ -46,6 +46,7 @@ from store.messaging import bounces, mail_failures
 from store.operations.audit import Operator, record_operator_action
 from store.paging import SortColumn, paged
 from store.patients.blocking_keys import load_span_records
+from store.patients.identities import Identity
 from store.patients.proposals import Proposal, _read_proposal, load_shared_prescriptions
 from store.patients.rekeying import _record
 from store.patients.rekeying import load_rekeying_records as rekeying_records_in
@@ -730,3 +731,39 @@ async def list_candidates(
     return [
         build_from_row(EarlierApplication, row, form=Applicant.model_validate_json(row["applicant"])) for row in rows
     ]
+
+
+async def load_by_birth_date(tx: Transaction, born_on: str) -> Sequence[Identity]:
+    """Return the people whom ``load_candidates`` finds by their birth date."""
+    return [Identity._make(row) for row in await tx.rows("identities.same_birth_date", born_on=born_on)]
+
+
+async def load_by_sounds(tx: Transaction, *, born_on: str, sounds: str, zip_code: str) -> Sequence[Identity]:
+    """Return the people whom ``load_candidates`` finds by the sound of their names."""
+    rows = await tx.rows("identities.same_sounds", born_on=born_on, sounds=sounds, zip=zip_code)
+    return [Identity._make(row) for row in rows]
+
+
+async def load_by_zip_and_sound(tx: Transaction, *, last_sound: str, zip_code: str) -> Sequence[Identity]:
+    """Return the already compared people with this ZIP code whose last names have this sound."""
+    rows = await tx.rows("identities.same_home", last_sound=last_sound, zip=zip_code)
+    return [Identity._make(row) for row in rows]
+
+
+async def has_review(
+    tx: Transaction, patient_key: str, *, part: str, reviewer_id: str, prescriber_id: str, on: date, at: datetime
+) -> bool:
+    """Return whether this user's review of a patient's history, on this day and at this time, is already stored.
+
+    If two people share the patient key, ``part`` is the suffix that says which of them was reviewed.
+    """
+    row = await tx.row(
+        "imports.review",
+        patient_key=patient_key,
+        part=part,
+        reviewer_id=reviewer_id,
+        prescriber_id=prescriber_id,
+        reviewed_on=on.isoformat(),
+        reviewed_at=format_db_timestamp(at),
+    )
+    return row is not None

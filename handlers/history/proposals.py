@@ -61,7 +61,7 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
 async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> Done:
     """Return a page of proposals, with both persons of each. Only the asking program can open it (rule 117)."""
     validate_reply_key(context.message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
-    page = await _select_proposals(context.tx, context.message)
+    page = await _select_proposals(context.tx, context.message, context.today)
     described = [await describe(context.tx, proposal, context.policy, now=context.now) for proposal in page]
     # Decisions are audited under these proposal numbers too.
     audit_reference = " ".join(str(proposal.no) for proposal in described)
@@ -75,14 +75,16 @@ async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> D
     )
 
 
-async def _select_proposals(tx: Transaction, message: PatientProposalsListed) -> Sequence[proposals.Proposal]:
+async def _select_proposals(
+    tx: Transaction, message: PatientProposalsListed, today: date
+) -> Sequence[proposals.Proposal]:
     """Return the one proposal that the message names, a page of all proposals, or a page of one patient's."""
     before = min(message.before or sys.maxsize, sys.maxsize)
     if message.only is not None:
         proposal = await proposals.get(tx, min(message.only, sys.maxsize))
         return [proposal] if proposal else []
     if message.patient is None:
-        return await proposals.load_ranked_page(tx, message.state, before=before, limit=_PAGE)
+        return await proposals.load_ranked_page(tx, message.state, before=before, limit=_PAGE, today=today)
 
     current_ids = []
     for match in await Search(tx).persons(message.patient):

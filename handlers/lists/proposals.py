@@ -18,9 +18,9 @@ async def mixed_patients(_: AnyContext, rows: Sequence[Row]) -> Sequence[ListedP
     return [_describe_proposal(row) for row in rows]
 
 
-@newest_first(owners.administrator, page=25, query="lists_patients.open", values=lambda _: {"is_mix": 0})
+@newest_first(owners.administrator, page=25, query="proposals.current_first", values=lambda _: {"has_mix_ups": 0})
 async def duplicate_patients(_: AnyContext, rows: Sequence[Row]) -> Sequence[ListedProposal]:
-    """Possible patient matches that are pending review, most likely first."""
+    """Possible patient matches that are pending review: those with a current prescription first, and then the most likely."""
     return [_describe_proposal(row) for row in rows]
 
 

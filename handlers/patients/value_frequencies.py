@@ -32,14 +32,14 @@ async def load_value_frequencies(tx: Transaction, forms: Iterable[NameVariant], 
 
 async def find_uncounted_values(tx: Transaction, forms: Iterable[NameVariant]) -> Uncounted:
     """Return the values of these forms that were not counted for their keys yet."""
+    variants = list(forms)
+    counted_rows = await value_counts.load_counted_values(tx, {form.key for form in variants}) if variants else set()
     hashes_by_row: dict[tuple[str, str], list[str]] = {}
-    for form in forms:
-        last, first, *homes = map(_hash, form.values)
-        hashes_by_row.setdefault((form.key, _EVERYBODY), [_EVERYBODY, last, first])
-        hashes_by_row |= {(form.key, home): [home] for home in homes}
-    counted_rows = (
-        await value_counts.load_counted_values(tx, {key for key, _ in hashes_by_row}) if hashes_by_row else set()
-    )
+    for form in variants:
+        last, first, *homes = form.values
+        if (form.key, _EVERYBODY) not in counted_rows:  # Most records are of a counted patient, and hashing is slow.
+            hashes_by_row.setdefault((form.key, _EVERYBODY), [_EVERYBODY, _hash(last), _hash(first)])
+        hashes_by_row |= {(form.key, home): [home] for home in map(_hash, homes)}
     return {row: hashes for row, hashes in hashes_by_row.items() if row not in counted_rows}
 
 

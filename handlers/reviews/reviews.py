@@ -6,6 +6,9 @@ which an account may request histories.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
+from operator import attrgetter
+
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.keys import Person, patient_key
@@ -22,6 +25,7 @@ from store.contract import Transaction
 from store.patients import identities
 from store.reviews import reviews
 
+_PEOPLE_AT_ONCE = 50  # All unread records with their birth dates are loaded, which can be 1,000 for each date.
 _NO_FILLS = (
     "No fills have been reported for this patient yet. If this is not a new patient, check the name and date of birth. "
     "The review will be credited when the first fill is reported."
@@ -78,35 +82,48 @@ async def find_alternate_key(tx: Transaction, person: Person) -> str:
 
     If the person's sex is known, it is the key without a sex. Otherwise it is the key of the only sex that has fills.
     """
-    if key := key_without_sex(person):
-        return key
-    unprojected = UnprojectedRecords(tx)
-    keys_with_fills = []
-    for sex in ("F", "M"):
-        key = patient_key(person._replace(gender=sex))
-        if key in await _find_keys_with_fills(unprojected, key, person.born_on):
-            keys_with_fills.append(key)
-    return keys_with_fills[0] if len(keys_with_fills) == 1 else ""
+    return (await find_alternate_keys(tx, [person]))[person]
+
+
+async def find_alternate_keys(tx: Transaction, people: Iterable[Person]) -> dict[Person, str]:
+    """Return the result of ``find_alternate_key`` for each person."""
+    alternate_keys = {person: key_without_sex(person) for person in people}
+    without_sex = sorted((person for person, key in alternate_keys.items() if not key), key=attrgetter("born_on"))
+    for start in range(0, len(without_sex), _PEOPLE_AT_ONCE):
+        alternate_keys |= await _find_keys_of_only_sex(tx, without_sex[start : start + _PEOPLE_AT_ONCE])
+    return alternate_keys
+
+
+async def _find_keys_of_only_sex(tx: Transaction, people: Iterable[Person]) -> dict[Person, str]:
+    """Return the key of the sex that has fills, for each person who has fills under exactly one."""
+    candidates = {person: {patient_key(person._replace(gender=sex)) for sex in "FM"} for person in people}
+    birth_dates = {key: person.born_on for person, keys in candidates.items() for key in keys}
+    keys_with_fills = await _find_keys_with_fills(UnprojectedRecords(tx), birth_dates)
+    found = {person: keys & keys_with_fills for person, keys in candidates.items()}
+    return {person: keys.pop() for person, keys in found.items() if len(keys) == 1}
 
 
 async def _has_fills(tx: Transaction, key: str, person: Person) -> bool:
     """Return whether this patient has a fill, or may have one that cannot be searched yet. A misspelled name has none."""
     unprojected = UnprojectedRecords(tx)
-    if await _find_keys_with_fills(unprojected, key, person.born_on):
+    if await _find_keys_with_fills(unprojected, {key: person.born_on}):
         return True
     return unprojected.complete_to is not None  # It is set if some records could not be searched.
 
 
-async def _find_keys_with_fills(unprojected: UnprojectedRecords, key: str, born_on: str) -> set[str]:
-    """Return the key if a fill was ever stored under it, or else the keys with fills that were merged with it.
+async def _find_keys_with_fills(unprojected: UnprojectedRecords, birth_dates: Mapping[str, str]) -> set[str]:
+    """Return each key if a fill was ever stored under it, or else the keys with fills that were merged with it.
 
-    ``unprojected`` searches the records that are stored but not yet indexed by patient.
+    ``birth_dates`` has the birth date of each key. ``unprojected`` searches the records that are stored but not yet indexed by
+    patient.
     """
-    if await identities.is_indexed(unprojected.tx, key, born_on=born_on):
-        return {key}
-    unprojected.note({key: born_on})  # It needs the birth date to find the records of a key.
-    patients = await load_patients_with_unprojected(unprojected, [key])
-    return {entry.key for patient in patients for entry in patient.entries}
+    indexed_keys = await identities.select_indexed(unprojected.tx, birth_dates)
+    other_keys = birth_dates.keys() - indexed_keys
+    if not other_keys:
+        return indexed_keys
+    unprojected.note(birth_dates)  # It needs the birth date to find the records of a key.
+    patients = await load_patients_with_unprojected(unprojected, other_keys)
+    return indexed_keys | {entry.key for patient in patients for entry in patient.entries}
 
 
 @handles(ReviewRequested)

@@ -27,13 +27,18 @@ _SIMILAR_LEVELS: Final = frozenset({"slip", "nickname", "word"})
 
 async def record_searched_names(context: AnyContext, people: Iterable[Person]) -> None:
     """Store the names under which a prescriber has searched for, or reviewed, a person."""
+    await similar_names.add_searched_names(context.tx, build_searched_names(people), seq=context.seq)
+
+
+def build_searched_names(people: Iterable[Person]) -> list[Name]:
+    """Return the names of these patients as they are stored. Animals are left out."""
     names = []
     for person in people:
         if not is_animal(person.species):
             identity = build_identity(person)
             sounds = encode_name_sounds(identity.last_name, identity.first_name)
             names.append(Name(identity.born_on, identity.last_name, identity.first_name, sounds))
-    await similar_names.add_searched_names(context.tx, names, seq=context.seq)
+    return names
 
 
 async def add_name_variants(tx: Transaction, rows: Sequence[IdentityRow]) -> None:

@@ -37,6 +37,7 @@ from store.registration.registrations import Registration
 from store.switching import imports
 from store.switching.imports import IMPORT
 
+UNKNOWN_ACCOUNT = "does not match any account. Import the accounts first"
 _ESSENTIAL_FIELD_GROUPS: Final = (
     ("csp_number",),
     ("license_number",),
@@ -344,5 +345,5 @@ async def load_account_role(context: AnyContext, account_id: str, *, field: str)
     """Return the role of an account in any state. If there is no such account, reject the row because of ``field``."""
     account = await accounts.get(context.tx, account_id)
     if account is None:
-        raise RowRefused(field, "does not match any account. Import the accounts first")
+        raise RowRefused(field, UNKNOWN_ACCOUNT)
     return context.programme.roles.named_or_removed(account.role)

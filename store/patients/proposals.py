@@ -7,10 +7,9 @@ show two people.
 from __future__ import annotations
 
 import json
-import sys
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import date, datetime
 from typing import Final, Literal
 
 from store.contract import Row, Transaction, format_db_timestamp
@@ -177,17 +176,17 @@ async def load_page(tx: Transaction, state: State, *, before: int, limit: int) -
     return [_read_proposal(row) for row in await tx.rows("proposals.listed", state=state, before=before, most=limit)]
 
 
-async def load_ranked_page(tx: Transaction, state: State, *, before: int, limit: int) -> Sequence[Proposal]:
+async def load_ranked_page(
+    tx: Transaction, state: State, *, before: int, limit: int, today: date = date.max
+) -> Sequence[Proposal]:
     """Return a page of the proposals in a state. Open ones are sorted by match weight, and all others newest first.
 
-    ``before`` is the row number of the last proposal on the previous page.
+    Open ones come first if a patient has a prescription that covers ``today``. ``before`` is the row number of the last proposal
+    on the previous page.
     """
     if state != "open":
         return await load_page(tx, state, before=before, limit=limit)
-    previous = await tx.row("proposals.bits", no=before)
-    rows = await tx.rows(
-        "proposals.ranked", bits=previous["bits"] if previous else sys.maxsize, before=before, limit=limit
-    )
+    rows = await tx.rows("proposals.current_first", after=before, most=limit, today=today.isoformat(), has_mix_ups=1)
     return [_read_proposal(row) for row in rows]
 
 

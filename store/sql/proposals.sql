@@ -135,12 +135,28 @@ UPDATE patient_proposals SET decided_at = :decided_at, decided_by = :decided_by,
 UPDATE patient_proposals SET state = 'ended', evidence = :evidence, decided_at = :decided_at, decided_by = :decided_by, reason = :reason
 WHERE no = :no
 
--- name: bits
-SELECT bits FROM patient_proposals WHERE no = :no
-
--- name: ranked
-SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
-FROM patient_proposals WHERE state = 'open' AND (bits, no) < (:bits, :before) ORDER BY bits DESC, no DESC LIMIT :limit
+-- name: current_first
+-- Rule 117: The open proposals after another. Those with a current prescription come first, and in each group the most likely.
+-- Each half follows the index by weight until it has a page. The first page follows no proposal.
+WITH judged AS NOT MATERIALIZED (
+    SELECT p.*, CASE WHEN EXISTS (SELECT 1 FROM treatments WHERE supply_ends_on >= :today
+            AND patient_id = coalesce((SELECT a.patient_id FROM patient_aliases AS a WHERE a.patient_key = p.patient_id), p.patient_id)
+        UNION ALL SELECT 1 FROM treatments WHERE supply_ends_on >= :today
+            AND patient_id = coalesce((SELECT a.patient_id FROM patient_aliases AS a WHERE a.patient_key = p.other_id), p.other_id)
+    ) THEN 1 ELSE 0 END AS is_current
+    FROM patient_proposals AS p),
+previous AS (SELECT is_current, bits FROM judged WHERE no = :after)
+SELECT no AS mark, no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq FROM (
+    SELECT * FROM (SELECT * FROM judged
+        WHERE state = 'open' AND (other_id <> '' OR :has_mix_ups = 1) AND is_current = 1
+            AND (bits, no) < (coalesce((SELECT CASE is_current WHEN 1 THEN bits ELSE -1000 END FROM previous), 1000), :after)
+        ORDER BY bits DESC, no DESC LIMIT :most) AS current_ones
+    UNION ALL
+    SELECT * FROM (SELECT * FROM judged
+        WHERE state = 'open' AND (other_id <> '' OR :has_mix_ups = 1) AND is_current = 0
+            AND (bits, no) < (coalesce((SELECT bits FROM previous WHERE is_current = 0), 1000), :after)
+        ORDER BY bits DESC, no DESC LIMIT :most) AS others
+) AS page ORDER BY is_current DESC, bits DESC, no DESC LIMIT :most
 
 -- name: counts
 -- How many proposals to merge wait, and how many of them are new.

@@ -172,6 +172,10 @@ BOUNDED = {
     "stream.changed:dispensations stream.reviews:reviews stream.without_effect:inbox unread.inner_rows:unread_persons",
     "the submissions that have failed or wait now: a few owners' for a request, and all for a job": ""
     "held_messages.of_owners:inbox held_messages.submissions:inbox",
+    "the messages that the projection has not reached": "imported_history.next_submission:inbox imported_history.born_on:inbox",
+    "`pmp status` and the console count the work that waits now": "remaining_work.count:inbox "
+    "remaining_work.count:stale_patients remaining_work.count:patient_identities remaining_work.count:patient_proposals",
+    "one page, which passes over the open proposals of the other group": "proposals.current_first:patient_proposals",
     "some days of one pharmacy, whose number the job limits": "catch_up.dispenser_patients:dispensations",
     "a range of one month's patients, whose size the job limits": "measures.records:patient_records "
     "treatments.drop_page:patient_records",
@@ -197,7 +201,8 @@ BOUNDED = {
 """Reads of an index, as `statement:table`, whose plan does not show their bound. Jobs have the same time limit as requests."""
 
 WHOLE_TABLES = {
-    "`pmp status` counts the patients who wait now": "catch_up.count_patients:stale_patients",
+    "`pmp status` counts the patients who wait now": "catch_up.count_patients:stale_patients "
+    "remaining_work.count:stale_patients",
     "the messages that wait now": "clocks.waiting_ahead:deferred deferred.causes:deferred "
     "held_messages.all:deferred inbox.claim:deferred overview.deferred:deferred overview.messages_about:deferred",
     "one row for each account or pharmacy": "dispensers.reported:dispensers dispensers.reporting:dispensers "

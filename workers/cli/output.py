@@ -245,14 +245,24 @@ def progress_bar(description: str, total: int | None = None, *, quiet: bool = Fa
         yield ProgressBar()
         return
     from rich.console import Console  # noqa: PLC0415 - most commands need no bar
-    from rich.progress import BarColumn, Progress, SpinnerColumn, TaskProgressColumn, TextColumn, TimeElapsedColumn  # noqa: PLC0415
+    from rich.progress import (  # noqa: PLC0415
+        BarColumn,
+        Progress,
+        SpinnerColumn,
+        TaskProgressColumn,
+        TextColumn,
+        TimeElapsedColumn,
+        TimeRemainingColumn,
+    )
 
     percent_columns = [] if total is None else [BarColumn(), TaskProgressColumn()]
+    remaining_columns = [] if total is None else [TextColumn("remaining"), TimeRemainingColumn()]
     progress = Progress(
         SpinnerColumn("line"),
         TextColumn("{task.description}"),
         *percent_columns,
         TimeElapsedColumn(),
+        *remaining_columns,
         console=Console(stderr=True),
         transient=True,
         redirect_stdout=False,

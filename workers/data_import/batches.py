@@ -35,6 +35,7 @@ LIMITS: Final = ArchiveLimits(bytes_max=64 * 1024**3)
 """Enough for six years of a large state's fills. Files are streamed, so their size does not affect memory."""
 REFUSAL_COLUMNS: Final = ("refused_file", "refused_line", "refused_reason")
 """The columns that we add to a file of refused rows. They are ignored when that file is imported again."""
+BATCH_ROWS: Final = 250
 BATCH_BYTES: Final = 800_000
 """A batch ends at this size. Even with one more row, it is within the workers' limit for JSON."""
 BROKEN_ROW_ERROR: Final = (
@@ -122,6 +123,10 @@ class FileSurvey:
     has_refused_rows: bool = False
 
 
+SurveyWatcher = Callable[[Path, IO[bytes], Iterable[Any]], Iterable[Any]]
+"""Passes on all rows of an open file while its sample is drawn, for example to show the progress."""
+
+
 @dataclass(frozen=True, slots=True)
 class SheetReader:
     """Reads the files of one table.
@@ -138,9 +143,10 @@ class SheetReader:
     sheet: Sheet
     column_map: ColumnMap
     zone: tzinfo
-    batch_rows: int = 250
+    batch_rows: int = BATCH_ROWS
     check: Callable[[Any], Sequence[FieldFault]] = lambda _: ()
     warn: Callable[[Any], Sequence[FieldFault]] = lambda _: ()
+    watch_survey: SurveyWatcher = lambda _file, _stream, rows: rows
 
     def check_header(self, file: Path) -> None:
         """Check a file's header and dates, and print which of its columns and sheets will not be imported.
@@ -167,7 +173,7 @@ class SheetReader:
             if opened.left_out:  # other sheets of a workbook, or other files of an archive
                 print_notice(f"{file}: These sheets or files will not be imported: {'; '.join(opened.left_out)}.")
             all_rows = table if self.column_map.date_format else self._reject_day_first_dates(table)
-            sample_rows = sample_rows_randomly(all_rows)
+            sample_rows = sample_rows_randomly(self.watch_survey(file, stream, all_rows))
             batches = read_rows(table, sample_rows) if read_rows else self._read_batches(file, sample_rows, stream)
             sample = list(batches)
         # The layout has the vendor's names for our columns, in the same order.

@@ -44,6 +44,7 @@ from workers.data_import.batches import (
     ReadBatch,
     SheetReader,
     SourceRow,
+    SurveyWatcher,
     build_cell_reader,
     sample_rows_randomly,
 )
@@ -116,6 +117,7 @@ class FillReader:
     policy: Policy
     extracted_at: datetime | None = None
     checks_rows: bool = False
+    watch_survey: SurveyWatcher = lambda _file, _stream, rows: rows
 
     def check_header(self, file: Path) -> None:
         """Check a file's header, and print which of its columns and sheets will not be imported.
@@ -134,10 +136,11 @@ class FillReader:
         with open_for_reading(file) as stream:
             with prefix_errors_with_path(file), _open_asap_files(stream) as members:
                 if members:
-                    fills = sample_rows_randomly(fill for member in members for fill in self._read_until_damage(member))
+                    all_fills = (fill for member in members for fill in self._read_until_damage(member))
+                    fills = sample_rows_randomly(self.watch_survey(file, stream, all_fills))
                     sample = list(self._split_into_batches(fills, _build_asap_template(file), stream))
                     return FileSurvey(FILLS, column_map=None, sample=sample)
-            reader = SheetReader(FILLS, self.column_map, self.policy.zone)
+            reader = SheetReader(FILLS, self.column_map, self.policy.zone, watch_survey=self.watch_survey)
             return reader.survey(file, lambda table, rows: self._read_table(file, table, rows, stream))
 
     def batches(self, file: Path) -> Iterator[ReadBatch]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -28,12 +29,13 @@ from workers.cli.app import (
     load_site_settings,
     require_broker_url,
 )
+from workers.cli.importing.progress import watch_survey
 from workers.cli.importing.run import Options, build_start_message, run_import
 from workers.cli.output import print_json, print_line
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
 from workers.command_support.terminal import print_notice
-from workers.data_import.batches import ReadBatch, SheetReader, load_column_map
+from workers.data_import.batches import BATCH_ROWS, ReadBatch, SheetReader, load_column_map
 from workers.data_import.fills import FILLS, FillReader, parse_extract_time
 from workers.data_import.license_list import LicenseListRun, mark_continued
 from workers.data_import.missing_fills import MISSING_PERCENT_MAX
@@ -41,6 +43,8 @@ from workers.data_import.sending import send_import_message
 from workers.data_import.snapshot import Snapshot, parse_period
 from workers.factory import now
 from workers.settings import Settings
+
+_REVIEW_BATCH_ROWS = 2000  # The workers store these together, and the rows of the small tables one by one.
 
 CompleteFor = Annotated[
     str | None,
@@ -186,7 +190,13 @@ async def fills(
     snapshot = Snapshot(files, extract_time, period=parse_period(complete_for), confirmed=confirm_withdrawal)
     column_map = load_column_map(options.columns, FILLS)
     # A dry run gets no replies from the workers, so the reader itself rejects the invalid rows (``checks_rows``).
-    reader = FillReader(column_map, settings.programme, extract_time, checks_rows=options.dry_run)
+    reader = FillReader(
+        column_map,
+        settings.programme,
+        extract_time,
+        checks_rows=options.dry_run,
+        watch_survey=partial(watch_survey, quiet=options.json),
+    )
     # ``survey`` samples a file to check its column mapping, and ``batches`` then reads all of its rows.
     return await run_import(
         FILLS.name, files, options, settings, survey=reader.survey, batches=reader.batches, snapshot=snapshot
@@ -196,7 +206,7 @@ async def fills(
 @app.command(sort_key=6)
 async def reviews(*files: Files, options: Options) -> int:
     """Import past PMP reviews. Import the fills first."""
-    return await _import_table(tables.REVIEWS, files, options, load_site_settings())
+    return await _import_table(tables.REVIEWS, files, options, load_site_settings(), batch_rows=_REVIEW_BATCH_ROWS)
 
 
 @app.command(sort_key=7)
@@ -255,9 +265,16 @@ async def _import_table(
     *,
     check: Callable[[Any], Sequence[FieldFault]] = lambda _: (),
     warn: Callable[[Any], Sequence[FieldFault]] = lambda _: (),
+    batch_rows: int = BATCH_ROWS,
 ) -> int:
     """Import any table but the fills. ``check`` returns a row's validation errors, and ``warn`` returns its warnings."""
     reader = SheetReader(
-        sheet, load_column_map(options.columns, sheet), settings.programme.zone, check=check, warn=warn
+        sheet,
+        load_column_map(options.columns, sheet),
+        settings.programme.zone,
+        batch_rows,
+        check=check,
+        warn=warn,
+        watch_survey=partial(watch_survey, quiet=options.json),
     )
     return await run_import(sheet.name, files, options, settings, survey=reader.survey, batches=reader.batches)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import sys
-import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import asdict, dataclass
@@ -18,7 +16,8 @@ from messages.import_ import ImportStarted
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, ReasonOption, TimeoutOption, WrongUse, require_broker_url
 from workers.cli.bulk_actions import build_decision
 from workers.cli.importing.profile_output import print_profile
-from workers.cli.output import ProgressBar, print_json, print_line, progress_bar
+from workers.cli.importing.progress import ReadingProgress
+from workers.cli.output import print_json, print_line, progress_bar
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
 from workers.command_support.terminal import print_notice
@@ -29,8 +28,6 @@ from workers.data_import.sending import BatchSender
 from workers.data_import.snapshot import Snapshot
 from workers.settings import Settings
 
-_PROGRESS_SECONDS: Final = 30.0
-"""How often a log gets a line. A terminal has a bar instead."""
 _SUPERSEDED_FILLS: Final = (
     "Some rows were not applied again, because their fills were voided or have a later version. If that came from a wrong "
     "import, repeat this command with a later --extracted-at. A pharmacy's own records always take precedence."
@@ -106,8 +103,12 @@ async def run_import(
     async with _open_sender(start_message, options, settings) as sender:
         try:
             with progress_bar(f"Importing {what}", sum(file_sizes), quiet=options.json) as bar:
-                display = _ProgressDisplay(job, file_sizes, bar)
-                await job.import_files(files, batches, sender, on_progress=display.update)
+                progress = ReadingProgress(f"Importing {what}", sum(file_sizes), bar)
+
+                def show_progress(file_index: int, bytes_read: int) -> None:
+                    progress.update(sum(file_sizes[:file_index]) + bytes_read, job.counts.read)
+
+                await job.import_files(files, batches, sender, on_progress=show_progress)
             await job.finish(sender)
         except BaseException:
             if not options.dry_run:
@@ -148,23 +149,6 @@ async def _open_sender(
         sender = BatchSender(publisher, options.timeout_seconds)
         await sender.start(started)
         yield sender
-
-
-class _ProgressDisplay:
-    """Moves the progress bar on a terminal, or prints a line at intervals if standard error goes to a log."""
-
-    def __init__(self, job: ImportJob, file_sizes: Sequence[int], bar: ProgressBar) -> None:
-        self._job = job
-        self._file_sizes = file_sizes
-        self._bar = bar
-        self._logged_at = time.monotonic()
-
-    def update(self, file_index: int, bytes_read: int) -> None:
-        bytes_done = sum(self._file_sizes[:file_index]) + bytes_read
-        self._bar.move_to(bytes_done)
-        if not sys.stderr.isatty() and time.monotonic() - self._logged_at >= _PROGRESS_SECONDS:
-            self._logged_at = time.monotonic()
-            print_notice(f"{bytes_done / sum(self._file_sizes):.0%}: {self._job.counts.read:,} rows read")
 
 
 def _print_results(job: ImportJob, *, json: bool) -> None:

@@ -72,11 +72,15 @@ async def list_(
 ) -> None:
     """List possible patient matches and mix-ups, without names.
 
-    Open items are sorted by likelihood, and all others by date, newest first.
+    Open items are sorted by likelihood, those with a current prescription first. All others are sorted by date, newest first.
     """
-    async with open_existing_store(load_site_settings()) as store:
-        ranked_proposals = await store.read(lambda tx: proposals.load_ranked_page(tx, state, before=before, limit=most))
+    settings = load_site_settings()
     current_time = now()
+    today = settings.programme.local_date(current_time)
+    async with open_existing_store(settings) as store:
+        ranked_proposals = await store.read(
+            lambda tx: proposals.load_ranked_page(tx, state, before=before, limit=most, today=today)
+        )
     print_list(
         f"Patient matching ({state.replace('_', ' ')})",
         ranked_proposals,

@@ -11,6 +11,7 @@ from starlette.responses import Response
 
 from handlers.operations.alert_help import HELP
 from handlers.operations.operator_alerts import OperatorAlert, list_running_processes
+from handlers.operations.projection_status import read_projection_status
 from handlers.sweeps import sweeps
 from messages.values.date_display import format_time
 from store.operations.flow import SlotCount, sum_by_outcome
@@ -49,6 +50,7 @@ async def now_page(context: ConsoleContext) -> Response:
     recent_processes = [
         process for process in status.processes if status.seen_at - process.seen_at < timedelta(hours=1)
     ]
+    projection = await context.site.store.read(lambda tx: read_projection_status(tx, context.site.programme.policy))
     return await context.page(
         "now",
         _format_title(len(alerts)),
@@ -58,6 +60,7 @@ async def now_page(context: ConsoleContext) -> Response:
         overview=status,
         passed=sum_by_outcome(traffic),
         backlog_address=backlog_url,
+        projection=list(map(SafeText, projection.describe())),
         chart=build_chart(traffic, context),
         running=list_running_processes(status),
         processes=recent_processes,

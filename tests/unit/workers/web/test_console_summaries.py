@@ -10,6 +10,7 @@ import pytest
 from handlers.sweeps import sweeps
 from store.operations import paused
 from store.operations.audit import Operator
+from store.reviews import imported_history
 from tests.helpers.console import every_page, site_of
 from tests.helpers.site_at_night import at_night
 from tests.unit.workers.processing import bench, threads, ticket
@@ -91,3 +92,9 @@ async def test_every_scheduled_job_has_a_description(bench):
 
     described = re.findall(r'data-label="Job"><span>(\w+)<br><span class="note">\w', page)
     assert described == list(sweeps())
+
+
+async def test_the_overview_says_what_the_projection_must_still_do(bench):
+    assert "All stored records and reviews have been processed." in await open_page(bench, "/")
+    await bench.store.write(lambda tx: imported_history.queue_patients(tx, dict.fromkeys("ab", "2026-01-01")))
+    assert "being processed: 2 patients to compute." in await open_page(bench, "/")

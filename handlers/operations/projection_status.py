@@ -1,0 +1,65 @@
+"""Say what the projection must still do, in the same words for `pmp status` and the console."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from handlers.program.dates import format_count
+from handlers.program.policy import Policy
+from store.contract import Transaction
+from store.reviews import catch_up, projection_progress
+from store.reviews.remaining_work import RemainingWork, count_remaining_work
+
+
+@dataclass(frozen=True, slots=True)
+class ProjectionStatus:
+    """The projection's remaining work."""
+
+    new_work: RemainingWork
+    history: catch_up.Remaining
+    rebuild_percent: int | None
+    """It is None unless the projection is being rebuilt."""
+
+    def describe(self) -> list[str]:
+        """Return a sentence for each kind of remaining work, or one that says that there is none."""
+        sentences = []
+        if self.rebuild_percent is not None:
+            sentences.append(
+                f"Patient data is being rebuilt: {self.rebuild_percent}% of the records have been processed."
+            )
+        if stages := _list_new_work(self.new_work):
+            sentences.append(f"New records and reviews are being processed: {'; '.join(stages)}.")
+        if stages := _list_catch_up(self.history):
+            sentences.append(f"Catching up on the history, after today's work: {'; '.join(stages)}.")
+        return sentences or ["All stored records and reviews have been processed."]
+
+
+async def read_projection_status(tx: Transaction, policy: Policy) -> ProjectionStatus:
+    """Return the projection's remaining work."""
+    return ProjectionStatus(
+        new_work=await count_remaining_work(tx, merges_automatically=policy.merge_same_patients),
+        history=await catch_up.count_remaining(tx),
+        rebuild_percent=(await projection_progress.progress(tx)).rebuild_percent,
+    )
+
+
+def _list_new_work(work: RemainingWork) -> list[str]:
+    stages = (
+        (work.messages_to_index, "message", "to index by patient"),
+        (work.patients_to_compute, "patient", "to compute"),
+        (work.names_to_compare, "name", "to compare"),
+        (work.messages_to_search, "message", "to search for duplicate patients"),
+        (work.matches_to_check, "patient pair", "to check for a merge"),
+    )
+    return [f"{format_count(count, noun)} {task}" for count, noun, task in stages if count]
+
+
+def _list_catch_up(remaining: catch_up.Remaining) -> list[str]:
+    stages = []
+    if remaining.is_listing_patients:
+        stages.append(f"the patients to recompute are being listed ({remaining.patients:,} so far)")
+    elif remaining.patients:
+        stages.append(f"{format_count(remaining.patients, 'patient')} to recompute")
+    if remaining.messages:
+        stages.append(f"{format_count(remaining.messages, 'message')} to search for duplicate patients again")
+    return stages

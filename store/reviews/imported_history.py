@@ -1,0 +1,46 @@
+"""Let the projection work on an import without holding up today's fills.
+
+A batch is a message of ``pmp import`` that stores or voids fills, or stores reviews. The patients of a batch are queued instead
+of recounted at once. Like those of the catch-up, they are stale patients with 0 marks, so a new fill makes one today's work.
+Unlike those, they have a first day to recount.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping, Sequence
+
+from store.contract import Row, Transaction
+from store.reviews.treatments import RecountMark
+
+
+async def load_batch_seqs(tx: Transaction, *, after: int, limit: int) -> list[int]:
+    """Return the sequence numbers of the next batches."""
+    return [row["seq"] for row in await tx.rows("imported_history.batches", after=after, most=limit)]
+
+
+async def find_next_submission(tx: Transaction, *, first: int, upto: int) -> int | None:
+    """Return the sequence number of the first message in a range that may have brought a pharmacy's records, or None."""
+    row = await tx.row("imported_history.next_submission", first=first, upto=upto)
+    return None if row is None else int(row["seq"])
+
+
+async def load_by_birth_dates(tx: Transaction, days: Collection[str], *, after: int, upto: int) -> Sequence[Row]:
+    """Return the records that the batches in a range changed for people born on these days, as a ``Page`` has them."""
+    return await tx.rows("imported_history.born_on", days=json.dumps(sorted(days)), after=after, upto=upto)
+
+
+async def queue_patients(tx: Transaction, days: Mapping[str, str]) -> None:
+    """Queue patient keys, each with the first day to recount. Only the projection may call this, between two of its recounts."""
+    await tx.insert_all("imported_history.queue_patient", [(key, 0, day) for key, day in sorted(days.items())])
+
+
+async def load_queued(tx: Transaction, *, limit: int) -> list[RecountMark]:
+    """Return some of the patients whom an import has queued."""
+    return [RecountMark._make(row) for row in await tx.rows("imported_history.queued", most=limit)]
+
+
+async def load_queued_days(tx: Transaction, keys: Collection[str]) -> dict[str, str]:
+    """Return the first day to recount for each of these patient keys that is queued."""
+    rows = await tx.rows("imported_history.queued_among", keys=json.dumps(sorted(keys))) if keys else ()
+    return {row["patient_key"]: row["since_on"] for row in rows}
