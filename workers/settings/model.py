@@ -372,9 +372,8 @@ class Settings(WebSettings):
     ) -> tuple[PydanticBaseSettingsSource, ...]:
         """Return the sources: variables first, then the file, and then the image's defaults."""
         file_values = dict(read_file(settings_file()))
-        if (
-            "store" in init_settings()
-        ):  # The caller has chosen the database, so the file cannot conflict with the image.
+        # If the caller has chosen the database, the file cannot conflict with the image.
+        if "store" in init_settings():
             file_values.pop("store", None)
         return (
             init_settings,

@@ -20,9 +20,8 @@ def build_checked_renderer(settings: Settings) -> Renderer:
     built_in_renderer = build_renderer(settings.model_copy(update={"template_folder": None}))
     try:
         built_in_renderer.preview(_SAMPLE_EMAIL)
-    except (
-        Exception
-    ) as error:  # A changed library can raise anything. The sample is made up, so the text is safe to show.
+    except Exception as error:
+        # A changed library can raise anything. The sample is made up, so the text is safe to show.
         raise Misconfigured(
             f"This installation cannot render emails ({type(error).__name__}: {error}). A library may have changed. "
             "Install the versions in deploy/run.lock, as docs/operations/local.md describes."
