@@ -41,6 +41,9 @@ _HASHED_FIELDS = ("acted_at", "actor", "on_behalf", "act", "outcome", "message_i
 ADDED: Final = "added"
 """The field for a statement that adds many rows. It has their number, not a hash."""
 
+SIGNED: Final = "rows"
+"""The field beside ``ADDED`` with the signature of each row, separated by blanks. Only the access log has it."""
+
 Change = tuple[str, Mapping[str, str | None]]
 """A statement that changed something, and the hashes of its fields."""
 
@@ -127,6 +130,11 @@ def keyed_hash(value: Value, key: bytes) -> str | None:
         return None
     plain = value if isinstance(value, bytes) else str(value).encode()
     return hashlib.blake2b(plain, key=key, digest_size=_VALUE_HASH_BYTES).hexdigest()
+
+
+def sign_row(values: Sequence[Value], key: bytes) -> str:
+    """Return one hash for all values of a row. A hash for each value would make the trail larger than the rows themselves."""
+    return hashlib.blake2b(json.dumps(values).encode(), key=key, digest_size=_VALUE_HASH_BYTES).hexdigest()
 
 
 def count_bulk_rows(hashes: Mapping[str, str | None]) -> int | None:
@@ -405,9 +413,16 @@ async def list_recent(tx: Transaction, start: str, *, limit: int = 1000) -> Sequ
 
 
 async def record_operator_action(
-    tx: Transaction, act: str, object_: str, *, operator: Operator, reason: str, now: datetime
+    tx: Transaction,
+    act: str,
+    object_: str,
+    *,
+    operator: Operator,
+    reason: str,
+    now: datetime,
+    changes: Sequence[Change] = (),
 ) -> None:
-    """Store what an operator did and why. The audit trail gets an entry, too (rule 60)."""
+    """Store what an operator did and why. The audit trail gets an entry with the ``changes``, too (rule 60)."""
     await tx.run(
         "dead_letters.record_act",
         act=act,
@@ -416,5 +431,7 @@ async def record_operator_action(
         why=reason,
         acted_at=format_db_timestamp(now),
     )
-    entry = AuditEntry(f"operator:{operator.name}", act, "done", on_behalf=operator.system_user, record=object_)
+    entry = AuditEntry(
+        f"operator:{operator.name}", act, "done", on_behalf=operator.system_user, record=object_, changes=changes
+    )
     await append(tx, [entry], now=now, keys=operator.audit_keys)

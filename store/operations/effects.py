@@ -3,7 +3,7 @@
 An entry names all SQL statements that its message or scheduled job ran, with a keyed hash of each parameter. If a
 statement added a row, this module computes the same hashes from the table. Together they form the row's signature. Only
 columns that no statement ever updates are compared. SQLite's own parser finds these columns, so new tables need no code
-here.
+here. Rows that were added in bulk are counted, and those of the access log also have one hash each.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import NamedTuple
 from pydantic_core import from_json
 
 from store.contract import Row, Transaction
-from store.operations.audit import AuditKeys, KeyStart, count_bulk_rows, key_starts, keyed_hash
+from store.operations.audit import SIGNED, AuditKeys, KeyStart, count_bulk_rows, key_starts, keyed_hash, sign_row
 from store.operations.cross_check import CrossCheck, open_cross_check
 from store.paging import SortColumn, count_rows, iter_table, paged
 from store.statements import INSERT, Statement, migrations, split_script, statements
@@ -77,6 +77,11 @@ class _Shape(NamedTuple):
 
     table: str
     columns: tuple[str, ...]
+    has_one_hash: bool = False
+
+    def compute_hashes(self, row: Row, key: bytes) -> list[str | None]:
+        values = [row[column] for column in self.columns]
+        return [sign_row(values, key)] if self.has_one_hash else [keyed_hash(value, key) for value in values]
 
 
 @dataclass(slots=True)
@@ -103,17 +108,20 @@ async def find_missing_rows(tx: Transaction, keys: AuditKeys) -> AsyncIterator[M
         # A row may have been hashed with any of the audit keys.
         first_key, *older_keys = keys.by_id.values()
         await _confirm_rows(tx, expected, first_key)
+        for key in older_keys:
+            if not await signatures.drop_confirmed():
+                break
+            await _confirm_rows(tx, expected, key)
+        shapes = list(expected.labels)
+        async for label, entry_number in signatures.iter_unconfirmed():
+            shape = shapes[label]
+            if shape.has_one_hash:  # The row was counted too, and must not be reported twice.
+                expected.numbers[shape.table] -= 1
+            yield Missing(shape.table, number=1, entry=await tx.row("audit.entry", no=entry_number))
         for table, expected_count in expected.numbers.items():
             stored_count = await _count_audited_rows(tx, table)
             if stored_count < expected_count:
                 yield Missing(table, number=expected_count - stored_count, entry=None)
-        for key in older_keys:
-            if not await signatures.drop_confirmed():
-                return
-            await _confirm_rows(tx, expected, key)
-        shapes = list(expected.labels)
-        async for label, entry_number in signatures.iter_unconfirmed():
-            yield Missing(shapes[label].table, number=1, entry=await tx.row("audit.entry", no=entry_number))
 
 
 async def _count_audited_rows(tx: Transaction, table: str) -> int:
@@ -132,12 +140,11 @@ async def _count_audited_rows(tx: Transaction, table: str) -> int:
 async def _confirm_rows(tx: Transaction, expected: _ExpectedRows, key: bytes) -> None:
     """Confirm the signatures that the stored rows have under one audit key."""
     for table in {shape.table for shape in expected.labels}:
-        labels = {shape.columns: label for shape, label in expected.labels.items() if shape.table == table}
+        labels = {shape: label for shape, label in expected.labels.items() if shape.table == table}
         async for page in iter_table(tx, table, page=_PAGE):
-            for columns, label in labels.items():
+            for shape, label in labels.items():
                 for row in page:
-                    hashes = [keyed_hash(row[column], key) for column in columns]
-                    expected.signatures.confirm((label, *hashes))
+                    expected.signatures.confirm((label, *shape.compute_hashes(row, key)))
 
 
 async def _read_expected_rows(tx: Transaction, expected: _ExpectedRows, lost_keys: Collection[str]) -> None:
@@ -154,11 +161,11 @@ async def _read_expected_rows(tx: Transaction, expected: _ExpectedRows, lost_key
                 if insert is None:
                     continue
                 bulk_rows = count_bulk_rows(hashes)
-                if bulk_rows is not None:
-                    if not insert.is_upsert:
-                        expected.numbers[insert.table] += bulk_rows
-                elif not is_key_lost:
-                    _expect_row(expected, insert, hashes, entry["no"])
+                if bulk_rows is not None and not insert.is_upsert:
+                    expected.numbers[insert.table] += bulk_rows
+                if not is_key_lost:
+                    expect_rows = _expect_row if bulk_rows is None else _expect_signed_rows
+                    expect_rows(expected, insert, hashes, entry["no"])
 
 
 def _find_key_id(starts: Sequence[KeyStart], entry_number: int) -> str:
@@ -178,6 +185,16 @@ def _expect_row(expected: _ExpectedRows, insert: Insert, hashes: Mapping[str, st
         shape = _Shape(insert.table, tuple(hashes_by_column))
         label = expected.labels.setdefault(shape, len(expected.labels))
         expected.signatures.expect((label, *hashes_by_column.values()), label=label, number=entry_number)
+
+
+def _expect_signed_rows(
+    expected: _ExpectedRows, insert: Insert, hashes: Mapping[str, str | None], entry_number: int
+) -> None:
+    """Add the signatures of the rows that a statement inserted in bulk. Entries from before release 0.11.0 have none."""
+    for signature in (hashes.get(SIGNED) or "").split():
+        shape = _Shape(insert.table, tuple(insert.columns), has_one_hash=True)
+        label = expected.labels.setdefault(shape, len(expected.labels))
+        expected.signatures.expect((label, signature), label=label, number=entry_number)
 
 
 @cache

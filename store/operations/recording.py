@@ -6,9 +6,13 @@ A change is the name of an SQL statement with a keyed hash of each parameter, so
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
 
 from store.contract import Row, Transaction, Value
-from store.operations.audit import ADDED, Change, keyed_hash
+from store.operations.audit import ADDED, SIGNED, Change, keyed_hash, sign_row
+
+SIGNED_STATEMENTS: Final = frozenset({"releases.add", "views.add"})
+"""The bulk inserts of the access log. Their rows are evidence about a user, so counting them is not enough."""
 
 
 class Recording:
@@ -53,8 +57,10 @@ class Recording:
         """Implement ``Transaction.insert_all``."""
         inserted = await self.tx.insert_all(statement, rows)
         if inserted:
-            # A bulk insert is recorded with only its number of rows, under the key ``ADDED``.
-            self.changes.append((statement, {ADDED: str(inserted)}))
+            fields = {ADDED: str(inserted)}
+            if statement in SIGNED_STATEMENTS:
+                fields[SIGNED] = " ".join(sign_row(row, self._key) for row in rows)
+            self.changes.append((statement, fields))
         return inserted
 
     def _record_if_changed(self, writes_before: int, statement: str, values: Mapping[str, Value]) -> None:
