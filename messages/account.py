@@ -41,6 +41,7 @@ from messages.rights import allow
 from messages.session import LoginResult, SessionHash
 
 __all__ = [
+    "AccountCaseClosed",
     "AccountChangeDecided",
     "AccountChangeWithdrawn",
     "AccountCorrected",
@@ -255,6 +256,34 @@ class AccountFactorRemoved(FromAdministrator):
     sample = '{"account_id": "REG-1", "administrator": "admin@example.org", "reason": "Lost phone. We called back."}'
 
     reason: OrBlank[Prose] = None
+
+    @property
+    def is_withdrawal(self) -> bool:
+        """Return True, because the message only takes access away."""
+        return True
+
+
+class AccountCaseClosed(FromAdministrator):
+    """Closes the law enforcement case of a closed account, or of one that an administrator has suspended (rule 104).
+
+    Patients' copies then list the accesses for the case, unless a colleague has an open case with the same number. Only
+    administrators see the ``reason``. An active user closes a case with ``review.case_closed``.
+    """
+
+    refusals = codes(
+        "case_not_open",
+        user_keeps_case=(
+            "The account is neither closed nor suspended by an administrator.",
+            "Ask the user to close the case.",
+        ),
+    )
+    sample = (
+        '{"account_id": "REG-1", "administrator": "admin@example.org", "case_number": "2026-0417", '
+        '"reason": "The agency confirmed that the investigation has ended."}'
+    )
+
+    case_number: ShortLine
+    reason: Prose
 
     @property
     def is_withdrawal(self) -> bool:

@@ -376,8 +376,9 @@ class HistoryRequestsListed(Message):
     available actions, set ``only`` to its ID.
 
     If the requester is an administrator, ``hides_others`` redacts the patient and the reason in other users' requests. Pending
-    requests listed with ``is_waiting`` are not redacted. If ``session`` comes from an EHR launch, ``only`` must be the request
-    ID of that launch (rule 123).
+    requests listed with ``is_waiting`` are not redacted, unless ``hides_pending`` is also set. Each patient whom an administrator
+    gets in another user's request is recorded as a view (rule 124). If ``session`` comes from an EHR launch, ``only`` must be
+    the request ID of that launch (rule 123).
     """
 
     rights = allow(requester="user")
@@ -398,6 +399,7 @@ class HistoryRequestsListed(Message):
     hides_others: bool = False
     session: SessionHash | None = None
     decided: DecidedRequests | None = None
+    hides_pending: bool | None = None
     answer_key: AnswerKey
 
     @model_validator(mode="after")

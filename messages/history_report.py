@@ -53,6 +53,7 @@ __all__ = [
     "Similar",
     "Summary",
     "Thresholds",
+    "WithholdingCase",
 ]
 
 FORMAT = 1
@@ -338,7 +339,10 @@ class PostedAlert(Shown):
 
 
 class Access(Shown):
-    """Who received this patient's fills, and when. Only administrators and the patient see this (rule 104)."""
+    """Who received this patient's fills, or which staff member viewed the patient's record, and when.
+
+    Only administrators and the patient see this (rule 104). If an operator acted under a user's account, ``name`` has both.
+    """
 
     at: Moment
     name: str
@@ -430,7 +434,7 @@ class ListedRequest(Shown):
     ``reason`` is the latest of the three. ``decided_at`` is the time of the approval or denial.
     ``collect_until`` is the last day on which an approved report can be retrieved. After an approval is taken back, the
     ``state`` is ``denied``, and ``taken_back_at`` is set. ``is_case_closed`` says that the investigator's case is closed, or
-    was closed at some time after the approval.
+    was closed at some time after the approval. ``operator`` made the request with a command, under the requester's account.
 
     Only a request that was selected with ``only`` has these fields:
 
@@ -478,12 +482,13 @@ class ListedRequest(Shown):
     is_case_closed: bool | None = None
     decided_at: Moment | None = None
     possible_matches: tuple[int, ...] | None = None
+    operator: str | None = None
 
 
 AuditedAct = Literal[
     "search", "activity", "copy", "released", "reopened", "refused", "query", "user_audit", "patient_audit"
 ]
-"""The audited action. ``released`` is a report that followed a selection or an approval. ``query`` is ``review.requested``."""
+"""The audited action. ``released`` is a report that followed a selection or an approval. ``query`` is any other view."""
 # This says whether any of the patient's records has a prescriber or dispenser number of the user (or of their supervisor).
 OwnFills = Literal["some", "none", "unknown"]
 
@@ -497,6 +502,14 @@ class AuditedSearch(Shown):
 
     ``is_attested`` means that the user attested to a current patient. ``own_fills`` says whether the patient has any fill
     with an identifier of the clinician, the supervisor or their pharmacy.
+
+    ``sender`` is the broker user that sent the request. ``operator`` ran the command that made it, under the ``requester``'s
+    account or under the operator's own ID, ``operator:NAME``. To audit the operator, use ``operator_id`` as the account ID.
+
+    ``view`` says where the user saw the patient of a ``query``: as a ``candidate`` whom the user did not select, as a
+    ``similar`` patient, in a possible patient ``match``, in a patient ``alert``, or in another user's ``request``. A
+    ``match_search`` is a search for possible matches by name. More may be added. Without ``view``, the patient was in one of the
+    user's own lists, or in ``review.requested``.
     """
 
     at: Moment
@@ -515,6 +528,10 @@ class AuditedSearch(Shown):
     reason: str | None = None
     is_attested: bool | None = None
     own_fills: OwnFills | None = None
+    sender: str | None = None
+    operator: str | None = None
+    operator_id: str | None = None
+    view: str | None = None
 
 
 class AuditedPerson(ListedPerson):
@@ -528,7 +545,7 @@ class SearchAudit(Shown):
     """A page of the searches by a user or for a patient, newest first. ``next`` is set if there are more (rule 124).
 
     ``user_name`` is absent if the audited ID has no account. ``numbers`` has the users' current DEA numbers and NPIs, by
-    account.
+    account. ``omissions`` are sentences that say what the audit does not show. Display them with it.
     """
 
     made_at: Moment
@@ -540,6 +557,7 @@ class SearchAudit(Shown):
     searches: tuple[AuditedSearch, ...]
     next: str | None = None
     numbers: dict[str, tuple[str, ...]] = Field(default_factory=dict)
+    omissions: tuple[str, ...] = ()
 
 
 class ProposedPerson(ReportedPatient):
@@ -604,6 +622,18 @@ class ReviewStatus(Shown):
     still_due: tuple[OtherDueReview, ...] | None = None
 
 
+class WithholdingCase(Shown):
+    """The case of a user who no longer has access, for which a patient's copy omits an access (rule 104).
+
+    If it ``is_open``, an administrator can close it with ``account.case_closed``. Otherwise a colleague continues it.
+    """
+
+    account_id: str
+    name: str
+    case_number: str
+    is_open: bool
+
+
 class HistoryAnswer(Shown):
     """The decrypted content of ``sealed``.
 
@@ -639,3 +669,5 @@ class HistoryAnswer(Shown):
     possible_matches: tuple[int, ...] | None = None
     """With a patient's copy that probably lacks fills: the possible patient matches to decide. Like ``text``, it is for the
     administrator, and not for the patient."""
+    withholding_cases: tuple[WithholdingCase, ...] | None = None
+    """With a patient's copy: the former users' cases that keep an access out of it. These are not for the patient either."""

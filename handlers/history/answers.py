@@ -20,6 +20,7 @@ from handlers.history.copies import encrypt_copy, open_copy
 from handlers.history.sealing import read_public_key, seal
 from handlers.history.visibility import refuse_treatment_programs
 from handlers.outcomes import Done, Refuse
+from handlers.patients.views import record_listed_persons
 from messages.errors import Invalid, Misconfigured
 from messages.history import AnswerKey
 from messages.history_report import AnswerOutcome, HistoryAnswer
@@ -62,14 +63,21 @@ async def store_repeated_reply(
     if not copies:
         raise Refuse("not_answered", "The results of this request are not available yet.", field="request_id")
     reply_json = _select_reply(copies, context.programme.report_keys, report_id)
+    saved_reply = json.loads(reply_json)
     if request.audience == "investigator" and context.message.requester == request.requester_id:
-        saved_reply = json.loads(reply_json)
         _check_saved_candidates(saved_reply)
         await _check_saved_pharmacies(context, saved_reply)
+    await record_listed_persons(context, request, request.persons, _collect_list_numbers(saved_reply))
     if not is_unchanged:
-        reply = json.loads(reply_json) | {"message_id": context.envelope.own_id}
+        reply = saved_reply | {"message_id": context.envelope.own_id}
         reply_json = json.dumps(reply, ensure_ascii=False, separators=(",", ":"))
     return await _store_copy(context, request.request_id, reply_json, request.record)
+
+
+def _collect_list_numbers(reply: Mapping[str, Any]) -> set[int]:
+    """Return the numbers of the candidates and similar persons in a saved reply. Early releases did not number the latter."""
+    similar_persons = reply.get("report", {}).get("patient", {}).get("similar", ())
+    return {person["no"] for person in (*reply.get("persons", ()), *similar_persons) if "no" in person}
 
 
 def _check_saved_candidates(reply: Mapping[str, Any]) -> None:

@@ -1,7 +1,7 @@
 """Describe the searches in an audit, with names in place of IDs (rule 124).
 
 A search's ``act`` says what happened: a "request" for a patient report, a report that was "released", a "refused"
-attempt, a "query" that stores only a patient ID, or an audit. For a clinician's search, the audit also says whether the
+attempt, a "query" for any other view of one patient, or an audit. For a clinician's search, the audit also says whether the
 patient has fills under the clinician's own DEA number, NPI or pharmacy.
 """
 
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import date, datetime
 from itertools import chain
 
@@ -21,9 +22,12 @@ from handlers.patients.persons import LoadedPatient, load_patients_with_unprojec
 from handlers.patients.unprojected_records import UnprojectedRecords
 from messages.history import Animal
 from messages.history_report import AuditedAct, AuditedSearch, OwnFills, Similar
+from messages.values.operators import build_operator_id
 from store.accounts import accounts
 from store.accounts.accounts import Account
 from store.contract import Transaction
+from store.history import query_origins
+from store.history.query_origins import Origin
 from store.history.searches import Search
 from store.operations import unprocessed
 from store.reviews.reviews import Numbers
@@ -34,8 +38,11 @@ async def audited_searches(
 ) -> tuple[AuditedSearch, ...]:
     """Describe the searches in ``found``. ``audited`` has the patient's IDs if the audit is about a patient."""
     users = await _load_users(tx, found)
+    origins = await query_origins.load_by_seq(tx, {search.seq for search in found})
+    if audited:  # A view may be stored under a spelling that was corrected, and that another patient really has.
+        found = [_assign_view(search, audited) for search in found]
     patients_by_search = {search: audited or _get_patient_ids(search) for search in found if _is_clinical(search)}
-    queried_ids = [search.patient_id for search in found if search.act == "query"]
+    queried_ids = [search.patient_id for search in found if search.act == "query" and search.patient_id]
 
     # An audit is evidence against a user, so even a file that has only just arrived counts as missing data.
     # This is checked first, because the file may be stored while we read.
@@ -57,7 +64,29 @@ async def audited_searches(
         numbers = numbers_by_clinician[_get_clinician_id(search)]
         records = select_patient_records(patient_ids, patients)
         own_fills[search] = _classify_own_fills(numbers, records, has_all_records=has_all_records)
-    return tuple(_describe_search(search, users, patients, own_fills.get(search)) for search in found)
+    return tuple(
+        _add_origin(_describe_search(search, users, patients, own_fills.get(search)), search, origins[search.seq])
+        for search in found
+    )
+
+
+def _assign_view(search: Search, audited: Sequence[str]) -> Search:
+    """Let a view name the audited patient."""
+    is_under_other_id = search.view and search.patient_id and search.patient_id not in audited
+    return replace(search, patient_id=audited[0]) if is_under_other_id else search
+
+
+def _add_origin(entry: AuditedSearch, search: Search, origin: Origin) -> AuditedSearch:
+    """Add who sent the request. If that was an operator, the user has attested to nothing and needs no fill to explain it."""
+    updates: dict[str, object] = {"sender": origin.sender or None}
+    if operator := search.operator or origin.operator:
+        updates |= {
+            "operator": operator,
+            "operator_id": build_operator_id(operator),
+            "is_attested": None,
+            "own_fills": None,
+        }
+    return entry.model_copy(update=updates)
 
 
 async def _load_users(tx: Transaction, searches: Sequence[Search]) -> dict[str, Account]:
@@ -76,7 +105,7 @@ async def _load_users(tx: Transaction, searches: Sequence[Search]) -> dict[str, 
 def _is_clinical(search: Search) -> bool:
     """Return whether the user searched for a patient as a treating clinician."""
     if search.act == "query":
-        return not search.case_number  # A case number marks an investigation.
+        return not search.case_number and not search.view  # A case number marks an investigation.
     # A search with a ``subject`` is about a prescriber or a pharmacy, and not about a patient.
     return search.act in ("request", "released") and search.audience == "treating" and not search.subject
 
@@ -126,7 +155,8 @@ def _describe_search(
     user = users.get(search.requester_id)
     supervisor = users.get(search.on_behalf_of)
     audited_user = users.get(_get_audited_user_id(search))
-    names = _describe_queried_patient(search, patients) if search.act == "query" else typed_names(search)
+    has_only_id = search.act == "query" and search.patient_id
+    names = _describe_queried_patient(search, patients) if has_only_id else typed_names(search)
     # ``search.persons`` has the candidates that were offered, and ``search.patient_ids`` the patients who were released.
     chosen = [person for patient_id, person in json.loads(search.persons) if patient_id in search.patient_ids]
     # A clinician's request is refused unless the user attests that the patient is a current one.
@@ -150,6 +180,7 @@ def _describe_search(
         reason=search.reason or None,
         is_attested=is_attested or None,
         own_fills=own_fills,
+        view=search.view or None,
     )
 
 

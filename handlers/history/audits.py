@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from handlers.context import HandlerContext
 from handlers.history.answers import sealed_answer, store_reply, validate_reply_key
+from handlers.history.audit_omissions import PATIENT_AUDIT_OMISSIONS, USER_AUDIT_OMISSIONS
 from handlers.history.audit_rows import audited_searches
 from handlers.history.oversight import find_former_keys, find_patient_searches
 from handlers.history.permission import check_may_audit
@@ -20,10 +21,14 @@ from handlers.patients.candidates import LISTED_MAX
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.matches import Match
 from handlers.patients.search import Search as PatientSearch
+from handlers.patients.views import record_message_view
 from handlers.registry import ReplyPolicy, handles
 from messages.history import Criteria, HistoryPatientAudited, HistoryUserAudited
 from messages.history_report import AuditedPerson, SearchAudit
+from messages.message import normalize_address
+from messages.values.operators import OPERATOR_PREFIX
 from store.accounts import accounts
+from store.accounts.accounts import Account
 from store.history import searches
 from store.history.searches import Search, Span
 from store.reviews import reviews
@@ -46,11 +51,11 @@ async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
     message = context.message
     validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     await check_may_audit(context)
-    user_searches = await searches.by_user(
-        context.tx, message.account_id, _calculate_page_span(context), limit=_PAGE + 1
-    )
     account = await accounts.get(context.tx, message.account_id)
-    audit = await _build_page(context, user_searches, user_name=account and account.name)
+    user_searches = await _find_user_searches(context, account)
+    audit = await _build_page(
+        context, user_searches, user_name=account and account.name, omissions=USER_AUDIT_OMISSIONS
+    )
     await searches.log_audit(
         context.tx,
         "user_audit",
@@ -61,6 +66,19 @@ async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
         seq=context.seq,
     )
     return await store_reply(context, request_id="", outcome="complete", record=message.account_id, audit=audit)
+
+
+async def _find_user_searches(context: HandlerContext[HistoryUserAudited], account: Account | None) -> list[Search]:
+    user_id = context.message.account_id
+    span = _calculate_page_span(context)
+    found = await searches.by_user(context.tx, user_id, span, limit=_PAGE + 1)
+    if user_id.startswith(OPERATOR_PREFIX):
+        found += await searches.by_operator(context.tx, user_id, span, limit=_PAGE + 1)
+    if account is not None:
+        # An administrator's views are under the address if there was no account yet, or if an earlier release recorded them.
+        for address in {account.email, normalize_address(account.email)}:
+            found += await searches.by_user(context.tx, address, span, limit=_PAGE + 1)
+    return found
 
 
 @handles(HistoryPatientAudited, reply=ReplyPolicy.private(sealed_answer))
@@ -86,7 +104,11 @@ async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Don
         patient_searches = await find_patient_searches(
             context.tx, message.patient, patient_ids, _calculate_page_span(context), limit=_PAGE + 1
         )
-    audit = await _build_page(context, patient_searches, patient_ids, persons=tuple(persons))
+    audit = await _build_page(
+        context, patient_searches, patient_ids, persons=tuple(persons), omissions=PATIENT_AUDIT_OMISSIONS
+    )
+    other_ids = [person.patient_id for person in persons if not person.is_included]
+    await record_message_view(context, "similar", other_ids, reason=message.reason)
     await searches.log_audit(
         context.tx,
         "patient_audit",
@@ -167,7 +189,8 @@ async def _build_page(
     page = sorted(all_searches, key=lambda search: search.place, reverse=True)  # By time, then by sequence number.
     next_cursor = None
     if len(page) > _PAGE:
-        del page[_PAGE:]
+        # A cursor cannot point between the entries of one message, so they all move to the next page if they fit on one.
+        page = [search for search in page[:_PAGE] if search.place != page[_PAGE].place] or page[:_PAGE]
         next_cursor = f"{(page[-1].asked_at - _EPOCH) // _MICROSECOND}-{page[-1].seq}"
     auditor = await accounts.get(context.tx, context.message.requester)
     assert auditor is not None, "the rights were checked"

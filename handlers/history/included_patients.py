@@ -54,5 +54,10 @@ async def find_included_ids(
     return included_ids
 
 
+async def list_viewed_ids(tx: Transaction, patient_ids: Collection[str]) -> list[str]:
+    """Return these IDs and those that were merged into them, so that each patient keeps the view if a merge is undone."""
+    return sorted(await find_included_ids(tx, list(patient_ids), records=None, born_on=())) if patient_ids else []
+
+
 def _collect_keys(rows: Sequence[Row]) -> set[str]:
     return {patient_key(Person(*patient)) for patient in {tuple(row[PATIENT_COLUMNS]) for row in rows}}

@@ -6,12 +6,14 @@ Only administrators and, for accesses, the patient see these.
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Iterable, Sequence, Set
+from collections.abc import Collection, Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, replace
 from functools import partial
+from operator import itemgetter
 from typing import Final
 
 from handlers.history.audit_rows import typed_names
+from handlers.history.cases import find_withholding_cases
 from handlers.patients.keys import KEY_DIGITS, Person, patient_key, split_patient_id
 from handlers.patients.model import NameVariant, ValueFrequencies, compare
 from handlers.patients.name_variants import build_name_variant
@@ -20,9 +22,10 @@ from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.program.policy import Policy
 from messages.history import Criteria
 from messages.history_report import Access, PostedAlert
-from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
 from store.fill_rows import read_fill_patient
-from store.history import releases, searches
+from store.history import releases, searches, views
+from store.history.cases import Case
 from store.history.searches import Search, Span
 from store.patients import alerts, patients
 from store.reviews import corrections
@@ -56,21 +59,49 @@ class _AuditedPatient:
 async def load_accesses(
     tx: Transaction, people: Collection[str], policy: Policy, *, is_for_patient: bool
 ) -> tuple[Access, ...]:
-    """Return who got the fills of these patient IDs, newest first. Patients do not learn of open investigations (rule 104)."""
+    """Return who saw the records of these patient IDs, newest first. Patients do not learn of open investigations (rule 104)."""
+    rows = await _load_access_rows(tx, people)
+    withheld_cases = await _select_withheld_cases(tx, rows) if is_for_patient else set()
+    # A merged patient's report is logged under each of its keys, but is one access.
+    accesses = {
+        (row["released_at"], row["seq"], row["name"]): _describe_access(row, policy)
+        for row in rows
+        if _read_case(row) not in withheld_cases
+    }
+    return tuple(accesses.values())[:_ACCESS_MAX]
+
+
+async def find_withheld_cases(tx: Transaction, people: Collection[str]) -> set[Case]:
+    """Return the cases whose accesses the copy for these patient IDs omits."""
+    return await _select_withheld_cases(tx, await _load_access_rows(tx, people))
+
+
+async def _load_access_rows(tx: Transaction, people: Collection[str]) -> list[Row]:
+    """Return the releases of these patients' fills, and the staff's views of their records, newest first."""
     all_ids = await _find_equivalent_ids(tx, people)
     followed = await _load_corrections(tx, all_ids)
     keys = _list_stored_keys(all_ids, followed)
-    accesses_by_seq = {}  # A merged patient's report is logged under each of its keys, but is one access.
-    for row in await releases.load_by_patient_keys(tx, keys, limit=_ACCESS_MAX * len(keys)):
-        if not _is_about_patient(row["patient_id"], row["released_at"], all_ids, followed):
-            continue
-        # The column is set if the release belongs to an investigation that is still open.
-        if is_for_patient and row["open_cases"]:
-            continue
-        released_at = parse_timestamp(row["released_at"]).astimezone(policy.zone)
-        access = Access(at=released_at, name=row["name"], role=row["role"], on_behalf_of=row["on_behalf_of"])
-        accesses_by_seq[row["seq"]] = access
-    return tuple(accesses_by_seq.values())[:_ACCESS_MAX]
+    rows = list(await releases.load_by_patient_keys(tx, keys, limit=_ACCESS_MAX * len(keys)))
+    for key in sorted(keys):
+        rows += await views.load_staff_views(tx, key, limit=_ACCESS_MAX)
+    own_rows = [row for row in rows if _is_about_patient(row["patient_id"], row["released_at"], all_ids, followed)]
+    return sorted(own_rows, key=itemgetter("released_at", "seq"), reverse=True)
+
+
+def _read_case(row: Row) -> Case:
+    """Return the case of the request behind an access. An administrator's view of that request belongs to the case too."""
+    return Case(row["case_holder_id"] or "", row["case_number"])
+
+
+async def _select_withheld_cases(tx: Transaction, rows: Iterable[Row]) -> set[Case]:
+    cases = {_read_case(row) for row in rows if row["case_number"]}
+    return {case for case in cases if await find_withholding_cases(tx, case)}
+
+
+def _describe_access(row: Row, policy: Policy) -> Access:
+    name = f"System operator {row['operator']}, using the account of {row['name']}" if row["operator"] else row["name"]
+    accessed_at = parse_timestamp(row["released_at"]).astimezone(policy.zone)
+    return Access(at=accessed_at, name=name, role=row["role"], on_behalf_of=row["on_behalf_of"])
 
 
 async def find_patient_searches(
@@ -110,18 +141,48 @@ async def _load_audited_patient(tx: Transaction, typed: Criteria, people: Collec
 
 async def _read_searches(tx: Transaction, patient: _AuditedPatient, span: Span) -> list[Search]:
     """Return the searches for a patient in one period. They are found by patient key, and by birth date."""
-    searches_by_seq: dict[int, Search] = {}  # A search can be found both ways; its sequence number identifies it.
+    own_entries, former_entries, named_entries = [], [], []
     for key in patient.keys:
         for search in await searches.by_key(tx, key, span):
             if _matches_any_id(search.patient_id, patient.ids):
-                searches_by_seq[search.seq] = search
+                own_entries.append(search)
             elif _found_former_spelling(search, patient):
-                searches_by_seq.setdefault(search.seq, _hide_former_spelling(search, patient.name_variants))
+                former_entries.append(_hide_former_spelling(search, patient.name_variants))
     for birth_date in patient.birth_dates:
-        for search in await searches.by_birth_date(tx, birth_date, span):
-            if _is_meant_for(search, patient):
-                searches_by_seq[search.seq] = search
-    return list(searches_by_seq.values())
+        found = await searches.by_birth_date(tx, birth_date, span)
+        named_entries += [search for search in found if _is_meant_for(search, patient)]
+    entries = [*_convert_past_offers([*former_entries, *own_entries], patient), *named_entries]
+    # One message can be found in several ways. The last way wins, so the most informative entries come last.
+    entries.sort(key=partial(_rank_entry, patient))
+    return list({_identify_entry(search): search for search in entries}.values())
+
+
+def _rank_entry(patient: _AuditedPatient, search: Search) -> int:
+    """Rank a search above a view that came with it, unless the search may name another patient."""
+    is_audit_of_other = search.act == "patient_audit" and not _list_typed_variants(search) <= patient.name_variants
+    if is_audit_of_other or search.view == "match_search":
+        return 0
+    return 1 if search.view else 2
+
+
+def _identify_entry(search: Search) -> tuple[object, ...]:
+    return search.place if search.seq else (search.asked_at, search.requester_id, search.view, search.reason)
+
+
+def _convert_past_offers(entries: Iterable[Search], patient: _AuditedPatient) -> Iterator[Search]:
+    """Turn an offer into a view if the user then selected somebody else, whom the entry must not name.
+
+    If the user selected this patient, the report has an entry of its own.
+    """
+    for entry in entries:
+        if not entry.patient_ids:  # Among the entries that are found by key, only an offer has any.
+            yield entry
+        elif not _has_released(entry, patient):
+            yield replace(entry, act="query", view="candidate", criteria="", other_names="", animal="", reason="")
+
+
+def _has_released(search: Search, patient: _AuditedPatient) -> bool:
+    return any(_matches_any_id(patient_id, patient.ids) for patient_id in search.patient_ids)
 
 
 def _found_former_spelling(search: Search, patient: _AuditedPatient) -> bool:
@@ -133,7 +194,7 @@ def _found_former_spelling(search: Search, patient: _AuditedPatient) -> bool:
 def _is_meant_for(search: Search, patient: _AuditedPatient) -> bool:
     """Return whether a search with the patient's birth date was a search for the patient."""
     if patient.has_records and search.patient_ids:  # The search released a report, which shows who was meant.
-        return any(_matches_any_id(patient_id, patient.ids) for patient_id in search.patient_ids)
+        return _has_released(search, patient)
     return _has_similar_name(search, patient.name_variants)
 
 

@@ -14,6 +14,7 @@ from typing import Final
 
 from handlers.context import HandlerContext
 from handlers.history.answers import sealed_answer, store_reply, validate_reply_key
+from handlers.history.included_patients import list_viewed_ids
 from handlers.history.people import build_identities, build_prescribers, load_pharmacies, reported_patient
 from handlers.history.supplies import Dispensed, load_patient_fills
 from handlers.outcomes import DONE, Done, Refuse
@@ -22,6 +23,7 @@ from handlers.patients.model import ValueFrequencies, compare_patients
 from handlers.patients.namesakes import collect_name_variants, group_by_traits, parse_records
 from handlers.patients.search import Search
 from handlers.patients.value_frequencies import load_value_frequencies
+from handlers.patients.views import record_message_view
 from handlers.program.policy import Policy
 from handlers.registry import ReplyPolicy, handles
 from messages.history_report import Proposal, ProposedPerson
@@ -63,6 +65,10 @@ async def proposals_listed(context: HandlerContext[PatientProposalsListed]) -> D
     validate_reply_key(context.message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     page = await _select_proposals(context.tx, context.message, context.today)
     described = [await describe(context.tx, proposal, context.policy, now=context.now) for proposal in page]
+    if context.message.patient is not None:
+        criteria = context.message.patient.model_dump_json(exclude_none=True)
+        await record_message_view(context, "match_search", (), criteria=criteria)
+    await record_message_view(context, "match", await find_compared_ids(context.tx, page))
     # Decisions are audited under these proposal numbers too.
     audit_reference = " ".join(str(proposal.no) for proposal in described)
     return await store_reply(
@@ -96,6 +102,13 @@ async def _select_proposals(
     patient_keys = {key for key, _ in map(split_patient_id, patient_ids)}
     patient_proposals = await proposals.load_by_keys(tx, patient_ids | patient_keys)
     return [proposal for proposal in patient_proposals if proposal.no < before][:_PAGE]
+
+
+async def find_compared_ids(tx: Transaction, compared: Sequence[proposals.Proposal]) -> list[str]:
+    """Return the IDs of all patients whom the descriptions of these proposals show."""
+    proposed_ids = {proposal.patient_id for proposal in compared} | {proposal.other_id for proposal in compared}
+    current_ids = {await patients.find_patient_id(tx, patient_id) for patient_id in proposed_ids if patient_id}
+    return await list_viewed_ids(tx, current_ids)
 
 
 async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, now: datetime) -> Proposal:

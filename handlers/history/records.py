@@ -23,6 +23,7 @@ from handlers.history.split_histories import check_approval
 from handlers.history.subject_warnings import write_subject_warning
 from handlers.history.subjects import Subject, find_subject_name, identify_visible_subject
 from handlers.outcomes import Done, Refuse
+from handlers.patients.views import record_message_view
 from handlers.program.roles import Role
 from handlers.registry import ReplyPolicy, handles
 from handlers.reviews.treatments import DAY
@@ -32,7 +33,7 @@ from messages.history import Animal, Criteria, HistoryReportReopened, HistoryReq
 from messages.history_report import ListedRequest
 from store.accounts import accounts
 from store.contract import Transaction
-from store.history import approvals, requests, searches
+from store.history import approvals, query_origins, requests, searches
 from store.history.requests import Request
 from store.reviews import reviews
 
@@ -164,13 +165,29 @@ async def _describe_requests(context: AnyContext, page: Sequence[Request]) -> tu
         account = await accounts.get(context.tx, account_id)
         if account:
             user_names[account_id] = account.name
+    operators = await query_origins.load_request_operators(context.tx, [request.request_id for request in page])
     descriptions = []
     for request in page:
-        description = _describe_request(request, user_names)
+        description = _describe_request(request, user_names, operators.get(request.request_id))
         if request.audience == "investigator" and await _is_case_closed(context, request):
             description = description.model_copy(update={"is_case_closed": True})
-        descriptions.append(_redact_request(context.message, description))
+        description = _redact_request(context.message, description)
+        if description.patient and context.message.requester not in (request.requester_id, request.on_behalf_of):
+            await _record_request_view(context, request)
+        descriptions.append(description)
     return tuple(descriptions)
+
+
+async def _record_request_view(context: AnyContext, request: Request) -> None:
+    """Record that an administrator saw whom another user searched for. Until there is a report, only the name is known."""
+    await record_message_view(
+        context,
+        "request",
+        request.patient_ids,
+        criteria="" if request.patient_ids else request.criteria,
+        request_id=request.request_id,
+        case_number=request.case_number,
+    )
 
 
 def _redact_request(message: HistoryRequestsListed, request: ListedRequest) -> ListedRequest:
@@ -179,7 +196,8 @@ def _redact_request(message: HistoryRequestsListed, request: ListedRequest) -> L
     The reasons are hidden too, because they may name the patient.
     """
     is_own = message.requester in (request.requester, request.on_behalf_of)
-    must_decide = message.is_waiting and request.state == "received"  # In this state, a request awaits approval.
+    # In the state "received", a request awaits approval.
+    must_decide = message.is_waiting and request.state == "received" and not message.hides_pending
     if not message.hides_others or is_own or must_decide:
         return request
     hidden = {"reason": ""} | dict.fromkeys(
@@ -225,7 +243,7 @@ async def _load_role(context: AnyContext) -> Role:
     return context.programme.roles.named(account.role)
 
 
-def _describe_request(request: Request, user_names: Mapping[str, str]) -> ListedRequest:
+def _describe_request(request: Request, user_names: Mapping[str, str], operator: str | None) -> ListedRequest:
     return ListedRequest(
         no=request.no,
         request_id=request.request_id,
@@ -249,4 +267,5 @@ def _describe_request(request: Request, user_names: Mapping[str, str]) -> Listed
         is_required=request.is_required or None,
         requester_name=user_names.get(request.requester_id),
         on_behalf_of_name=user_names.get(request.on_behalf_of),
+        operator=operator,
     )

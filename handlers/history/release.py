@@ -9,20 +9,23 @@ from typing import Any
 from handlers.context import HandlerContext
 from handlers.history.answers import store_repeated_reply, store_reply
 from handlers.history.approved_records import load_approved_records
+from handlers.history.cases import select_former_users_cases, write_withholding_warning
 from handlers.history.included_patients import find_included_ids, find_unmerged_ids
+from handlers.history.oversight import find_withheld_cases
 from handlers.history.permission import Asker
 from handlers.history.report import ReportRequest, build_report
 from handlers.history.review_status import ReportReview, is_current_period, mark_alerts_viewed
 from handlers.outcomes import Done, Refuse
 from handlers.patients.keys import Person, patient_key, split_patient_id
+from handlers.patients.views import record_listed_persons, record_view
 from handlers.reviews.reviews import key_without_sex
 from messages.history import Animal, Criteria
 from messages.history_report import HistoryReport, ListedPerson, ReportedPatient, ReviewStatus, Similar
 from store.accounts import accounts
 from store.contract import Row
 from store.history import releases, requests
-from store.history.releases import Release
 from store.history.requests import Request
+from store.history.views import View
 from store.reviews import reviews
 
 
@@ -90,6 +93,7 @@ async def release(
     warning = review.status.text if review.status else None
     if warning:  # Every format of the report has its notices, including FHIR and a saved file.
         report = report.model_copy(update={"notices": (warning, *report.notices)})
+    await record_listed_persons(context, request, listed, {person.no for person in similar})
     # A report without fills has no `patient` to hold the similar persons, so the reply lists them.
     similar_in_reply = similar if report.patient is None else ()
     return await send_report(
@@ -168,6 +172,12 @@ async def send_report(
     )
     logged_ids = included_ids or patient_ids
     await record_release(context, request, logged_ids, asker.actor.account_id, asker.actor.role.name, request.reason)
+    withholding_cases = None
+    if asker.audience == "patient":
+        withheld_cases = await find_withheld_cases(context.tx, patient_ids)
+        withholding_cases = await select_former_users_cases(context.tx, withheld_cases) or None
+    if withholding_cases:
+        text = " ".join(filter(None, (text, write_withholding_warning(withholding_cases))))
     audit_reference = request.subject or " ".join(patient_ids)
     return await store_reply(
         context,
@@ -180,6 +190,7 @@ async def send_report(
         animal=animal,
         review=review,
         possible_matches=possible_matches,
+        withholding_cases=withholding_cases,
     )
 
 
@@ -187,15 +198,16 @@ async def record_release(
     context: HandlerContext[Any], request: Request, patient_ids: Iterable[str], account_id: str, role: str, reason: str
 ) -> None:
     """Store that a user got these patients' fills, and why (rules 104, 112)."""
-    release = Release(
+    view = View(
+        kind="report",
         request_id=request.request_id,
-        account_id=account_id,
+        viewer_id=account_id,
         role=role,
         on_behalf_of=request.on_behalf_of if account_id == request.requester_id else "",
         case_number=request.case_number,
         reason=reason,
     )
-    await releases.insert(context.tx, release, patient_ids, now=context.now, seq=context.seq)
+    await record_view(context.tx, view, patient_ids, now=context.now, seq=context.seq)
 
 
 async def release_again(context: HandlerContext[Any], asker: Asker, request: Request) -> Done:

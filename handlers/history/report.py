@@ -51,8 +51,10 @@ NOTICES: Final = (
 _PATIENT_NOTICES: Final = (
     NOTICES[0],
     "This is your personal copy. If you find an error, please ask the pharmacy that reported the record to correct it.",
+    "The access history in a patient's copy never includes accesses for an open investigation. This statement appears on every "
+    "copy, and does not mean that there is an investigation.",
 )
-"""Rule 104. A patient may do what they like with their copy."""
+"""Rule 104. A patient may do what they like with their copy. The notices never vary, so that they reveal nothing."""
 _INVESTIGATOR_NOTICES: Final = (
     NOTICES[0],
     "Use this report only for the case for which it was requested. Do not give it to the patient or store it where others "

@@ -36,6 +36,7 @@ from handlers.patients.match_evidence import CHOSEN_BY_USER
 from handlers.patients.matches import Match
 from handlers.patients.names import all_words
 from handlers.patients.search import Search
+from handlers.patients.views import record_message_view
 from handlers.registry import ReplyPolicy, handles
 from handlers.rights.patients import load_report_reader
 from handlers.rights.refused_queries import record_refused_query
@@ -43,7 +44,7 @@ from messages.history import Animal, Criteria, HistoryCopyRequested, HistoryPers
 from messages.history_report import AnswerOutcome, ListedPerson
 from messages.values.patient_codes import species_code
 from store.accounts import last_uses
-from store.history import requests, searches
+from store.history import requests
 from store.history.requests import Request
 from store.patients import patients, proposals
 
@@ -207,7 +208,7 @@ async def _answer_without_report(
     await requests.settle(
         context.tx, request.request_id, outcome, persons=_serialize_candidates(listed), now=context.now
     )
-    await searches.log_offers(context.tx, request.request_id, listed)
+    await record_message_view(context, "candidate", listed, request_id=request.request_id)
     # This is None unless records that were received since some time may be missing from the search.
     missing_from = (await assess_completeness(context.tx, search.complete_to, context.now)).missing_from
     complete_to = missing_from.astimezone(context.policy.zone) if missing_from else None

@@ -11,6 +11,7 @@ from handlers.accounts.numbers import load_account_numbers
 from handlers.accounts.states import NEXT_ACCOUNT_STATE, Decision, State
 from handlers.accounts.validity import ACTIVE_STATUSES, assess_validity, compute_expiration_date
 from handlers.context import AnyContext
+from handlers.history.cases import describe_account_cases
 from handlers.lists import owners
 from handlers.lists.changes import describe_change_request
 from handlers.lists.reading import newest_first, row_to_model
@@ -101,7 +102,9 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     # The costly parts are loaded only for a single account, not for a page of them.
     is_single = not is_for_staff or context.message.only is not None
     open_requests = await _list_open_requests(context, account_id, is_for_staff=is_for_staff) if is_single else []
-    review_fields: dict[str, object] = dict.fromkeys(("delisted_by", "shared_numbers", "conflicts", "date_of_birth"))
+    review_fields: dict[str, object] = dict.fromkeys(
+        ("delisted_by", "shared_numbers", "conflicts", "date_of_birth", "cases")
+    )
     if is_single and is_for_staff:
         review_fields = await _load_review_fields(context, row, registration, credential_rows)
 
@@ -137,6 +140,7 @@ async def _load_review_fields(
         "shared_numbers": await _list_shared_numbers(context, account_id) or None,
         "conflicts": await _list_conflicts(context, account_id, credential_rows) or None,
         "date_of_birth": registration.applicant.date_of_birth,
+        "cases": await describe_account_cases(context.tx, account_id) or None,
     }
 
 

@@ -22,15 +22,15 @@ from pydantic import JsonValue
 from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.deadlines import compute_overdue_cutoff
 from handlers.history.answers import validate_reply_key
+from handlers.history.included_patients import list_viewed_ids
 from handlers.history.sealing import seal
 from handlers.outcomes import Done, Refuse
-from handlers.patients.keys import split_patient_id
+from handlers.patients.views import record_message_view
 from handlers.registry import ReplyPolicy, handles
 from messages.dispensation import DispensationListRequested
 from messages.history_report import Shown
 from messages.list import Item, ListPage, ListRequested
 from store.contract import Row, Value, format_db_timestamp
-from store.reviews import reviews
 
 
 class OtherOwner(NamedTuple):
@@ -284,21 +284,14 @@ def _build_date_parameters(context: AnyContext) -> Mapping[str, Value]:
 
 async def _record_patient_access(context: AnyContext, items: Iterable[Item]) -> None:
     """Record that the reader has seen each patient on the page."""
-    message = context.message
     patients = (getattr(item, "patient", None) for item in items)
-    for patient_id in dict.fromkeys(patient.patient_id for patient in patients if patient):
-        patient_key, suffix = split_patient_id(patient_id)
-        # The suffix separates different people whose name, birth date and sex give the same key.
-        await reviews.log_query(
-            context.tx,
-            patient_key,
-            part=suffix,
-            requester_id=getattr(message, message.acting),  # ``acting`` names the field that identifies the reader
-            on_behalf_of=message.on_behalf_of,
-            case_number=None,
-            now=context.now,
-            seq=context.seq,
-        )
+    patient_ids = [patient.patient_id for patient in patients if patient]
+    if not patient_ids:
+        return
+    if context.message.list == "posted_alerts":
+        await record_message_view(context, "alert", await list_viewed_ids(context.tx, patient_ids))
+    else:
+        await record_message_view(context, "query", patient_ids, on_behalf_of=context.message.on_behalf_of or "")
 
 
 def row_to_model(model: type[S], row: Row, **more: object) -> S:

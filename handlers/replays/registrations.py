@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from handlers.accounts.delegates import find_links_for_message
 from handlers.context import AnyContext, HandlerContext
 from handlers.replays.declarations import ADDITION, WITHDRAWAL, Decision, decides, replacing, without
+from messages.account import AccountCaseClosed
 from messages.approval import (
     ApprovalAdministratorDecided,
     ApprovalAgencyListReceived,
@@ -95,8 +96,10 @@ async def _imported_links(context: HandlerContext[ImportDelegates]) -> AsyncIter
         yield Decision(_name_link(row.delegate_id, row.supervisor_id), row=position, can_supersede=False)
 
 
-@decides(ReviewCaseOpened, ReviewCaseClosed)
-async def _case(context: HandlerContext[ReviewCaseOpened | ReviewCaseClosed]) -> AsyncIterator[Decision]:
+@decides(ReviewCaseOpened, ReviewCaseClosed, AccountCaseClosed)
+async def _case(
+    context: HandlerContext[ReviewCaseOpened | ReviewCaseClosed | AccountCaseClosed],
+) -> AsyncIterator[Decision]:
     message = context.message
     subject = Subject("case", message.account_id, message.case_number)
     yield Decision(subject, WITHDRAWAL, despite="case_not_open") if message.is_withdrawal else Decision(subject)

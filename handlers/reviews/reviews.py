@@ -15,6 +15,7 @@ from handlers.patients.keys import Person, patient_key
 from handlers.patients.lookup import build_person, resolve_patient
 from handlers.patients.persons import load_patients_with_unprojected
 from handlers.patients.unprojected_records import UnprojectedRecords
+from handlers.patients.views import record_message_view
 from handlers.registry import handles
 from handlers.reviews.similar_names import record_searched_names
 from handlers.rights.refused_queries import record_refused_query
@@ -135,16 +136,8 @@ async def requested(context: HandlerContext[ReviewRequested]) -> Done:
         patient = await resolve_patient(context.tx, message.patient)
     except Refuse as refusal:
         raise await record_refused_query(context, refusal, message.requester, message.on_behalf_of) from None
-    await reviews.log_query(
-        context.tx,
-        patient.key,
-        part=patient.part,
-        requester_id=message.requester,
-        on_behalf_of=message.on_behalf_of,
-        case_number=message.case_number,
-        now=context.now,
-        seq=context.seq,
-    )
+    details = {"on_behalf_of": message.on_behalf_of or "", "case_number": message.case_number or ""}
+    await record_message_view(context, "query", [patient.key + patient.part], **details)
     await last_uses.record(context.tx, message.requester, context.today)
     return Done({"patient_id": patient.patient_id})
 

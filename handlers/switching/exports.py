@@ -31,6 +31,7 @@ from messages.values.typed import normalize_identifier
 from store.accounts.credentials import UNDATED
 from store.contract import Row, Transaction, parse_timestamp
 from store.dispensing import dispensers, registrants
+from store.history import query_origins
 from store.reviews import additional_dea_numbers
 from store.switching import exports
 from store.switching.exports import Query
@@ -245,10 +246,13 @@ async def _export_merges(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lin
 async def _export_lookups(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
     """Return a line for each time that a user accessed a patient's record."""
     patients = await load_patient_details(tx, {row["patient_id"] for row in rows})
+    origins = await query_origins.load_by_seq(tx, {row["seq"] for row in rows})
     lines = []
     for row in rows:
+        origin = origins[row["seq"]]
         values = [row[column] for column in _LOOKUP_COLUMNS]
         values += _list_patient_values(row["patient_id"], patients)
+        values += [row["view"], origin.sender, row["operator"] or origin.operator]
         lines.append(_format_cells(values))
     return lines
 
@@ -274,9 +278,11 @@ TABLES: Mapping[str, Table] = MappingProxyType(
             [exports.MERGES],
             _export_merges,
         ),
-        # A lookup is a patient report that was released to a user, or a recorded query about a patient.
+        # A lookup is a patient report that was released to a user, or any other recorded view of a patient.
         "lookups": Table(
-            [*_LOOKUP_COLUMNS, *_list_patient_headings("patient")], [exports.RELEASES, exports.QUERIES], _export_lookups
+            [*_LOOKUP_COLUMNS, *_list_patient_headings("patient"), "view", "sender", "operator"],
+            [exports.RELEASES, exports.QUERIES, exports.VIEWS],
+            _export_lookups,
         ),
     }
 )

@@ -109,6 +109,22 @@ class AccessConflict(Shown):
     """With ``credential``, the item of the account's ``credentials`` that the sanction may concern."""
 
 
+class AccountCase(Shown):
+    """A law enforcement case that is open, or that an administrator closed (rule 104).
+
+    ``can_be_closed`` means that ``account.case_closed`` is possible. ``is_continued`` means that a colleague has an open case
+    with this number.
+    """
+
+    case_number: str
+    opened_on: Day
+    closed_on: Day | None = None
+    closed_by: str | None = None
+    closing_reason: str | None = None
+    can_be_closed: bool
+    is_continued: bool
+
+
 class ListedAccount(Shown):
     """An account with its profile, its status and its latest changes, newest first.
 
@@ -118,7 +134,7 @@ class ListedAccount(Shown):
     which the user signed in, searched or came from an EHR, unless no use is recorded.
 
     A single account also has ``requests`` (its pending changes). For administrators, it has ``shared_numbers``,
-    ``conflicts``, the registration's ``date_of_birth``, and ``delisted_by``, the agency that no longer lists the user.
+    ``conflicts``, ``cases``, the registration's ``date_of_birth``, and ``delisted_by``, the agency that no longer lists the user.
     """
 
     account_id: str
@@ -152,3 +168,4 @@ class ListedAccount(Shown):
     specialty: str | None = None
     last_used_on: Day | None = None
     date_of_birth: Day | None = None
+    cases: tuple[AccountCase, ...] | None = None

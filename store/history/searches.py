@@ -1,7 +1,7 @@
 """Read the search history for audits: what one user asked about patients, or who asked about one patient (rule 124).
 
 The history is combined from several logs: requests for patient reports, releases of fills, refusals, other queries
-about a patient, and audits themselves.
+and views, and audits themselves.
 """
 
 from __future__ import annotations
@@ -28,6 +28,8 @@ _USER_STATEMENTS: Final = (
     "searches.refusals_by",
     "searches.queries_by",
     "searches.audits_by",
+    "views.by_viewer",
+    "views.by_delegates",
 )
 
 
@@ -61,6 +63,10 @@ class Search:
     """The patients whose fills were released."""
     patient_id: str = ""
     """The patient of a query, or the patient by whom this entry was found."""
+    view: str = ""
+    """As in ``AuditedSearch``."""
+    operator: str = ""
+    """The operator of a command that read the database. Such an entry has no message, and the ``seq`` 0."""
 
     @property
     def place(self) -> tuple[datetime, int]:
@@ -85,6 +91,23 @@ async def by_user(tx: Transaction, account_id: str, span: Span, *, limit: int) -
     user = {"account_id": account_id}
     start_queries = [("searches.start_by", user), ("searches.start_of_releases_by", user)]
     return await _read_newest(tx, span, start_queries, read, limit=limit)
+
+
+async def by_operator(tx: Transaction, operator_id: str, span: Span, *, limit: int) -> list[Search]:
+    """Return the newest entries that an operator made under users' accounts: all of them, or at least ``limit``."""
+    found: list[Search] = []
+    while len(found) < limit:
+        parameters = collect_parameters("query_origins.by_operator", span, operator_id=operator_id, most=_STEP_MIN)
+        queries = await tx.rows("query_origins.by_operator", **parameters)
+        for query in queries:
+            asked_at, seq = parse_timestamp(query["asked_at"]), query["seq"]
+            moment = Span(from_at=asked_at, to_at=asked_at, before_seq=seq + 1)
+            entries = await _run_queries(tx, _USER_STATEMENTS, moment, account_id=query["account_id"], most=limit)
+            found += [entry for entry in entries if entry.seq == seq]
+            span = span._replace(to_at=asked_at, before_seq=seq)
+        if len(queries) < _STEP_MIN:
+            break
+    return found
 
 
 async def by_patient(
@@ -134,13 +157,15 @@ async def _read_newest(
 
 
 async def by_key(tx: Transaction, key: str, span: Span) -> list[Search]:
-    """Return the entries in which a patient with this key was released, offered as a choice, or queried."""
-    return await _run_queries(tx, ("searches.releases_of", "searches.offers_of", "searches.queries_of"), span, key=key)
+    """Return the entries in which a patient with this key was released, offered as a choice, queried or viewed."""
+    statements = ("searches.releases_of", "searches.offers_of", "searches.queries_of", "views.of_key")
+    return await _run_queries(tx, statements, span, key=key)
 
 
 async def by_birth_date(tx: Transaction, born_on: str, span: Span) -> list[Search]:
-    """Return the searches in which a user typed this birth date."""
-    return await _run_queries(tx, ("searches.requests_born_on", "searches.audits_born_on"), span, born_on=born_on)
+    """Return the searches in which a user typed this birth date, and the views of such searches."""
+    statements = ("views.born_on", "searches.requests_born_on", "searches.audits_born_on")
+    return await _run_queries(tx, statements, span, born_on=born_on)
 
 
 async def _run_queries(tx: Transaction, statements: Iterable[str], span: Span, **values: object) -> list[Search]:

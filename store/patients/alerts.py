@@ -20,7 +20,7 @@ from messages.patient import PatientAlertPosted
 from messages.values.alert_gaps import is_short_gap
 from store.contract import Row, Transaction, format_db_timestamp
 from store.fields import build_from_row, read_one, run_with_attribute_parameters
-from store.operations.audit import Operator, record_operator_action
+from store.operations.audit import Change, Operator, record_operator_action
 from store.paging import SortColumn, paged
 from store.patients import patients
 from store.patients.alert_notices import NotificationState, Risk, StoredAlert, decide_notifications
@@ -114,8 +114,13 @@ async def load_page(tx: Transaction, *, state: str, before: int, limit: int) -> 
     return await tx.rows("alerts.listed", state=state, before=before, most=limit)
 
 
+async def list_patient_ids(tx: Transaction, alert_id: str) -> list[str]:
+    """Return the ID under which an alert's patient was posted, or an empty list if there is no such alert."""
+    return [row["patient_key"] + row["part"] for row in await tx.rows("alerts.whole", alert_id=alert_id)]
+
+
 async def reveal_alert(
-    tx: Transaction, alert_id: str, *, operator: Operator, reason: str, now: datetime
+    tx: Transaction, alert_id: str, *, operator: Operator, reason: str, now: datetime, changes: Sequence[Change] = ()
 ) -> tuple[Row, str] | None:
     """Return an alert with its text, and the patient's current ID. Return None if there is no such alert.
 
@@ -124,7 +129,9 @@ async def reveal_alert(
     row = await tx.row("alerts.whole", alert_id=alert_id)
     if row is None:
         return None
-    await record_operator_action(tx, "alert revealed", f"alert {alert_id}", operator=operator, reason=reason, now=now)
+    await record_operator_action(
+        tx, "alert revealed", f"alert {alert_id}", operator=operator, reason=reason, now=now, changes=changes
+    )
     _is_shared, patient_id = await patients.resolve(tx, row["patient_key"], row["part"])
     return row, patient_id
 

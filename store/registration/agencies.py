@@ -149,6 +149,11 @@ async def has_moved_since(tx: Transaction, account_id: str, request_id: str, *, 
     return False
 
 
+async def load_listing_keys(tx: Transaction, account_id: str) -> set[str]:
+    """Return the keys of the agencies that list a user, or once did."""
+    return {entry["agency_key"] for entry in await _load_entries(tx, account_id)}
+
+
 def _list_former_agencies(entries: Sequence[Row], own_key: str) -> dict[str, str]:
     """Return the date on which each agency dropped a person who went to another one."""
     present_keys = {entry["agency_key"] for entry in entries if entry["dropped_on"] is None}

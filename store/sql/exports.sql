@@ -46,14 +46,20 @@ WHERE (patient_key, reviewed_on, no) > (:patient_key, :reviewed_on, :no) ORDER B
 
 -- name: releases
 SELECT patient_id, seq, released_at AS looked_at, 'history' AS seen, account_id, on_behalf_of, role, case_number, reason,
-    request_id
+    request_id, '' AS view, '' AS operator
 FROM history_releases WHERE (patient_id, seq) > (:patient_id, :seq) ORDER BY patient_id, seq LIMIT :most
 
 -- name: queries
 SELECT patient_key, asked_at, no, patient_key || part AS patient_id, asked_at AS looked_at, 'query' AS seen,
-    requester_id AS account_id, on_behalf_of, '' AS role, case_number, '' AS reason, '' AS request_id
+    requester_id AS account_id, on_behalf_of, '' AS role, case_number, '' AS reason, '' AS request_id, seq, '' AS view, '' AS operator
 FROM patient_queries WHERE (patient_key, asked_at, no) > (:patient_key, :asked_at, :no)
 ORDER BY patient_key, asked_at, no LIMIT :most
+
+-- name: views
+SELECT patient_key, viewed_at, no, patient_key || part AS patient_id, viewed_at AS looked_at, 'query' AS seen,
+    viewer_id AS account_id, on_behalf_of, role, case_number, reason, request_id, seq, kind AS view, operator
+FROM patient_views WHERE (patient_key, viewed_at, no) > (:patient_key, :viewed_at, :no)
+ORDER BY patient_key, viewed_at, no LIMIT :most
 
 -- name: merges
 SELECT no, decided_at, act, undone_seq, decided_by, reason, patient_key, to_patient_id FROM patient_links

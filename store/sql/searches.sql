@@ -137,11 +137,11 @@ WHERE r.patient_id >= :key AND r.patient_id < :key || 'g' AND r.released_at BETW
     AND q.request_id = r.request_id
 
 -- name: offers_of
--- The searches that ended in a choice with a patient of this key.
+-- The searches that offered a patient of this key as a choice.
 SELECT q.asked_at, q.seq, 'request' AS act, q.requester_id, q.on_behalf_of, q.state, q.audience, q.criteria, q.other_names, q.animal,
-    q.case_number, q.reason, o.patient_id
+    q.case_number, q.reason, o.patient_id, q.patient_ids
 FROM history_offers AS o CROSS JOIN history_requests AS q
-WHERE o.patient_id >= :key AND o.patient_id < :key || 'g' AND q.request_id = o.request_id AND q.patient_ids = '[]'
+WHERE o.patient_id >= :key AND o.patient_id < :key || 'g' AND q.request_id = o.request_id
     AND q.asked_at || '' BETWEEN :from_at AND :to_at
 
 -- name: queries_of

@@ -42,6 +42,8 @@ FILLS: Final = Query(
 REVIEWS: Final = Query("exports.reviews", {"patient_key": "", "reviewed_on": "", "no": 0})
 RELEASES: Final = Query("exports.releases", {"patient_id": "", "seq": 0})
 QUERIES: Final = Query("exports.queries", {"patient_key": "", "asked_at": "", "no": 0})
+VIEWS: Final = Query("exports.views", {"patient_key": "0", "viewed_at": "", "no": 0})
+"""This begins after the views of a typed name, which have an empty key."""
 MERGES: Final = Query("exports.merges", {"no": 0})
 
 

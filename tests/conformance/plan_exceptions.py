@@ -67,6 +67,7 @@ BOUNDED = {
     ),
     "the IDs that have become too old since the last round of checks": "comparison.forget:journal_record_ids",
     "the messages of one backlog of the projection": "similar_names.first_searched:searched_names",
+    "the colleagues who have one case number open": "cases.open_with_number:cases",
     "only staff roles are asked for": "addresses.of_role:accounts",
     "the officers of one role, who are a few hundred in a state": "trainings.outstanding:accounts",
     "the users whose last names begin alike": "earlier_applications.last_names:registrations "
@@ -80,6 +81,7 @@ BOUNDED = {
     "one page of each log": "history.of_user:history_requests searches.start_by:history_requests "
     "searches.start_by:patient_queries searches.start_by:refused_queries searches.start_of_releases_by:history_releases",
     "the period of one page of an audit, which the start queries have found": "searches.audits_born_on:search_audits "
+    "views.born_on:patient_views "
     "searches.audits_by:search_audits searches.queries_by:patient_queries searches.refusals_by:refused_queries "
     "searches.releases_by:history_releases searches.requests_born_on:history_requests searches.requests_by:history_requests",
     "one page of an owner's rows, unless the user filters them": "lists.own_alerts:patient_alerts "

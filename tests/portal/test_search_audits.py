@@ -3,11 +3,12 @@
 import re
 from datetime import timedelta
 
+from messages.account import AccountRevoked
 from messages.conduct import ConductReported
-from messages.history import HistoryRequested
+from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequested
 from messages.review import ReviewCaseOpened
 from tests.portal.patients import BORN_ON, fills
-from tests.portal.people import ADMIN, OFFICER
+from tests.portal.people import ADMIN, ADMINISTRATOR, OFFICER
 
 MARKUP = "<b>Neighbor</b> & co"
 
@@ -40,7 +41,8 @@ async def test_a_report_of_misuse_is_investigated_and_leaves_today(portal):
     await admin.press("View searches for Toby")
     assert (doctor.name in admin.text, admin.response.url.path) == (True, "/admin/searches/patient")
     await admin.press("View searches for Tobias")
-    assert doctor.name not in admin.text
+    assert (admin.text.count(doctor.name), "Toby" in admin.text.partition("Similar patients")[0]) == (1, False)
+    assert re.search(f"{doctor.name}.*? Sent by test Saw the patient listed as a similar patient Tobias", admin.text)
 
     await (await admin.open(case)).press("Close complaint", {"Finding": "Substantiated", "I understand": True})
     today = (await admin.open("/admin/today")).text
@@ -95,3 +97,30 @@ async def test_an_administrator_sees_the_patient_of_another_only_to_decide(porta
     assert "Toby Quill" in (await admin.open("/admin/requests/R-2")).text
     await admin.press("Save decision", {"Your decision": "Approve"})
     assert "Quill" not in (await admin.open("/admin/requests/R-2")).text
+
+
+async def test_an_administrator_closes_a_former_officers_case_from_the_patients_copy(portal):
+    doctor, officer = await portal.person(), await portal.person(OFFICER)
+    await fills(portal, doctor, "Toby", "Quill")
+    await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")
+    await search(portal, officer, "R-1", "Toby", case_number="26-1")
+    await portal.does(HistoryRequestDecided, request_id="R-1", administrator=ADMINISTRATOR, decision="approve")
+    await portal.does(HistoryReportCollected, request_id="R-1", requester=officer.id)
+    admin = await portal.browser(await portal.person(ADMIN))
+    assert "Close case 26-1" not in (await admin.open(f"/admin/accounts/{officer.id}")).text
+    await portal.does(AccountRevoked, account_id=officer.id, administrator=ADMINISTRATOR, ground="other")
+
+    async def make_copy():
+        patient = {"First name": "Toby", "Last name": "Quill", "Date of birth": BORN_ON}
+        identity = {"Type of ID": "Passport", "Scan or photo": ("id.png", b"scan")}
+        await (await admin.open("/admin/copy")).press("Create report", patient | identity)
+        assert "never includes accesses for an open investigation" in admin.text
+        return admin.text.partition("Access history")[2]
+
+    assert officer.name not in await make_copy()
+    await (await admin.follow("Review case 26-1")).press("Close case 26-1")
+    assert (await admin.press("Close case")).error_at("Reason")
+    await admin.press("Close case", {"Reason": MARKUP})
+    assert all(words in admin.text for words in ("The case has been closed", MARKUP))
+    assert officer.name in await make_copy()
+    assert "Review case" not in admin.text

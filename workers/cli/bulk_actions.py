@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 
 from messages.errors import PmpError
+from messages.values.operators import build_app_id
 from store.contract import Store
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, load_site_settings, store_to_change
 from workers.cli.output import ProgressBar, print_json, print_line, progress_bar
@@ -24,6 +26,11 @@ def build_decision(settings: Settings, reason: str) -> Decision:
     if not reason.strip():
         raise WrongUse("--why cannot be empty. Enter the reason for this action, which will be recorded.")
     return Decision(build_operator(settings), reason, now)
+
+
+def build_operator_app_id(settings: Settings) -> str:
+    """Return the AMQP ``app_id`` for a command that acts under a user's name. It tells the workers who ran the command."""
+    return build_app_id(settings.operator, f"uid:{os.getuid()}")
 
 
 async def apply_operator_action(

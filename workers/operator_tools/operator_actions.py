@@ -12,6 +12,7 @@ from datetime import date, datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
+from handlers.patients.views import record_operator_view
 from handlers.secrets import Vault
 from handlers.secrets.stored_bodies import open_body
 from messages.errors import Permanent
@@ -230,7 +231,11 @@ async def run_sweep(store: Store, scheduler: Scheduler, sweep: AnySweep, on: dat
 
 async def read_alert(store: Store, alert_id: str, decision: Decision) -> tuple[Row, str] | None:
     """Return an alert with its text, and the patient's id. Store first that the operator sees them."""
-    now = decision.now()
-    return await store.write(
-        lambda tx: alerts.reveal_alert(tx, alert_id, operator=decision.operator, reason=decision.why, now=now)
-    )
+    operator, reason, now = decision.operator, decision.why, decision.now()
+
+    async def reveal(tx: Transaction) -> tuple[Row, str] | None:
+        patient_ids = await alerts.list_patient_ids(tx, alert_id)
+        changes = await record_operator_view(tx, "alert", patient_ids, operator=operator, reason=reason, now=now)
+        return await alerts.reveal_alert(tx, alert_id, operator=operator, reason=reason, now=now, changes=changes)
+
+    return await store.write(reveal)

@@ -24,6 +24,7 @@ from store.accounts.credentials import CredentialStatus
 from store.contract import parse_timestamp
 from store.dispensing import contact_changes, dispensers, edited_values, publishers
 from store.dispensing.contact_changes import ContactChange
+from store.history import cases
 from store.recovery import journal
 from store.recovery.changes import ChangedRow
 from store.recovery.later_index import Subject
@@ -215,7 +216,12 @@ async def _end_link(link: _Row, context: Context) -> None:
 
 async def _close_case(case: _Row, context: Context) -> None:
     closed_on = date.fromisoformat(case["closed_on"])
-    await reviews.close_case(context.tx, case["case_number"], case["account_id"], closed_on=closed_on)
+    if closed_by := case.get("closed_by"):  # Rows from release 0.10.0 lack that column.
+        closed = cases.Case(case["account_id"], case["case_number"])
+        reason = case["closing_reason"]
+        await cases.close_for_user(context.tx, closed, closed_on=closed_on, closed_by=closed_by, closing_reason=reason)
+    else:
+        await reviews.close_case(context.tx, case["case_number"], case["account_id"], closed_on=closed_on)
 
 
 async def _remove_submitter(row: _Row, context: Context) -> None:

@@ -205,7 +205,9 @@ async def test_namesakes_are_a_choice_and_do_not_share_their_reports(office):
     assert (choice.outcome, choice.audit.searches) == ("choose", ())
     (ann,) = [person.patient_id for person in choice.audit.persons if person.middle_name == "ANN"]
     chosen = await of_patient(office, *MARIA, patient_ids=(ann,))
-    assert [row[:2] for row in rows(chosen.audit)] == [("ADA", "search"), ("JO", "patient_audit")]
+    assert [row[:2] for row in rows(chosen.audit)] == [("ADA", "search"), ("BO", "query"), ("JO", "patient_audit")]
+    in_other_report = chosen.audit.searches[1]
+    assert (in_other_report.view, "rose" in in_other_report.model_dump_json().lower()) == ("similar", False)
     patient = {"first_name": "Maria", "last_name": "Example", "date_of_birth": date(1980, 1, 2)}
     unlisted = HistoryPatientAudited(**ASKED, patient=patient, patient_ids=("0" * 32,), answer_key=a_key())
     assert (await office.send(unlisted)).code == "not_listed"

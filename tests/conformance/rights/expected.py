@@ -31,6 +31,7 @@ BY_CONTACT = {"contact": CONTACTS}
 
 KINDS = {
     # Rules 20, 22, 26
+    "account.case_closed": BY_ADMINISTRATOR,
     "account.deactivated": BY_ADMINISTRATOR,
     "account.eligibility_kept": BY_ADMINISTRATOR,
     "account.factor_removed": BY_ADMINISTRATOR,

@@ -26,7 +26,15 @@ from tests.helpers.records import NOW
 OWN = [
     *(
         (f"account.{act}", "administrator", {"account_id": "admin"}, "own_account")
-        for act in ("suspended", "revoked", "deactivated", "reinstated", "eligibility_kept", "factor_removed")
+        for act in (
+            "suspended",
+            "revoked",
+            "deactivated",
+            "reinstated",
+            "eligibility_kept",
+            "factor_removed",
+            "case_closed",
+        )
     ),
     *(
         (f"account.{act}", "administrator", {"account_id": "admin"}, "own_account")

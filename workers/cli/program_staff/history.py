@@ -32,6 +32,7 @@ from workers.cli.app import (
     load_site_settings,
     require_broker_url,
 )
+from workers.cli.bulk_actions import build_operator_app_id
 from workers.cli.output import print_json, print_line, print_wrapped
 from workers.cli.program_staff.history_output import (
     print_activity_report,
@@ -42,7 +43,7 @@ from workers.cli.program_staff.history_output import (
 from workers.cli.program_staff.submissions import print_reply
 from workers.cli.usage_errors import check_account_id
 from workers.client import Publisher
-from workers.command_support.files import APP_ID, check_writable, open_for_writing, read_file_bytes
+from workers.command_support.files import check_writable, open_for_writing, read_file_bytes
 from workers.command_support.terminal import print_notice
 from workers.factory import now
 from workers.history_client import HistoryClient, NotAnswered
@@ -68,7 +69,7 @@ Account = Annotated[
     Parameter(
         name="--as",
         validator=check_account_id,
-        help="The ID of the requesting account, under which the request is recorded.",
+        help="The ID of the requesting account. The request is recorded under it, with your name as the operator.",
     ),
 ]
 Html = Annotated[Path | None, Parameter(help="Save the result to this file as a printable HTML page.")]
@@ -264,7 +265,9 @@ async def _run_request(
     # The publisher encrypts any secrets in a message to this public key.
     key = vault.sealing_key if vault.can_seal else None
     try:
-        async with Publisher(require_broker_url(settings), app_id=APP_ID, sealing_key=key) as publisher:
+        async with Publisher(
+            require_broker_url(settings), app_id=build_operator_app_id(settings), sealing_key=key
+        ) as publisher:
             return await send_request(HistoryClient(publisher, account))
     except NotAnswered as refused:
         if json:
@@ -372,8 +375,9 @@ def _print_answer(answer: HistoryAnswer, criteria: Criteria, options: _ReportOpt
         print_notice("To select a patient without being prompted, run the command again with --choose and the numbers.")
     elif answer.report and not options.add and list_similar_persons(answer.report, answer.persons):
         print_notice("To include a similar patient's fills, run the command again with --add and the patient's number.")
-    if answer.possible_matches is not None:  # A notice is not part of the output that the patient gets.
-        commands = "".join(f" See `pmp patients show {number}`." for number in answer.possible_matches)
+    # A notice is not part of the output that the patient gets.
+    if answer.possible_matches is not None or answer.withholding_cases:
+        commands = "".join(f" See `pmp patients show {number}`." for number in answer.possible_matches or ())
         print_notice(f"{answer.text}{commands}")
 
 

@@ -11,8 +11,9 @@ from typing import Annotated, Final
 
 from cyclopts import App, Parameter
 
-from handlers.history.proposals import describe
+from handlers.history.proposals import describe, find_compared_ids
 from handlers.patients.keys import hash_id_suffix
+from handlers.patients.views import record_operator_view
 from handlers.program.dates import format_age
 from messages.errors import Permanent
 from messages.history_report import Proposal
@@ -24,6 +25,8 @@ from messages.patient import (
     PatientToldApart,
 )
 from messages.values.typed import normalize_zip
+from store.contract import Transaction
+from store.operations.audit import record_operator_action
 from store.patients import proposals
 from store.patients.proposals import State
 from workers.cli.app import (
@@ -45,6 +48,7 @@ from workers.cli.program_staff.submissions import print_reply
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
 from workers.factory import build_programme, now
+from workers.operator_tools.operator_actions import Decision
 from workers.patient_report.side_by_side import compare_persons
 
 app = App(
@@ -109,7 +113,7 @@ async def show(no: No, /, *, why: ReasonOption, json: AsJson = False) -> None:
         if proposal is None:
             raise _build_not_found_error(no)
         # Write the access to the audit trail before any patient data is loaded.
-        await store.write(lambda tx: operator_decision.record(tx, "patients compared", f"proposal {no}"))
+        await store.write(lambda tx: _record_comparison(tx, proposal, operator_decision))
         # The stored proposal has only IDs. ``describe`` loads the patients' details, and compares them again.
         comparison = await store.read(lambda tx: describe(tx, proposal, policy, now=operator_decision.now()))
     if json:
@@ -137,6 +141,16 @@ async def show(no: No, /, *, why: ReasonOption, json: AsJson = False) -> None:
     print_line()
     for step in _list_next_steps(comparison):
         print_wrapped(f"→ {step}")
+
+
+async def _record_comparison(tx: Transaction, proposal: proposals.Proposal, decision: Decision) -> None:
+    """Store that the operator sees the patients of a possible match or mix-up."""
+    operator, reason, now = decision.operator, decision.why, decision.now()
+    patient_ids = await find_compared_ids(tx, [proposal])
+    changes = await record_operator_view(tx, "match", patient_ids, operator=operator, reason=reason, now=now)
+    await record_operator_action(
+        tx, "patients compared", f"proposal {proposal.no}", operator=operator, reason=reason, now=now, changes=changes
+    )
 
 
 @app.command

@@ -28,12 +28,13 @@ from workers.cli.app import (
     load_site_settings,
     require_broker_url,
 )
+from workers.cli.bulk_actions import build_operator_app_id
 from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
 from workers.cli.program_staff.submissions import print_reply
 from workers.cli.senders.kind_page import print_body_fields, print_replies, print_sample
 from workers.cli.senders.plain_secrets import seal_secrets
 from workers.client import Publisher, new_message_id
-from workers.command_support.files import APP_ID, prefix_errors_with_path, read_file_bytes, warn_if_no_reply
+from workers.command_support.files import prefix_errors_with_path, read_file_bytes, warn_if_no_reply
 from workers.command_support.terminal import print_notice
 from workers.consumer import answers
 from workers.consumer.attempt import build_dead_letter_reason
@@ -219,7 +220,7 @@ async def publish(
         with prefix_errors_with_path(file):
             body = unpack_single_file(body, ArchiveLimits(bytes_max=settings.file_bytes_max))
     answer = None
-    async with Publisher(require_broker_url(settings), app_id=APP_ID) as publisher:
+    async with Publisher(require_broker_url(settings), app_id=build_operator_app_id(settings)) as publisher:
         envelope = Envelope(message_id, kind, publisher.user, body)
         try:
             body = await seal_secrets(envelope, settings)

@@ -20,11 +20,11 @@ from messages.dispensation import DispensationListRequested
 from messages.list import PUBLIC_LISTS, LinkedPerson, ListedPatient, ListedStep, ListName, ListPage, ListRequested
 from messages.lists.today import TodayRow
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, require_broker_url
+from workers.cli.bulk_actions import build_operator_app_id
 from workers.cli.output import format_table_time, print_json, print_list, print_table
 from workers.cli.program_staff.submissions import print_reply
 from workers.cli.usage_errors import check_account_id
 from workers.client import Publisher
-from workers.command_support.files import APP_ID
 from workers.command_support.terminal import print_notice
 from workers.history_client import NotAnswered, ask_privately
 from workers.patient_report.wording import format_inline_date
@@ -75,7 +75,8 @@ async def lists(
         raise WrongUse("--state and --search require an option that specifies a user, such as --administrator.")
     options = people | {"on_behalf_of": on_behalf_of, "only": only, "after": after, "state": state, "search": search}
     request_fields = {field: value or None for field, value in options.items()}
-    async with Publisher(require_broker_url(load_site_settings()), app_id=APP_ID) as publisher:
+    settings = load_site_settings()
+    async with Publisher(require_broker_url(settings), app_id=build_operator_app_id(settings)) as publisher:
         try:
             if is_own_list:
                 page = await _request_own_page(publisher, name, only=only, after=after)

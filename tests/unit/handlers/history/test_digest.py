@@ -10,6 +10,8 @@ from handlers.digest import DigestContext
 from handlers.history.digest import duplicates_found, mixes_reported, requests_waiting, unusual_use
 from handlers.program.roles import load_roles
 from messages.dispenser import DispenserRegistered
+from messages.history import HistoryPatientAudited
+from messages.patient import PatientProposalsListed
 from messages.review import ReviewCaseOpened
 from store.contract import Transaction
 from store.patients import proposals
@@ -59,7 +61,9 @@ async def test_rule_115_unusual_use_is_listed_by_user_and_pattern(bench: Handler
     assert "DR5: many users for one person (1 search)" in await rows(office), "five of them never treated Robin"
 
 
-async def test_rule_115_no_role_of_administrators_is_listed(bench: HandlerBench, tmp_path: Path) -> None:
+async def test_rule_115_administrators_who_search_for_a_namesake_are_listed(
+    bench: HandlerBench, tmp_path: Path
+) -> None:
     """A site can add such roles. A role that has left the table does not stop the email."""
     (tmp_path / "roles.toml").write_text('[role]\n"Program Auditor" = "admin"\n')
     office = SearchOffice(bench.store)
@@ -70,9 +74,31 @@ async def test_rule_115_no_role_of_administrators_is_listed(bench: HandlerBench,
         await office.ask(user, "Kim", f"Sample {user}", "1980-01-31")
     await bench.change("UPDATE accounts SET role = 'Admin' WHERE account_id = 'AL'")
     await bench.change("UPDATE accounts SET role = 'Program Auditor' WHERE account_id = 'AUD'")
-    assert await rows(office) == ("DR0: same last name (1 search)",)
+    listed = tuple(f"{user}: same last name (1 search)" for user in ("AL", "AUD", "DR0"))
+    assert await rows(office) == listed
     office.programme = standard
-    assert await rows(office) == ("AUD: same last name (1 search)", "DR0: same last name (1 search)")
+    assert await rows(office) == listed
+
+
+async def test_rule_115_of_an_administrators_work_only_searches_for_the_own_name_are_unusual(bench):
+    office = SearchOffice(bench.store)
+    await know_drugs(bench.store)
+    await office.fills("Robin", "Example", "1980-01-31")
+    administrators = [f"AL{number}" for number in range(5)]
+
+    async def search_everywhere(user, first_name, last_name):
+        patient = {"first_name": first_name, "last_name": last_name, "date_of_birth": date(1980, 1, 31)}
+        period = {"from_on": NOW.date(), "to_on": NOW.date()}
+        await office.ask(user, first_name, last_name, "1980-01-31", reason="A complaint.")
+        await office.open(HistoryPatientAudited, requester=user, patient=patient, period=period, reason="A complaint.")
+        await office.open(PatientProposalsListed, administrator=f"{user}@example.org", patient=patient)
+
+    for user in administrators:
+        await open_account(bench.store, user, "Admin")
+        await search_everywhere(user, "Robin", "Example")
+    assert await rows(office) == ()
+    await search_everywhere("AL1", "Sam", "Sample AL1")
+    assert await rows(office) == ("AL1: own record (3 searches)",)
 
 
 async def test_rule_115_a_user_who_treats_few_of_the_patients_is_listed(bench: HandlerBench) -> None:

@@ -16,6 +16,7 @@ from messages.answer import Answer
 from messages.history import HistoryPatientAudited, HistoryUserAudited
 from messages.history_report import AuditedSearch, HistoryAnswer
 from messages.lists.accounts import ListedAccount
+from messages.values.operators import OPERATOR_PREFIX
 from messages.values.role_titles import role_title
 from messages.values.search_descriptions import REFUSAL_DESCRIPTIONS
 from workers.patient_report import wording as words
@@ -35,9 +36,17 @@ _ACTION_LABELS: Final = {
     "released": "Retrieved the report from a previous search",
     "reopened": "Viewed a saved report",
     "refused": "Denied",
-    "query": "Viewed the record in another application",
+    "query": "Saw the patient in a list or another application",
     "user_audit": "User search audit",
     "patient_audit": "Patient search audit",
+}
+_VIEW_LABELS: Final = {
+    "candidate": "Saw the patient in search results, but selected someone else",
+    "similar": "Saw the patient listed as a similar patient",
+    "match": "Viewed the patient’s record in patient matching",
+    "match_search": "Searched patient matching",
+    "alert": "Viewed a patient alert",
+    "request": "Saw the patient in another user’s request",
 }
 
 
@@ -174,6 +183,8 @@ async def _describe_user(context: RequestContext, account_id: str) -> str:
     except HTTPException:
         if not re.fullmatch(r"[A-Za-z0-9][\w.:-]{0,63}", account_id, re.ASCII):
             raise
+        if account_id.startswith(OPERATOR_PREFIX):
+            return f"{account_id.removeprefix(OPERATOR_PREFIX)} (system operator)"
         return f"{account_id} (account not found)"
     return f"{account.first_name} {account.last_name}, {role_title(account.role)}, {account.email}"
 
@@ -198,7 +209,7 @@ def _render_audit(context: RequestContext, title: str, answer: Answer, **variabl
 
 def _describe_search(search: AuditedSearch) -> str:
     """Describe an audit entry. Its outcome is the code of a rejection, or else the state of the request."""
-    action = _ACTION_LABELS[search.act]
+    action = _VIEW_LABELS.get(search.view or "") or _ACTION_LABELS[search.act]
     if not search.outcome:
         return action
     if search.act == "refused":

@@ -69,7 +69,10 @@ async def close_case(context: RequestContext) -> Response:
 @page("/admin/requests", "administer")
 async def list_pending_requests(context: RequestContext) -> Response:
     """List the requests that wait for a decision, the oldest first, and then a page of the decided ones."""
-    pending = await context.read(HistoryRequestsListed, HistoryAnswer, is_waiting=True)
+    # The page shows no patients, and reading them would be recorded as a view of each.
+    pending = await context.read(
+        HistoryRequestsListed, HistoryAnswer, is_waiting=True, hides_others=True, hides_pending=True
+    )
     form = Form(
         context,
         Text("decided.case_number", "Case number", is_optional=True, is_short=True),
