@@ -21,21 +21,22 @@ EXAMPLES |= {"texts": ["Example"], "pairs": [["Label", "Example"]]}
 
 
 def least(declared, sample):
-    """Return only the facts that the release had to give."""
+    """Return only the facts that the release had to give. The name of an optional table ends in a question mark."""
     return {
         name: [least(shape, row) for row in sample[name]] if isinstance(shape, dict) else sample[name]
         for name, shape in declared.items()
-        if isinstance(shape, dict) or not shape.endswith("?")
+        if not (name if isinstance(shape, dict) else shape).endswith("?")
     }
 
 
 def most(declared, sample):
     """Return all facts that the release could give."""
+    shapes = {name.rstrip("?"): shape for name, shape in declared.items()}
     return {
         name: [most(shape, row) for row in sample[name]]
         if isinstance(shape, dict)
         else sample.get(name, EXAMPLES[shape.rstrip("?")])
-        for name, shape in declared.items()
+        for name, shape in shapes.items()
     }
 
 
