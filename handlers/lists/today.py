@@ -41,11 +41,10 @@ from handlers.operations.highlights import (
 )
 from handlers.program.dates import format_long_date
 from messages.lists.today import PAGE_ROWS, TOP_ROWS, TodayCounts, TodayRow, TodaySection, TodayTask
-from store.accounts import accounts, numbers
+from store.accounts import accounts, numbers, user_names
 from store.contract import Row, Transaction
 from store.help_desk import tickets
 from store.operations import sweep_runs
-from store.registration import registrations
 
 _PAGES_ABOUT_PEOPLE: Final = frozenset({"admin_account", "admin_change", "admin_registration"})
 _QUICK_ACCOUNTS_MAX: Final = 1000
@@ -109,6 +108,7 @@ async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
         last_on=last_digest_on,
         includes_today=True,
         reader=request.reader,
+        page_rows=request.limit,
     )
     is_summary = request.only is None and await _has_many_accounts(context.tx)
     ranked_items = []
@@ -116,6 +116,8 @@ async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
         if not section.is_listed:
             continue
         content, explanation = await _load_section(digest, section, is_summary=is_summary)
+        if not content.row_count:
+            continue
         ranked = await _rank_like_email(digest, section, content)
         if item := await _describe_section(digest, section, ranked, explanation, request):
             ranked_items.append((rank_section(section, ranked.counts), item))
@@ -262,7 +264,7 @@ async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section)
     build_row = partial(TodayRow, task=TodayTask(key=entry.task, newest=entry.newest) if entry.task else None)
     user_name = entry.by
     if entry.by:
-        user_name = await _find_person_name(tx, entry.by) or entry.by
+        user_name = await user_names.get(tx, entry.by) or entry.by
     reference = entry.reference
     # Both insert the user's name into the entry's text. The sentence also includes the reference.
     text = entry.text_with(user_name)
@@ -277,7 +279,7 @@ async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section)
         build_row = partial(build_row, prescriber=reference)
         holders = [holder for holder in await numbers.find_holders(tx, reference) if holder.is_open]
         if len(holders) == 1:
-            name = await _find_person_name(tx, holders[0].registration_id)
+            name = await user_names.get(tx, holders[0].registration_id)
             return build_row(text=text, reference=holders[0].registration_id, name=name, about="account")
         sentence += "; this number does not match exactly one account"
     return build_row(text=f"{section.about} {sentence}".lstrip())
@@ -286,9 +288,4 @@ async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section)
 async def _find_display_name(tx: Transaction, reference: str, page: str) -> str | None:
     if page == "admin_ticket":
         return f"{await tickets.get_subject(tx, reference)} ({reference})"
-    return await _find_person_name(tx, reference) if page in _PAGES_ABOUT_PEOPLE else None
-
-
-async def _find_person_name(tx: Transaction, person_id: str) -> str | None:
-    person = await accounts.get(tx, person_id) or await registrations.get(tx, person_id)
-    return person.name if person else None
+    return await user_names.get(tx, reference) if page in _PAGES_ABOUT_PEOPLE else None

@@ -129,7 +129,9 @@ async def unconfirmed_expirations(context: DigestContext) -> SectionRows:
             for account in await load_awaiting(context.tx, overdue, offset=offset, limit=limit)
         ]
 
-    return await query_rows(await count_awaiting(context.tx, overdue, limit=sys.maxsize), load_entries)
+    return await query_rows(
+        await count_awaiting(context.tx, overdue, limit=sys.maxsize), load_entries, page_rows=context.page_rows
+    )
 
 
 @follow_up_section(80, "Messages that could not be processed", _FORWARD, key="dead-letters")
