@@ -21,8 +21,8 @@ Read the main modules in this order:
 1. ``operator_alerts.py`` defines an alert, ``alert_checks.py`` has the checks, and ``status_snapshot.py`` collects their results.
    The files in ``help/`` have each alert's remedy.
 2. ``sweeps.py`` sends the emails to operators and administrators, and deletes old data.
-3. ``highlights.py`` ranks the rows of the daily email, and ``_daily_email.py`` builds it. ``handlers.digest`` explains its
-   sections.
+3. ``highlights.py`` ranks the tasks of the daily email and the Dashboard, and ``_daily_email.py`` builds that email.
+   ``handlers.digest`` explains its sections.
 4. ``bounces.py`` acts on failed emails, ``bounce_waves.py`` decides whose fault they are, and ``mail_quota.py`` divides the
    quota.
 5. ``license_lists.py`` and ``unverified_registrations.py`` find what the license lists leave open.

@@ -19,6 +19,7 @@ DECLARATION_CHECKS = (
     "tests/house/test_notices_fit.py",
     "tests/house/test_tree.py",
     "tests/conformance/rights/test_every_kind.py::test_every_kind_list_and_person_has_its_row",
+    "tests/unit/workers/consumer/test_decision_lock.py",
     "tests/unit/workers/web/test_guide.py::test_each_field_and_result_is_described",
     "tests/unit/workers/web/test_guide.py::test_the_specifications_describe_every_field_as_the_guide_does",
     "tests/unit/notifier/test_render_notices.py::test_a_notice_renders_its_sample[ticket.rated]",

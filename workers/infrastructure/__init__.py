@@ -8,7 +8,7 @@ Words with a special meaning:
 
 * A *service* is a function that such a loop calls. It returns how much work it has found.
 * A *component*, or ``part``, is a service, consumer, scheduled job or health check whose failures are tracked.
-* ``machine`` is the name of a process, as HOST:PID, and its *heartbeat* records in the database that it is running.
+* ``machine`` is the name of a process, usually HOST:PID, and its *heartbeat* records in the database that it is running.
 * The ``Watchdog`` ends the process if a handler is stuck, so that RabbitMQ delivers its messages again.
 
 Read ``service_loop.py`` and ``process.py`` first, and then ``logs.py``, which keeps patient data out of the log.

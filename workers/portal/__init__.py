@@ -8,7 +8,7 @@ message's ID is derived from the form's ID, so a double click opens only one tic
 Words with a special meaning:
 
 * The *back end* is the workers. An ``Answer`` is their reply, and its ``faults`` are validation errors.
-* A ``RequestContext`` (``context``, or ``visit`` in older names) tells a page who the user is, and sends its messages.
+* A ``RequestContext`` (``context``, also called ``visit``) tells a page who the user is, and sends its messages.
 * A page's *audience* is who may open it, and a user's ``rights`` are permissions. The back end still checks each message.
 * A *gated* page opens only after the user has set up any required MFA and accepted the terms of use.
 * A *list* is a named, paged query of the back end, and a *notice* is a message that the next page shows once.

@@ -13,7 +13,7 @@ Words with a special meaning:
 * A ``Step`` is what one transaction of a run writes: outgoing messages, and *changes*, which are functions that write rows.
 * A job's ``notices`` is its function. In the log and the database, it is the number of emails and events.
 * The *projection* derives treatments, due reviews and clinical alerts from the records. Its *cursor* is the number (``seq``) of
-  the last message that it has read, and a *stale* patient is one who is flagged to be computed again.
+  the message up to which it has read, and a *stale* patient is one who is flagged to be computed again.
 * The *catch-up* is the projection's work on older data, whereas a *rebuild* deletes its copy of the records and starts over.
 
 Read the main modules in this order:

@@ -15,8 +15,9 @@ Words with a special meaning:
 Read the main modules in this order:
 
 1. ``model.py`` has the fields, and ``web.py`` and ``ehrs.py`` have those of the optional servers.
-2. ``sources.py`` reads the environment and the file, and ``names.py`` explains a misspelled or misplaced name.
-3. ``verified_tls.py`` rejects unverified connections, and ``warnings.py`` has the warnings.
+2. ``sources.py`` reads the environment and the file, and ``image.py`` adds the container image's defaults.
+3. ``names.py`` explains a wrong name, ``verified_tls.py`` rejects unverified connections, and ``warnings.py`` and
+   ``overrides.py`` have the warnings.
 4. ``descriptions.py`` formats the settings for `pmp settings` and the manual, without secrets.
 """
 
