@@ -29,6 +29,7 @@ from bench.measures import measures, study
 from bench.memory import memory
 from bench.night import night, vacuum
 from bench.own import own
+from bench.revisions import revisions
 from bench.round_trips import round_trips
 from bench.stage import Stage
 from bench.switching import switching
@@ -57,6 +58,7 @@ FIGURES: Mapping[str, Figure] = {
     **PUBLISHED,
     "versions": versions,
     "corrections": corrections,
+    "revisions": revisions,
     "catch-up": wait_during_catch_up,
     "entrance": entrance,
     "throttled": throttled,
@@ -89,7 +91,7 @@ def main() -> None:
     parser.add_argument("--only", choices=FIGURES, action="append", help="this figure alone; may be repeated")
     parser.add_argument("--rounds", type=int, help="how often each figure is measured; the table shows medians")
     compared = parser.add_argument_group(
-        "backlog, corrections, files, integrity, night, records, switching, vacuum, versions and waiting"
+        "backlog, corrections, files, integrity, night, records, revisions, switching, vacuum, versions and waiting"
     )
     compared.add_argument("--other", type=Path, metavar="FOLDER", help="also measure the version in this checkout")
     compared.add_argument("--store", choices=Size().engines, help="this store alone")

@@ -38,6 +38,16 @@ SELECT json_group_array(no) AS numbers FROM journal_changes WHERE no > :after
 -- name: change_numbers postgres
 SELECT CAST(coalesce(json_agg(no), '[]') AS text) AS numbers FROM journal_changes WHERE no > :after
 
+-- name: own_change_numbers sqlite
+-- SQLite has one writer at a time, so it gains nothing from packing early.
+SELECT '[]' AS numbers
+
+-- name: own_change_numbers postgres
+-- A visible row whose transaction is still in progress is our own, or that of one of our savepoints. Their IDs are not older
+-- than ours. txid_status needs the full ID, of which xmin has only the lower half.
+SELECT CAST(coalesce(json_agg(no), '[]') AS text) AS numbers FROM journal_changes
+WHERE no > :after AND CASE WHEN age(xmin) <= 0 THEN txid_status(txid_current() - age(xmin)) = 'in progress' ELSE false END
+
 -- name: take_listed_changes sqlite
 DELETE FROM journal_changes WHERE no >= :first AND no <= :last AND no IN (SELECT value FROM json_each(:numbers))
 RETURNING no, change

@@ -19,7 +19,7 @@ import hmac
 import json
 import secrets
 import zlib
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -124,6 +124,8 @@ class ChangeRecordWriter(Journal):
     send: Callable[[bytes], Awaitable[bool]]
     is_on: bool | None = None
     """Whether change records are written. None until the broker was asked."""
+    packs_early: bool = field(default=False, kw_only=True)
+    """Whether a large transaction packs its own changes before it locks the head. Finding out costs a statement per commit."""
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     _calls: int = 0
     """How many flushes were requested."""
@@ -163,14 +165,38 @@ class ChangeRecordWriter(Journal):
         if not self.is_on:
             return None
         with self._as_outage():
-            # Waiting for this lock while the transaction holds other locks could deadlock.
             server = self._server
+            if self.packs_early and (packed := await self._pack_own_changes(tx, server)):
+                return await self._seal_packed(tx, packed, server)
+            # Waiting for this lock while the transaction holds other locks could deadlock.
             head = await journal.try_lock_head(tx, server=server)
             if head is None or head.format != head.migrations:
                 return (
                     None  # Another transaction is making records, or the server or schema has changed. See ``flush``.
                 )
             return await self._seal_changes(tx, head, server)
+
+    async def _pack_own_changes(self, tx: Transaction, server: str) -> bytearray | None:
+        """Take and compress the changes of a large transaction. That takes seconds, and every reply needs the head meanwhile."""
+        numbers = await changes.list_own_numbers(tx, after=self._cursor.taken_to)
+        if len(numbers) < changes.PAGE:
+            return None
+        head = await journal.head(tx)
+        if head.format != head.migrations or await identify_server(tx) != server:
+            return None
+        return await _compress(changes.take_listed(tx, numbers))
+
+    async def _seal_packed(self, tx: Transaction, packed: bytearray, server: str) -> EncryptedChangeRecords:
+        """Add the records of the packed changes, after those of all committed transactions.
+
+        That order is right for every row, because no other transaction can have committed a change to it after ours. Waiting
+        for the head can deadlock only with a process that replaces the triggers, and the database then aborts one of the two.
+        """
+        head = await journal.head(tx, lock=True)
+        if head.format != head.migrations:
+            raise StoreAway("The journal was stopped or the tables were changed during the transaction.")
+        earlier = await self._seal_changes(tx, head, server)
+        return [*earlier, *await _add_records(tx, await journal.head(tx, lock=True), packed, self.keys, self.clock())]
 
     async def publish(self, sealed: EncryptedChangeRecords | None) -> None:
         """Return when the journal has the transaction that called ``seal_within``, and all before it.
@@ -294,18 +320,11 @@ class ChangeRecordWriter(Journal):
         await journal.delete_records(tx, confirmed)
         unconfirmed = [] if head.note_no == confirmed else await journal.list_records(tx)
 
-        compressor = zlib.compressobj(zlib.Z_BEST_SPEED)
-        compressed = bytearray()
-        has_changes = False
-        async for lines in changes.take_all(tx, after=self._cursor.position_on(server, head.note_no)):
-            compressed += compressor.compress("\n".join([*lines, ""]).encode())
-            has_changes = True
+        compressed = await _compress(changes.take_all(tx, after=self._cursor.position_on(server, head.note_no)))
         is_new_chain = not head.note_id  # A chain gets its first record even if nothing has changed.
-        if not has_changes and not is_new_chain:
+        if compressed is None and not is_new_chain:
             return unconfirmed
-        compressed += compressor.flush()
-
-        return [*unconfirmed, *await _add_records(tx, head, compressed, self.keys, self.clock())]
+        return [*unconfirmed, *await _add_records(tx, head, compressed or zlib.compress(b""), self.keys, self.clock())]
 
     async def stop(self) -> None:
         """End the chain, because the journal was deleted. Only a backup from a new chain can be recovered."""
@@ -328,6 +347,18 @@ async def begin_chain(tx: Transaction, keys: Mapping[str, bytes], now: datetime)
     await changes.start_capturing(tx)
     head = await journal.head(tx, lock=True)
     await _add_records(tx, replace(head, note_id="", format=head.migrations), zlib.compress(b""), keys, now)
+
+
+async def _compress(pages: AsyncIterator[list[str]]) -> bytearray | None:
+    """Return the lines of these pages as one compressed set of changes, or None if there are no pages."""
+    compressor = zlib.compressobj(zlib.Z_BEST_SPEED)
+    compressed = bytearray()
+    has_changes = False
+    async for lines in pages:
+        compressed += compressor.compress("\n".join([*lines, ""]).encode())
+        has_changes = True
+    compressed += compressor.flush()
+    return compressed if has_changes else None
 
 
 async def _add_records(
