@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from datetime import UTC, date, datetime, timedelta
 from operator import attrgetter
 from typing import Final, get_args
@@ -15,6 +15,7 @@ from handlers.context import AnyContext, PrepareContext
 from handlers.digest import DigestContext, DigestEntry, SectionRows, first_rows, format_on_demand
 from handlers.dispensing.coverage import ReportedDays
 from handlers.dispensing.deadlines import compute_next_deadline, due_on
+from handlers.dispensing.differing import list_differing_fields
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.treatment_programs import follow_program
 from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
@@ -57,6 +58,7 @@ from handlers.rights.staff import check_administrator
 from handlers.rights.users import check_supervisor
 from handlers.secrets.links import Link, new_link
 from messages.account import AccountEmailChangeRequested, AccountLoginAttempted, AccountPasswordSet
+from messages.asap.validation_errors import Finding
 from messages.files.tables import Table
 from messages.history import Animal, Criteria
 from messages.history import Period as HistoryPeriod
@@ -71,6 +73,7 @@ from store._legacy import (
     list_wave_statuses,
     load_for_dispenser,
     load_open_under_number,
+    load_unrevised,
     opened_since,
     page_end,
     shrink,
@@ -80,6 +83,7 @@ from store.accounts import accounts
 from store.accounts.accounts import Account
 from store.contract import Transaction
 from store.dispensing import failed_files
+from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser, Period, Report
 from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
@@ -561,3 +565,17 @@ def has_decided_type(dispenser: Dispenser, status: str | None) -> bool:
 async def follow_entry(tx: Transaction, before: Dispenser | None, after: Dispenser, *, is_imported: bool) -> None:  # noqa: ARG001
     """Update the statuses of a dispenser and of its other sites after its entry has been stored."""
     await follow_program(tx, after)
+
+
+async def find_differing_duplicates(tx: Transaction, contents: Sequence[Content]) -> Mapping[Content, Finding]:
+    """Return those of these new records that differ from the stored one, unless that is revised or newer (check R34)."""
+    stored_by_key = await load_unrevised(tx, {content.identity for content in contents})
+    findings: dict[Content, Finding] = {}
+    for content in contents:
+        stored = stored_by_key.get(content.identity)
+        if stored is not None and stored.said_at <= content.said_at:
+            fields = list_differing_fields(content, content._replace(**asdict(stored)))
+            for field in ("DSP08", "DSP10", "PRE02", "PRE01", "PAT07", "PAT08", "PAT18"):
+                if field in fields:
+                    findings.setdefault(content, Finding("R34", field))
+    return findings

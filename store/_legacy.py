@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import threading
 import time
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -37,7 +38,7 @@ from store.dispensing.record_batch import RecordBatch
 from store.dispensing.reporting_gaps import Gap, load_for_dispensers
 from store.engines.long_reads import long_reads
 from store.fields import build_from_row, collect_parameters, full_name, read_count, run_with_attribute_parameters
-from store.fill_rows import FillKey
+from store.fill_rows import FillKey, RecordKey, read_fill_key
 from store.help_desk.ticket_targets import TargetNotice, iter_due_notifications, mark_notified
 from store.history.fills import find_unprojected_scope
 from store.history.report_keys import oldest_reports
@@ -767,3 +768,33 @@ async def has_review(
         reviewed_at=format_db_timestamp(at),
     )
     return row is not None
+
+
+@dataclass(frozen=True, slots=True)
+class UnrevisedRecord:
+    """The fields of a stored record that are compared with a duplicate: its drug, prescriber and patient."""
+
+    said_at: str
+    """The time at which the sender created the transaction."""
+    product_id: str
+    """The NDC, or another product number."""
+    ingredients: str
+    """The NDCs of a compound's ingredients, separated by spaces."""
+    days_supply: int
+    prescriber_dea: str
+    prescriber_npi: str
+    patient_last_name: str
+    patient_first_name: str
+    patient_born_on: str
+
+
+async def load_unrevised(tx: Transaction, identities: Collection[RecordKey]) -> Mapping[RecordKey, UnrevisedRecord]:
+    """Return the records with these keys that are active and were never revised."""
+    rows = await tx.rows("repeats.unrevised", identities=json.dumps(list(identities)))
+    return {read_fill_key(row): build_from_row(UnrevisedRecord, row) for row in rows}
+
+
+async def load_voids(tx: Transaction, sender: str, transaction_control: str, contact: str = "") -> list[MessageStamp]:
+    """Return the creation time and the sequence number of each processed void of a transaction (rule 49)."""
+    rows = await tx.rows("submissions.voids", sender=sender, transaction_control=transaction_control, contact=contact)
+    return [MessageStamp(row["created_at"], row["seq"]) for row in rows]

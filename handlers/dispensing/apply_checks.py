@@ -9,13 +9,15 @@ from __future__ import annotations
 
 from array import array
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property
 
+from handlers.dispensing._comparison import Differences, SentRecord, identify_fill
 from handlers.dispensing.json_records import LIST_VERSION
 from handlers.dispensing.parsing import Detail, ParsedSubmission, Run
 from handlers.dispensing.register_checks import (
+    FAILED_TRANSACTION,
     OTHER_OWNER,
     OUTDATED,
     REPORTED_TWICE,
@@ -41,6 +43,14 @@ class StoredRun:
     lines: Sequence[int]
 
 
+def list_records(runs: Iterable[StoredRun], only_fills: Container[object] | None = None) -> Iterator[SentRecord]:
+    """Yield the records of some runs in their order, or only the records of the fills in ``only_fills``."""
+    for run in runs:
+        for content, line in zip(run.contents, run.lines, strict=True):
+            if only_fills is None or identify_fill(content) in only_fills:
+                yield SentRecord(content, run.status, run.pharmacy, line)
+
+
 class CheckedSubmission:
     """A submission with the store's checks: the records to store, and the report with all faults.
 
@@ -62,7 +72,10 @@ class CheckedSubmission:
         self._with_warnings = [0] * len(sources)
         self._voids = 0
         self._voids_in_error = 0
+        self.is_void_of_failed_file = False
         self._unknown_revision_lines: set[int] = set()
+        self._doubled_lines = {fault.line for fault in read.report.faults if fault.check == "R32"}
+        self.pharmacies_to_review: set[int] = set()  # They have a warning about the result, even if it is not listed.
         # The late records of each pharmacy. They need no correction, so the report gives them only one line.
         self._late_counts = [0] * len(sources)
         self._first_late: dict[int, tuple[Finding, Content, int]] = {}
@@ -91,7 +104,7 @@ class CheckedSubmission:
                 counts,
                 valid=counts.valid - rejected,
                 with_errors=counts.with_errors + rejected,
-                with_warnings=counts.with_warnings + warned,
+                with_warnings=min(counts.with_warnings + warned, counts.valid - rejected),
             )
             for counts, rejected, warned in zip(parsed.pharmacies, self._with_errors, self._with_warnings, strict=True)
         )
@@ -174,9 +187,32 @@ class CheckedSubmission:
             for content, line in zip(run.contents, run.lines, strict=True):
                 if finding := unreported.pop(content.identity, None):
                     self._report_findings((finding,), run.pharmacy, content, line)
+                    self._doubled_lines.add(line)
+                    self.pharmacies_to_review.add(run.pharmacy)
                     is_counted = bool(content.warnings) or line in self._unknown_revision_lines
                     if not is_counted:
                         self._with_warnings[run.pharmacy] += 1
+
+    def note_differences(self, differences: Differences) -> None:
+        """Note the records that are not in effect as they were sent (checks R32 to R34)."""
+        for (content, status, pharmacy, line), finding in sorted(differences.items(), key=lambda item: item[0].line):
+            is_doubled = line in self._doubled_lines
+            if is_doubled and finding.check.startswith("R32"):
+                continue
+            self._report_findings((finding,), pharmacy, content, line)
+            self.pharmacies_to_review.add(pharmacy)
+            is_counted = is_doubled or bool(content.warnings) or line in self._unknown_revision_lines
+            # Voids and outdated records have counts of their own.
+            if not (is_counted or status == "void" or finding.check.startswith("R33")):
+                self._with_warnings[pharmacy] += 1
+
+    def note_remaining(self, differences: Differences) -> None:
+        """Note the fills that are still active after the void of their whole transaction (checks R32 and R33)."""
+        for (content, *_), finding in differences.items():
+            prescription = sanitize_identifier(content.prescription_number)
+            self._ledger.note(
+                finding, 0, pharmacy=content.dispenser, prescription=prescription, fill_date=content.filled_on
+            )
 
     def note_differing(self, findings: Mapping[Content, Finding]) -> None:
         """Note the duplicates that differ from the stored record (check R34)."""
@@ -197,6 +233,7 @@ class CheckedSubmission:
         ]
         self._voids_in_error = sum(fault is not None and fault.severity == "error" for fault in noted)
         self._voids = voided + self._voids_in_error
+        self.is_void_of_failed_file = FAILED_TRANSACTION in findings.values()
 
     def _check_pharmacies(self) -> frozenset[int]:
         """Note what is wrong with the pharmacies; return those barred by it (check R21, rule 61)."""

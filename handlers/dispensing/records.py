@@ -15,8 +15,9 @@ from itertools import groupby
 from pydantic import JsonValue
 
 from handlers.context import HandlerContext
+from handlers.dispensing._comparison import SentRecord as ComparedRecord
+from handlers.dispensing._comparison import compare_with_stored
 from handlers.dispensing.coverage import ReportedDays
-from handlers.dispensing.differing import find_differing_duplicates
 from handlers.dispensing.failed_files import Arrival, close_replaced_files
 from handlers.dispensing.gaps import DispenserSubmission, record_coverage
 from handlers.dispensing.json_records import (
@@ -103,6 +104,8 @@ class CheckedRecord:
     dispensed_on: str = ""
     """The day sold, else filled."""
     source: PharmacyRegistration | None = None
+    difference: Finding | None = None
+    """Why the record was not in effect as it was sent, right after it was stored."""
 
     @property
     def registrant(self) -> tuple[Registrant, str, int]:
@@ -113,7 +116,7 @@ class CheckedRecord:
         """Return the outcome. If a revised or voided record is unknown, check R29 decides."""
         findings: list[Finding] = []
         if is_outdated:  # A newer message has already changed the record (check R33).
-            findings = [OUTDATED]
+            findings = [] if self.difference else [OUTDATED]
             verdict = "duplicate"
         elif verdict == "void_not_found":
             findings = [UNKNOWN_VOIDED]
@@ -391,9 +394,22 @@ async def _store_records(records: Sequence[CheckedRecord]) -> dict[int, Outcome]
             continue
         for record in run:
             outcomes[record.context.seq] = await _store_record(record)
-    for record, finding in await _find_duplicates(records):
+    duplicates = await _find_duplicates(records)
+    for record, finding in (*duplicates, *_list_differences(records, duplicates)):
         outcomes[record.context.seq] = record.add_warning(outcomes[record.context.seq], finding)
     return outcomes
+
+
+def _list_differences(
+    records: Sequence[CheckedRecord], duplicates: Sequence[tuple[CheckedRecord, Finding]]
+) -> list[tuple[CheckedRecord, Finding]]:
+    """Return the records that are not in effect as they were sent. A record gets only one warning R32."""
+    doubled_seqs = {record.context.seq for record, _ in duplicates}
+    return [
+        (record, record.difference)
+        for record in records
+        if record.difference and not (record.context.seq in doubled_seqs and record.difference.check.startswith("R32"))
+    ]
 
 
 async def _insert_new_records(run: Sequence[CheckedRecord]) -> bool:
@@ -435,11 +451,10 @@ async def _store_record(record: CheckedRecord) -> Outcome:
         case "new":
             if await dispensations.is_from_message(context.tx, content, context.seq):
                 return record.outcome("stored")  # The bulk insert of its run has stored it.
-            await dispensations.store_new(context.tx, [content], now=context.now, seq=context.seq, counts=counts)
-            if counts.duplicates:
-                differences = await find_differing_duplicates(context.tx, [content])
-                warnings = _build_faults(record.rules, list(differences.values()), context.message)
-                record.warnings = [*record.warnings, *warnings]
+            if not await dispensations.store_new_records(
+                context.tx, [content], now=context.now, seq=context.seq, counts=counts
+            ):
+                return record.outcome(_choose_verdict(counts))
         case "revise":
             is_outdated = await dispensations.revise(
                 context.tx,
@@ -452,6 +467,8 @@ async def _store_record(record: CheckedRecord) -> Outcome:
             )
         case "void":
             is_outdated = await dispensations.void(context.tx, content, now=context.now, seq=context.seq, counts=counts)
+    differences = await compare_with_stored(context.tx, [ComparedRecord(content, context.message.status)])
+    record.difference = next(iter(differences.values()), None)
     return record.outcome(_choose_verdict(counts), is_outdated=is_outdated)
 
 

@@ -158,7 +158,7 @@ async def mail_reports(
             # A void has a single set of counts, for the whole transaction.
             own_counts = counts if report.form == "void" else [counts[index] for index in pharmacy_indexes]
             variables = file_variables | fault_variables | {"status": report.status, "text": report.text}
-            variables |= _describe_counts(report, own_counts)
+            variables |= _describe_counts(report, own_counts) | _list_flags(report, checked, pharmacy_indexes)
             variables.setdefault(
                 "transaction", read.control_number
             )  # A zero report without a file has only our number.
@@ -272,6 +272,8 @@ def _describe_fill(
         "advice": list(dict.fromkeys(map(format_form_error, report.faults))),
         "entered_by": context.message.contact,
     }
+    if report.needs_review:
+        variables["needs_review"] = 1
     variables |= _describe_file(context, file_name="", transaction=None)
     prescriptions = [sanitize_identifier(content.prescription_number) for run in read.runs for content in run.contents]
     prescriptions += [fault.prescription for fault in report.faults if fault.prescription]
@@ -292,6 +294,15 @@ def _choose_fill_outcome(report: FileReport, counts: Counts) -> str:
         if counts.voided:
             return "withdrawn"
     return "unchanged"
+
+
+def _list_flags(report: FileReport, checked: CheckedSubmission, indexes: Sequence[int]) -> dict[str, JsonValue]:
+    """Return the template variables that choose the first sentence for the recipient of these pharmacies' report."""
+    flags = {
+        "needs_review": report.needs_review or not checked.pharmacies_to_review.isdisjoint(indexes),
+        "was_rejected": checked.is_void_of_failed_file,
+    }
+    return {name: 1 for name, is_set in flags.items() if is_set}
 
 
 def _list_zero_reports(read: ParsedSubmission, checked: CheckedSubmission, indexes: Sequence[int]) -> list[JsonValue]:

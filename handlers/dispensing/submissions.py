@@ -10,37 +10,39 @@ than the receipt, and decides the order in which versions of a record take effec
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import groupby
-from typing import Any, cast
-
-from pydantic import JsonValue
+from typing import cast
 
 from handlers.context import AnyContext, HandlerContext, PrepareContext
-from handlers.dispensing.apply_checks import CheckedSubmission, StoredRun
-from handlers.dispensing.differing import find_differing_duplicates
+from handlers.dispensing._comparison import SentRecord, compare_with_stored, identify_fill
+from handlers.dispensing._file_voids import (
+    apply_earlier_void,
+    finish_earlier_void,
+    load_finished_void_report,
+    void_transaction,
+)
+from handlers.dispensing._replacements import order_replacements
+from handlers.dispensing._resent_files import ResentFile
+from handlers.dispensing.apply_checks import CheckedSubmission, StoredRun, list_records
 from handlers.dispensing.follow_up import update_deadlines, update_open_errors
 from handlers.dispensing.former_numbers import locate_runs
 from handlers.dispensing.json_records import parse_record_list
 from handlers.dispensing.parsing import ParsedSubmission, read_file
 from handlers.dispensing.register_checks import (
-    OUTDATED_TRANSACTION,
-    UNKNOWN_TRANSACTION,
+    OUTDATED,
     UNKNOWN_VOIDED,
-    ZERO_REPORT_STAYS,
     PharmacyRegistration,
     get_unknown_revision_finding,
     load_checks_and_registrations,
-    load_register_checks,
     stores_unknown_revisions,
 )
-from handlers.dispensing.repeats import SettledPharmacies, backdate_to_first_attempt
+from handlers.dispensing.repeats import backdate_to_first_attempt
 from handlers.dispensing.reports import build_outcome, build_result, mail_reports
 from handlers.dispensing.revised_quantities import find_duplicates
 from handlers.dispensing.salvage import SalvagedFile, SalvagedPharmacy
 from handlers.dispensing.treatment_programs import protect_records
-from handlers.dispensing.voided_files import take_back_days
 from handlers.outcomes import Defer, Done
 from handlers.registry import handles
 from messages.asap.report import FileReport
@@ -56,10 +58,10 @@ from store.dispensing import (
     unprojected_patients,
 )
 from store.dispensing.dispensation_history import Status
-from store.dispensing.dispensations import Counts
+from store.dispensing.dispensations import Content, Counts
 from store.dispensing.failed_files import AwaitedRecord
-from store.dispensing.order import MessageOrder, MessageStamp
-from store.dispensing.record_steps import apply_steps
+from store.dispensing.order import MessageStamp
+from store.dispensing.record_steps import StepResult, apply_steps
 from store.dispensing.registrants import read_registrant
 from store.dispensing.submissions import EarlierSubmission
 from store.dispensing.unauthorized_submissions import UnauthorizedSubmission
@@ -82,7 +84,7 @@ async def store_submission(
     A transaction number is used up once any part of its submission has taken effect. Different content under that number
     fails as a whole (check F11). If nothing took effect, the submission can be corrected and sent again under its number.
     Resending the same content stores the records of pharmacies that were barred before. If there is nothing to store,
-    the sender gets the earlier report.
+    the sender gets the earlier report, unless its warnings about the result have changed.
 
     Args:
         context: The message and its database transaction.
@@ -96,25 +98,12 @@ async def store_submission(
     sender = context.envelope.sender
     earlier = await submissions.find_processed(tx, sender, submission.control_number, contact)
 
-    settled = SettledPharmacies()  # The pharmacies that an earlier attempt already processed.
-    completes_seq = 0  # The earlier attempt that this one completes, if any.
-    # ``submission.report`` is the parser's result, and its ``form`` is the type of submission: records, zero_report, test,
-    # void (of a whole transaction) or failed. ``is_used`` says that the earlier attempt has used up its number.
-    if earlier is not None and earlier.is_used and submission.report.form in ("records", "zero_report"):
-        if earlier.is_same(submission.content_digest, submission.created_at, body_bytes):
-            settled = SettledPharmacies.of(submission, json.loads(earlier.report))
-            completes_seq = earlier.seq
-            # ``places`` has the indexes of the settled pharmacies. ``build_outcome`` raises ``Refuse`` if the report says
-            # that it failed.
-            if len(settled.places) == len(submission.pharmacies):
-                return build_outcome(settled.report)
-            submission = settled.drop_settled(submission)
-        else:
-            submission = _fail_for_used_number(submission)
+    submission, resent = await _compare_with_earlier(context, submission, earlier, body_bytes)
+    settled = resent.settled  # The pharmacies that an earlier attempt already processed.
 
     submission_type = submission.report.form
     if submission_type == "void":
-        void_report = await _load_finished_void_report(context, submission, contact)
+        void_report = await load_finished_void_report(context, submission, earlier, contact)
         if void_report is not None:
             return build_outcome(void_report)
     if submission_type == "records" and earlier is not None:
@@ -127,8 +116,9 @@ async def store_submission(
     )
     sources = settled.sources(sources)  # Blanks the entries of settled pharmacies, so that they are not checked again.
     checked = CheckedSubmission(submission, register_checks, sources)
-    if completes_seq and _is_everything_barred(submission, checked):
-        return build_outcome(settled.report)
+    checked.note_differences(resent.differences)
+    if resent.earlier_seq and _is_everything_barred(submission, checked):
+        return await _answer_again(context, submission, checked, resent, sources, file_name=file_name, contact=contact)
     if context.policy.unknown_dispenser_holds:  # The program lets submissions wait for a pharmacy's registration.
         _defer_if_unregistered(submission, sources)
 
@@ -138,15 +128,18 @@ async def store_submission(
     # Each pharmacy's counts start at zero, except that a settled pharmacy's earlier records count as duplicates.
     counts = [settled.counts(index) for index in range(len(sources))]
     checked.relocate(await locate_runs(tx, checked.runs, sources))
-    await _store_runs(context, submission.rules, checked, counts)
+    earlier_void = None
+    if submission_type == "records":
+        earlier_void = await _store_records(context, submission, checked, counts, contact)
     await protect_records(tx, ((sources[run.pharmacy], run.contents) for run in checked.runs))
     # Searches can then find the patients at once, before the background projection has indexed their records.
     await unprojected_patients.add(tx, submission.patients, seq=context.seq)
     if submission_type == "void":
-        void_counts, void_findings = await _void_transaction(context, submission, earlier, contact)
+        void = await void_transaction(context, submission, earlier, contact)
         # This adds the void's findings and its number of voided records to the status report.
-        checked.note_void(void_findings, voided=void_counts.voided)
-        counts = [void_counts]
+        checked.note_void(void.findings, voided=void.counts.voided)
+        checked.note_remaining(void.differences)
+        counts = [void.counts]
     result = build_result(checked.report, counts)
 
     await _store_zero_reports(context, submission, sources, checked)
@@ -169,19 +162,54 @@ async def store_submission(
         received_at=context.received_at,
         seq=context.seq,
         contact=contact,
-        completes_seq=completes_seq,
+        completes_seq=resent.earlier_seq,
     )
     await _link_pharmacies(context, submission, sources, checked, contact)
     await _record_unauthorized(context, sources, checked)
     await update_open_errors(context, submission, sources, checked, contact=contact)
     await update_deadlines(context, submission, sources, checked, counts)
-    if submission_type == "records":
-        await _apply_earlier_void(context, submission, contact)
+    if earlier_void:
+        await finish_earlier_void(context, earlier_void)
 
+    sources = resent.restore_sources(sources, await resent.record_new_warnings(context, submission, checked.report))
     await mail_reports(context, submission, checked, counts, sources=sources, file_name=file_name, contact=contact)
     # The event has the status report without its list of validation errors ("faults").
     context.publish("submission.processed", {name: value for name, value in result.items() if name != "faults"})
     return build_outcome(result)
+
+
+async def _compare_with_earlier(
+    context: AnyContext, read: ParsedSubmission, earlier: EarlierSubmission | None, body_bytes: int
+) -> tuple[ParsedSubmission, ResentFile]:
+    """Return what remains to be processed if the transaction number is used up, and what became of the rest."""
+    # ``read.report`` is the parser's result, and its ``form`` is the type of submission: records, zero_report, test, void (of
+    # a whole transaction) or failed.
+    if earlier is None or not earlier.is_used or read.report.form not in ("records", "zero_report"):
+        return read, ResentFile()
+    if not earlier.is_same(read.content_digest, read.created_at, body_bytes):
+        return _fail_for_used_number(read), ResentFile()
+    resent = await ResentFile.compare(context, read, earlier.seq, json.loads(earlier.report))
+    return resent.settled.drop_settled(read), resent
+
+
+async def _answer_again(
+    context: AnyContext,
+    read: ParsedSubmission,
+    checked: CheckedSubmission,
+    resent: ResentFile,
+    sources: Sequence[PharmacyRegistration],
+    *,
+    file_name: str,
+    contact: str,
+) -> Done:
+    """Answer a submission that was sent again and stores nothing. Only a new warning is emailed."""
+    if resent.has_same_warnings(checked.report):
+        return build_outcome(resent.earlier_report)
+    counts = [resent.settled.counts(index) for index in range(len(sources))]
+    if newly_warned := await resent.record_new_warnings(context, read, checked.report):
+        sources = resent.restore_sources(sources, newly_warned)
+        await mail_reports(context, read, checked, counts, sources=sources, file_name=file_name, contact=contact)
+    return build_outcome(build_result(checked.report, counts))
 
 
 def _is_everything_barred(read: ParsedSubmission, checked: CheckedSubmission) -> bool:
@@ -274,12 +302,32 @@ def _collect_products(read: ParsedSubmission) -> set[str]:
     }
 
 
+async def _store_records(
+    context: AnyContext, read: ParsedSubmission, checked: CheckedSubmission, counts: Sequence[Counts], contact: str
+) -> MessageStamp | None:
+    """Store the records, and warn of those that are not in effect then. Return the transaction's void, if that came first."""
+    checked.runs = await order_replacements(context.tx, checked.runs)
+    doubtful, outdated = await _store_runs(context, read.rules, checked, counts)
+    earlier_void = await apply_earlier_void(context, read, contact)
+    # Look for fills that were reported twice only now, because a void may follow the record that replaces it.
+    if any(pharmacy_counts.stored or pharmacy_counts.revised for pharmacy_counts in counts):
+        checked.note_duplicates(await find_duplicates(context.tx, [context.seq], checked.revised_identities))
+    if doubtful or earlier_void:
+        fills = None if earlier_void else set(map(identify_fill, doubtful))
+        records = list_records(checked.runs, only_fills=fills)
+        accepted = (record for record in records if record.line not in checked.rejected_lines)
+        differences = await compare_with_stored(context.tx, accepted)
+        checked.note_differences(dict.fromkeys(outdated, OUTDATED) | differences)
+    return earlier_void
+
+
 async def _store_runs(
     context: AnyContext, rules: CheckRules, checked: CheckedSubmission, counts: Sequence[Counts]
-) -> None:
+) -> tuple[list[Content], list[SentRecord]]:
     """Store the records in their order, and add them to the counts of their pharmacies.
 
-    A run is a series of consecutive records with the same pharmacy and status (new, revise or void).
+    A run is a series of consecutive records with the same pharmacy and status (new, revise or void). Return the records that
+    may not be in effect as they were sent, and the revisions and voids that a newer message overrides.
     """
     # Imported copies of these records may be stored under another number of the same pharmacy.
     await other_numbers.move_imported_twins(
@@ -288,19 +336,19 @@ async def _store_runs(
     # New records need no lookup before their insert. But a short run of them would interrupt a batch of corrections.
     has_corrections = any(run.status != "new" for run in checked.runs)
     insert_min = _INSERT_RECORDS_MIN if has_corrections else 0
+    doubtful: list[Content] = []
+    outdated: list[SentRecord] = []
     for is_insert, runs in groupby(checked.runs, lambda run: run.status == "new" and len(run.contents) >= insert_min):
-        if not is_insert:
-            await _apply_runs(context, rules, checked, list(runs), counts)
-            continue
-        for run in runs:
-            await dispensations.store_new(
-                context.tx, run.contents, now=context.now, seq=context.seq, counts=counts[run.pharmacy]
-            )
-
-    # Look for fills that were reported twice only now, because a void may follow the record that replaces it.
-    if any(pharmacy_counts.stored or pharmacy_counts.revised for pharmacy_counts in counts):
-        checked.note_duplicates(await find_duplicates(context.tx, [context.seq], checked.revised_identities))
-    await _warn_of_differing_duplicates(context, checked, counts)
+        if is_insert:
+            for run in runs:
+                doubtful += await dispensations.store_new_records(
+                    context.tx, run.contents, now=context.now, seq=context.seq, counts=counts[run.pharmacy]
+                )
+        else:
+            results = await _apply_runs(context, rules, checked, list(runs), counts)
+            doubtful += (record.content for record, result in results if not result.is_as_sent)
+            outdated += (record for record, result in results if result.is_outdated)
+    return doubtful, outdated
 
 
 async def _apply_runs(
@@ -309,129 +357,25 @@ async def _apply_runs(
     checked: CheckedSubmission,
     runs: Sequence[StoredRun],
     counts: Sequence[Counts],
-) -> None:
-    """Apply runs of any status, and report the corrections that are outdated or match no stored record (rule 49)."""
+) -> list[tuple[SentRecord, StepResult]]:
+    """Apply runs of any status, and report the corrections that match no stored record (rule 49)."""
     steps = (
         dispensations.build_step(content, cast("Status", run.status), context.seq, run_number)
         for run_number, run in enumerate(runs)
         for content in run.contents
     )
-    results = await apply_steps(
+    step_results = await apply_steps(
         context.tx, steps, now=context.now, seq=context.seq, stores_unknown=stores_unknown_revisions(rules)
     )
-    records = ((run, content, line) for run in runs for content, line in zip(run.contents, run.lines, strict=True))
-    for (run, content, line), (verdict, is_outdated) in zip(records, results, strict=True):
+    results = list(zip(list_records(runs), step_results, strict=True))
+    for (content, status, pharmacy, line), (verdict, is_outdated, _) in results:
         # The record of an outdated correction exists, so it counts as a duplicate and not as missing or rejected.
         is_duplicate = is_outdated and verdict in (None, "voids_not_found")
-        counts[run.pharmacy].add("duplicates" if is_duplicate else verdict)
-        if is_outdated:
-            checked.note_outdated(run.pharmacy, content, line, is_void=run.status == "void")
-        elif run.status != "new" and verdict not in ("revised", "voided"):
-            finding = UNKNOWN_VOIDED if run.status == "void" else get_unknown_revision_finding(content)
-            checked.note_unknown(run.pharmacy, finding, content, line)
-
-
-async def _warn_of_differing_duplicates(
-    context: AnyContext, checked: CheckedSubmission, counts: Sequence[Counts]
-) -> None:
-    """Warn of new records that were dropped as duplicates although they differ from the stored ones (check R34)."""
-    runs_with_duplicates = [run for run in checked.runs if run.status == "new" and counts[run.pharmacy].duplicates]
-    if not runs_with_duplicates:
-        return
-    corrected_keys = {content.identity for run in checked.runs if run.status != "new" for content in run.contents}
-    uncorrected = [
-        content for run in runs_with_duplicates for content in run.contents if content.identity not in corrected_keys
-    ]
-    checked.note_differing(await find_differing_duplicates(context.tx, uncorrected))
-
-
-async def _load_finished_void_report(
-    context: AnyContext, read: ParsedSubmission, contact: str
-) -> dict[str, JsonValue] | None:
-    """Return the report of an earlier void of the transaction, if that void removed all of it (rule 48)."""
-    stored = await submissions.last_void_report(context.tx, context.envelope.sender, read.control_number, contact)
-    if stored is None:
-        return None
-    report: dict[str, Any] = json.loads(stored)
-    if report.get("voids_not_found", 1):
-        return None
-    if any(fault["severity"] == "error" for fault in report["faults"]):
-        return None
-    return report
-
-
-async def _void_transaction(
-    context: AnyContext, read: ParsedSubmission, earlier: EarlierSubmission | None, contact: str
-) -> tuple[Counts, Mapping[str, Finding]]:
-    """Void all records of the ``earlier`` transaction, and close its open errors (TH03 = 04).
-
-    Records stay if the sender may no longer report for their dispenser (rule 61). A transaction that has not arrived yet
-    is voided when it does. Return the counts, and the findings by dispenser. The key ``""`` means the whole transaction.
-    """
-    if earlier is None:
-        return Counts(voids_not_found=1), {"": UNKNOWN_TRANSACTION}
-    if earlier.verdict == "zero_report":
-        return Counts(), {"": ZERO_REPORT_STAYS}
-
-    # A transaction that was sent again may have taken effect through several messages.
-    stored_seqs = await submissions.load_transaction_seqs(
-        context.tx, context.envelope.sender, read.control_number, contact
-    )
-    attempt_seqs = sorted({earlier.seq, *stored_seqs})
-    # ``MessageOrder`` decides in which order messages take effect. ``void`` is the time and sequence number under which this
-    # one does.
-    order = await MessageOrder.among(context.tx, {earlier.seq, context.seq})
-    void = order.place_transaction_void(
-        MessageStamp(at=read.created_at, seq=context.seq), MessageStamp(at=earlier.created_at, seq=earlier.seq)
-    )
-    if void is None:  # The transaction is newer than this void.
-        return Counts(), {"": OUTDATED_TRANSACTION}
-
-    findings = await _find_unauthorized_dispensers(context, attempt_seqs)
-    barred = set(findings) if read.rules.severity("R21.submitter") == "error" else set()
-    voids = []
-    for seq in attempt_seqs:
-        voids += await dispensations.withdraw_message(context.tx, seq, void, now=context.now, except_dispensers=barred)
-        await submissions.close_message_errors(context.tx, seq, except_dispensers=barred, now=context.now)
-    await take_back_days(context, void.seq)
-    outdated_count = sum(record.is_outdated for record in voids)
-    if outdated_count:
-        findings[""] = OUTDATED_TRANSACTION
-    return Counts(voided=len(voids) - outdated_count), findings
-
-
-async def _find_unauthorized_dispensers(context: AnyContext, seqs: Sequence[int]) -> dict[str, Finding]:
-    """Return a finding for each dispenser in these messages for which the sender may not report (rule 61)."""
-    dispensers: set[str] = set()
-    for seq in seqs:
-        dispensers.update(await dispensations.load_message_dispensers(context.tx, seq))
-    register_checks = await load_register_checks(
-        context.tx, dispensers, products=(), today=context.today, programme=context.programme
-    )
-    findings = {}
-    for dispenser in dispensers:
-        finding = register_checks.check_submitter(dispenser, context.envelope.sender)
-        if finding is not None:
-            findings[dispenser] = finding
-    return findings
-
-
-async def _apply_earlier_void(context: AnyContext, read: ParsedSubmission, contact: str) -> None:
-    """Void the records that were just stored if a void of their transaction arrived before them (rule 49)."""
-    voids = await submissions.load_voids(context.tx, context.envelope.sender, read.control_number, contact)
-    if not voids:
-        return
-    order = await MessageOrder.among(context.tx, {context.seq, *(void.seq for void in voids)})
-    transaction = MessageStamp(at=read.created_at, seq=context.seq)
-    applicable_voids = []
-    for void in voids:
-        if effective_void := order.place_transaction_void(void, transaction):
-            applicable_voids.append(effective_void)
-    if applicable_voids:
-        last_void = order.sort_by_effect(applicable_voids)[-1]
-        await dispensations.withdraw_message(context.tx, context.seq, last_void, now=context.now)
-        await submissions.close_message_errors(context.tx, context.seq, except_dispensers=(), now=context.now)
-        await take_back_days(context, last_void.seq)
+        counts[pharmacy].add("duplicates" if is_duplicate else verdict)
+        if not is_outdated and status != "new" and verdict not in ("revised", "voided"):
+            finding = UNKNOWN_VOIDED if status == "void" else get_unknown_revision_finding(content)
+            checked.note_unknown(pharmacy, finding, content, line)
+    return results
 
 
 async def _store_zero_reports(

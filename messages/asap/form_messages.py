@@ -49,7 +49,7 @@ class _Fault(Protocol):
 
 def format_form_error(fault: _Fault) -> str:
     """Return the message for the form. By default it is the first sentence, because the rest is advice about files."""
-    if fault.message.startswith(CHECKS["R32.revised"].problem):
+    if fault.message.startswith((CHECKS["R32.revised"].problem, CHECKS["R32.active"].problem)):
         return fault.message  # It names the record to void, and says nothing about files.
     form_messages = _WARNING_MESSAGES if fault.severity == "warning" else _ERROR_MESSAGES
     first_sentence = fault.message.partition(". ")[0].removesuffix(".")

@@ -21,6 +21,9 @@ Form = Literal["records", "zero_report", "test", "void", "failed"]
 Verdict = Literal["accepted", "partly_accepted", "refused", "failed", "zero_report", "test", "void"]
 """One word for the result: the status if the file has records, and otherwise its form."""
 
+RESULT_CHECKS = frozenset({"R32", "R33", "R34"})
+"""The warnings that an accepted fill is missing from patient reports, different there, or there more often than intended."""
+_REVIEW_TEXT = "Patient reports may not show every fill as you intended, so please review the warnings."
 _CONTROL_NUMBER_REUSED = "F11"
 """The check that fails if a different file already had this transaction control number."""
 
@@ -104,13 +107,18 @@ class FileReport:
             )
         if self.form == "test":
             return "This is a test file. It was validated, but no records were saved."
-        if self.form == "void":
-            return _VOID_TEXTS[self.status]
         sentences = (
+            _REVIEW_TEXT if self.needs_review else "",
+            _VOID_TEXTS[self.status] if self.form == "void" else "",
             _summarize_counts("record", self._record_count, self._rejected_record_count),
             _summarize_counts("zero report", self.zero_reports, self.zero_reports_in_error),
         )
         return " ".join(filter(None, sentences))
+
+    @property
+    def needs_review(self) -> bool:
+        """Return whether a listed warning says that a fill is not in effect as it was sent."""
+        return any(fault.check in RESULT_CHECKS for fault in self.faults)
 
     @property
     def _record_count(self) -> int:

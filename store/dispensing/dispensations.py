@@ -127,15 +127,25 @@ async def store_new(tx: Transaction, contents: Sequence[Content], *, now: dateti
     If an active record has the same key, the new one is a duplicate. A voided record becomes active again, and an imported
     one is replaced.
     """
+    await store_new_records(tx, contents, now=now, seq=seq, counts=counts)
+
+
+async def store_new_records(
+    tx: Transaction, contents: Sequence[Content], *, now: datetime, seq: int, counts: Counts
+) -> list[Content]:
+    """Do as ``store_new``, and return the records that met a voided or different one, so that they may not be in effect."""
     seq_column = (seq,)
+    doubtful: list[Content] = []
     for start in range(0, len(contents), BATCH_RECORDS):
         batch = contents[start : start + BATCH_RECORDS]
         stored_count = await tx.insert_all("dispensations.insert", [content + seq_column for content in batch])
         if stored_count < len(batch):  # The insert skipped keys that exist already. The others now count as duplicates.
             results = await apply_steps(tx, (build_step(content, "new", seq) for content in batch), now=now, seq=seq)
             stored_count += sum(result.verdict == "stored" for result in results)
+            doubtful += (content for content, result in zip(batch, results, strict=True) if not result.is_as_sent)
         counts.stored += stored_count
         counts.duplicates += len(batch) - stored_count
+    return doubtful
 
 
 async def store_imported(

@@ -40,6 +40,8 @@ class StepResult(NamedTuple):
     """It is None for a revision that found no active record, and was not stored."""
     is_outdated: bool = False
     """Whether a newer message overrides this revision or void."""
+    is_as_sent: bool = False
+    """Whether this is a new record that was simply inserted, or that repeats the text of the active record."""
 
 
 async def apply_steps(
@@ -130,11 +132,11 @@ class _Round:
         record = batch.records.get(step.key)
         if record is None:
             batch.insert(step.key, version)
-            return StepResult("stored")
+            return StepResult("stored", is_as_sent=True)
         is_from_this_message = record.said.seq == self._seq
         has_same_text = record.content["original"] == version.content["original"]
         if is_from_this_message and record.is_active and has_same_text:
-            return StepResult("duplicates")
+            return StepResult("duplicates", is_as_sent=True)
         if not batch.is_in_order(record, version.said):
             placed = await batch.place(record, version, by_seq=self._seq)
             return StepResult("duplicates" if placed.was_active else "stored")
@@ -147,7 +149,7 @@ class _Round:
             if step.is_last_in_run:
                 batch.keep_repetition(record)
                 batch.confirm(record, version.said)
-        return StepResult("duplicates")
+        return StepResult("duplicates", is_as_sent=has_same_text)
 
     async def _revise(self, step: Step) -> StepResult:
         batch = self._batch

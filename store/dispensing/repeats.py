@@ -24,21 +24,13 @@ class FirstAttempt:
 
 
 @dataclass(frozen=True, slots=True)
-class UnrevisedRecord:
-    """The fields of a stored record that are compared with a duplicate: its drug, prescriber and patient."""
+class Attempt:
+    """A submission under some transaction number: a file with any verdict, or its void."""
 
-    said_at: str
-    """The time at which the sender created the transaction."""
-    product_id: str
-    """The NDC, or another product number."""
-    ingredients: str
-    """The NDCs of a compound's ingredients, separated by spaces."""
-    days_supply: int
-    prescriber_dea: str
-    prescriber_npi: str
-    patient_last_name: str
-    patient_first_name: str
-    patient_born_on: str
+    seq: int
+    verdict: str
+    created_at: str
+    content_digest: str
 
 
 class RecordVersion(NamedTuple):
@@ -100,6 +92,23 @@ async def find_first_attempt(
     )
 
 
+async def load_attempts(tx: Transaction, sender: str, transaction_control: str, contact: str) -> list[Attempt]:
+    """Return a sender's submissions with this transaction control number, oldest first."""
+    rows = await tx.rows("repeats.attempts", sender=sender, transaction_control=transaction_control, contact=contact)
+    return [build_from_row(Attempt, row) for row in rows]
+
+
+async def load_emailed_warnings(tx: Transaction, seq: int) -> set[str]:
+    """Return the warnings that were emailed when the submission in the message ``seq`` was sent again."""
+    rows = await tx.rows("repeats.emailed_warnings", seq=seq)
+    return {warning for row in rows for warning in json.loads(row["repeat_warnings"])}
+
+
+async def put_emailed_warnings(tx: Transaction, seq: int, warnings: Collection[str]) -> None:
+    """Replace the warnings that ``load_emailed_warnings`` returns."""
+    await tx.run("repeats.put_emailed_warnings", seq=seq, warnings=json.dumps(sorted(warnings)))
+
+
 async def load_changed_records(
     tx: Transaction, prescriptions: Collection[tuple[str, str]], seq: int
 ) -> Mapping[RecordKey, str]:
@@ -109,12 +118,6 @@ async def load_changed_records(
     """
     rows = await tx.rows("repeats.changed_since", prescriptions=json.dumps(list(prescriptions)), seq=seq)
     return {read_fill_key(row): row["said_at"] for row in rows}
-
-
-async def load_unrevised(tx: Transaction, identities: Collection[RecordKey]) -> Mapping[RecordKey, UnrevisedRecord]:
-    """Return the records with these keys that are active and were never revised."""
-    rows = await tx.rows("repeats.unrevised", identities=json.dumps(list(identities)))
-    return {read_fill_key(row): build_from_row(UnrevisedRecord, row) for row in rows}
 
 
 async def load_active_by_fill(tx: Transaction, identities: Collection[RecordKey]) -> list[list[ActiveRecord]]:

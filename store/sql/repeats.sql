@@ -63,3 +63,14 @@ FROM jsonb_array_elements(CAST(:fills AS jsonb)) AS asked(value) CROSS JOIN LATE
     WHERE dispenser = asked.value ->> 0 AND prescription_number = asked.value ->> 1 AND filled_on = asked.value ->> 2
       AND fill_number = CAST(asked.value ->> 3 AS BIGINT) AND partial_fill = CAST(asked.value ->> 4 AS BIGINT) AND state = 'active'
     LIMIT 20) AS d
+
+-- name: attempts
+-- Rule 49: All submissions with one transaction number, oldest first.
+SELECT seq, verdict, created_at, content_digest FROM submissions
+WHERE sender = :sender AND contact = :contact AND transaction_control = :transaction_control ORDER BY no
+
+-- name: emailed_warnings
+SELECT repeat_warnings FROM submissions WHERE seq = :seq
+
+-- name: put_emailed_warnings
+UPDATE submissions SET repeat_warnings = :warnings WHERE seq = :seq

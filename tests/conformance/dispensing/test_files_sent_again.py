@@ -201,12 +201,14 @@ async def test_check_r34_a_duplicate_that_differs_needs_a_revision(bench, field,
     assert counts_above_zero(report) == {"stored": 1, "duplicates": 2, "with_warnings": 1}
 
 
-async def test_check_r34_spares_revised_records_and_other_spellings(bench):
+async def test_check_r34_spares_other_spellings_and_records_that_the_file_revises(bench):
     await hand_in(
         bench, file("T1", dispensing("1"), dispensing("1", "01", DSP10="5"), dispensing("2"), dispensing("3"))
     )
     again = (dispensing("1"), dispensing("2", PAT07="Ex-ample", PRE01=""), dispensing("3", DSP10="5"))
-    assert faults(await hand_in(bench, file("T2", *again, dispensing("3", "01", DSP10="5")))) == []
+    assert faults(await hand_in(bench, file("T2", *again, dispensing("3", "01", DSP10="5")))) == [
+        ("R34", "warning", "1")
+    ]
 
 
 @pytest.mark.parametrize(("product", "checks"), [(OPIOID, []), (RESCUE, ["R34"])])

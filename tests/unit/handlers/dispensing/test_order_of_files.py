@@ -85,7 +85,8 @@ async def test_rule_49_records_of_one_file_take_effect_in_their_order(bench: Han
     await hand_in(bench, file("T1", dispensing("1"), created_at=FIRST))
     records = [dispensing("1", "02"), dispensing("1", DSP10="3"), dispensing("1", "01", DSP10="4"), dispensing("1")]
     report = await hand_in(bench, file("T2", *records, created_at=SECOND))
-    assert counts_above_zero(report) == {"voided": 1, "stored": 1, "revised": 1, "duplicates": 1}
+    assert counts_above_zero(report) == {"voided": 1, "stored": 1, "revised": 1, "duplicates": 1, "with_warnings": 1}
+    assert [fault["check"] for fault in report["faults"]] == ["R34"]  # The last record differs from the revision.
     assert await kept(bench, STANDING) == [("1", "active", 4)]
 
 

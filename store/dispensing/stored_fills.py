@@ -1,0 +1,116 @@
+"""Read all that is stored about some fills, to compare it with a submission (rule 47).
+
+A fill is a pharmacy's prescription number and fill number. It can have several records, whose keys differ in the date filled,
+the quantity, the partial fill number, the number by which the pharmacy identified itself, or leading zeros.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final, NamedTuple
+
+from store.contract import Row, Transaction
+from store.dispensing.dispensation_history import Status
+from store.dispensing.dispensations import Content
+from store.fill_rows import RecordKey
+
+_RECORDS_PER_NUMBER_MAX: Final = 20
+"""A fill has a few records, but somebody may report 50,000 under one prescription number."""
+_PADDINGS: Final = json.dumps(["0" * length for length in range(1, 25)])
+"""A prescription number (DSP02) has at most 25 characters."""
+
+_Spelling = tuple[str, str, int]
+"""A pharmacy's number, a prescription number and a fill number, as they are written in a key."""
+
+
+class StoredVersion(NamedTuple):
+    """A current or earlier version of a record."""
+
+    content: Content
+    status: Status
+    """How it was sent. For a voided record's current version, this says how its content was sent."""
+    seq: int
+    """The sequence number of its message."""
+
+    @property
+    def is_active(self) -> bool:
+        """Return whether the record is not voided in this version."""
+        return self.content.state == "active"
+
+
+async def load_fills(tx: Transaction, keys: Collection[RecordKey]) -> dict[RecordKey, list[StoredVersion]]:
+    """Return, for each key, the active and voided records of its fill."""
+    spellings_by_key = await _list_spellings(tx, keys)
+    asked = list({spelling: None for spellings in spellings_by_key.values() for spelling in spellings})
+    by_spelling: dict[_Spelling, list[StoredVersion]] = defaultdict(list)
+    for row in await tx.rows("stored_fills.of_fills", fills=json.dumps(asked), most=_RECORDS_PER_NUMBER_MAX):
+        record = _read_version(row)
+        content = record.content
+        if content.marks != "moved":  # A moved record lives on under another key.
+            by_spelling[content.dispenser, content.prescription_number, content.fill_number].append(record)
+    fills = {
+        key: [record for spelling in spellings for record in by_spelling.get(spelling, ())]
+        for key, spellings in spellings_by_key.items()
+    }
+    await _add_records_beyond_limit(tx, fills)
+    return fills
+
+
+async def _add_records_beyond_limit(tx: Transaction, fills: Mapping[RecordKey, list[StoredVersion]]) -> None:
+    """Add each key's own record, if its prescription number has too many newer ones."""
+    crowded = {key: records for key, records in fills.items() if len(records) >= _RECORDS_PER_NUMBER_MAX}
+    missing = [key for key, records in crowded.items() if all(record.content.identity != key for record in records)]
+    if missing:
+        for record in map(_read_version, await tx.rows("stored_fills.of_keys", identities=json.dumps(missing))):
+            fills[record.content.identity].append(record)
+
+
+async def _list_spellings(tx: Transaction, keys: Collection[RecordKey]) -> dict[RecordKey, list[_Spelling]]:
+    """Return the spellings under which each key's fill may be stored. Most pharmacies have only ever used one."""
+    prefixes = await _load_prefixes(tx, {key[0] for key in keys})
+    spellings = {}
+    for key in keys:
+        dispenser, prescription_number, _, fill_number, _, _ = key
+        unpadded = prescription_number.lstrip("0")
+        others = [(number, zeros + unpadded, fill_number) for number, zeros in prefixes[dispenser]]
+        spellings[key] = list(dict.fromkeys([(dispenser, prescription_number, fill_number), *others]))
+    return spellings
+
+
+async def _load_prefixes(tx: Transaction, dispensers: Collection[str]) -> dict[str, list[tuple[str, str]]]:
+    """Return, for each of these numbers, every number and run of leading zeros with which its pharmacy has stored records."""
+    numbers_by_dispenser = {dispenser: [dispenser] for dispenser in dispensers}
+    for row in await tx.rows("other_numbers.in_use", numbers=json.dumps(sorted(dispensers))):
+        numbers_by_dispenser[row["number"]].append(row["other_number"])
+    paddings = {number: [""] for numbers in numbers_by_dispenser.values() for number in numbers}
+    for row in await tx.rows("stored_fills.paddings", dispensers=json.dumps(sorted(paddings)), paddings=_PADDINGS):
+        paddings[row["dispenser"]].append(row["zeros"])
+    return {
+        dispenser: [(number, zeros) for number in numbers for zeros in paddings[number]]
+        for dispenser, numbers in numbers_by_dispenser.items()
+    }
+
+
+async def load_histories(tx: Transaction, records: Iterable[StoredVersion]) -> dict[RecordKey, list[StoredVersion]]:
+    """Return all versions of these records, including ignored duplicates, in the order in which they were created."""
+    current = {record.content.identity: record for record in records}
+    histories: dict[RecordKey, list[StoredVersion]] = {key: [] for key in current}
+    if current:
+        for version in map(_read_version, await tx.rows("stored_fills.history", identities=json.dumps(list(current)))):
+            histories[version.content.identity].append(version)
+    for key, record in current.items():
+        histories[key].append(record)
+        histories[key].sort(key=lambda version: (version.content.said_at, version.seq))
+    return histories
+
+
+async def load_message_versions(tx: Transaction, seq: int) -> list[StoredVersion]:
+    """Return the versions that came with one message. A duplicate has none while it is its record's last message."""
+    return [_read_version(row) for row in await tx.rows("stored_fills.of_message", seq=seq)]
+
+
+def _read_version(row: Row) -> StoredVersion:
+    *values, status, seq = row
+    return StoredVersion(Content._make(values), status, seq)
