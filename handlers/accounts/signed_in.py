@@ -40,7 +40,6 @@ async def describe_session_user(context: Context, session: Session, seconds_left
 async def _describe_account_user(context: Context, account: Account, seconds_left: int) -> SignedIn:
     """Describe a user who signed in with a password. They have no permissions until they set up MFA, if that is required."""
     role = context.programme.roles.named(account.role)
-    # A factor is the account's MFA enrollment, with the hashes of its unused recovery codes.
     factor = await factors.get(context.tx, account.account_id)
     needs_factor = factor is None and context.policy.second_factor_required
     days_left = (account.password_expires_on - context.today).days

@@ -82,7 +82,7 @@ async def _note_conflicts(
     tx: Transaction, read: ParsedSubmission, sources: Sequence[PharmacyRegistration], ledger: ErrorCollector
 ) -> None:
     """Fail the file for each new record that is stored already, and for each revision or void of one that is not."""
-    # A record's ``identity`` is the key that all of its versions share. Its last version is active unless it was voided.
+    # A record's last version is active unless it was voided.
     located = {index: run.contents for index, run in enumerate(read.runs)} | {
         **await locate_runs(tx, read.runs, sources)
     }

@@ -375,7 +375,6 @@ def parse_record_list(message: DispensationRecordsSubmitted, now: datetime, poli
         faults=reader.ledger.listed,
         faults_total=reader.ledger.total,
     )
-    # A run is a series of consecutive records with the same pharmacy and status.
     runs = group_into_runs(reader.valid_records)
     return ParsedSubmission(
         report=report,

@@ -1,7 +1,4 @@
-"""Parse and validate an ASAP file before its database transaction begins (rules 45, 46).
-
-A run is a series of consecutive valid records with the same pharmacy and status.
-"""
+"""Parse and validate an ASAP file before its database transaction begins (rules 45, 46)."""
 
 from __future__ import annotations
 
@@ -119,7 +116,7 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
     """
     rules = build_file_rules(policy, now)
     reader = FileReader(body, rules)
-    # ``made_at`` is the creation time that the file states. ``received_at`` decides if the header can mean two times.
+    # ``received_at`` decides if the header can mean two times.
     made_at = reader.header.made_at(policy.zone, received_at=now) if reader.header and not is_made_now else None
     # A file never counts as created after it was received.
     created_at = format_db_timestamp(min(made_at or now, now))

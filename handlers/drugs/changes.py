@@ -50,7 +50,6 @@ async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool =
         stored_unmonitored = await store.read(drugs.load_all_unmonitored)  # names by NDC
         draft = _DraftTable(stored_table, format_db_timestamp(now))
         draft.add_examples([drug for drug in files.examples.values() if drug.ndc not in stored_unmonitored])
-        # ``files`` has the parsed input. Its ``bulk`` is the FDA's list of unfinished drugs, if that was among the files.
         draft.add_directory(files)
         if files.bulk:
             draft.add_bulk(files.bulk, unmonitored_ndcs=stored_unmonitored.keys() | files.unmonitored.keys())

@@ -86,7 +86,7 @@ def daily_dose(drug: Drug, quantity: str | Decimal, unit: str, days: int) -> Dos
     ``unit`` is the reported unit of the quantity, as its code (DSP11) or its name, and may be empty. ``days`` is the days'
     supply.
     """
-    drug = complete_drug(drug)  # fills in the route, and ``amounts``: each ingredient's mg per unit, mL, gram or hour
+    drug = complete_drug(drug)
     substances = find_substances(drug.composition.ingredient)
     opioids = [substance.name for substance in substances if substance.drug_class == "opioid"]
     if len(opioids) != 1:
@@ -210,7 +210,7 @@ def daily_amounts(drug: Drug, quantity: str | Decimal, unit: str, days: int) -> 
     The arguments are those of ``daily_dose``, so do not call this for a compound. Insulin, naloxone and injections have no
     amount.
     """
-    drug = complete_drug(drug)  # fills in the route, and ``amounts``: each ingredient's mg per unit, mL, gram or hour
+    drug = complete_drug(drug)
     count = _parse_quantity(quantity)
     unit = UNIT_NAMES.get(unit, unit)
     if count is None or days < 1 or not drug.amounts:

@@ -290,7 +290,7 @@ def classify_operator_entry(entry: Drug) -> Classification:
         similar_classes = get_close_matches(drug_class, CLASSES, n=1, cutoff=_MISSPELLING_SIMILARITY)
         if similar_classes:
             raise WrongValue("class", f"is not recognized; enter {similar_classes[0]} if that is what you meant")
-    # ``amounts`` is the strength as numbers. Clearing it makes ``complete_drug`` derive all dependent fields again.
+    # Clearing ``amounts`` makes ``complete_drug`` derive all dependent fields again.
     entry = replace(entry, schedule=schedule, drug_class=drug_class, amounts=None)
     drug = complete_drug(entry)
     notes = list(_describe_differences(entry, drug))

@@ -48,7 +48,7 @@ def apply_strengths(
             new_composition = strengths.get(product_ndc)
         if new_composition is not None:
             composition = _merge_compositions(drug.composition, new_composition)
-            # Without ``amounts``, the strength as numbers, everything that depends on the composition is derived again.
+            # Without ``amounts``, everything that depends on the composition is derived again.
             changed_drugs.append(complete_drug(replace(drug, composition=composition, amounts=None)))
 
     product_ndcs = {ndc[:-PACKAGE_DIGITS] for ndc in drugs}

@@ -43,7 +43,6 @@ async def open_case(context: HandlerContext[ConductReported]) -> Done:
         raise Refuse("case_exists", "A complaint with this ID has already been filed.", field="case_id")
     # This emails the administrators and publishes the event.
     await announce_case(context, case)
-    # ``brings`` wakes the messages about this case that arrived before it existed.
     return Done({"reference": case.reference}, brings=(f"case_id:{case.case_id}",))
 
 

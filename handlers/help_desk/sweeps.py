@@ -66,7 +66,7 @@ def _send_target_email(context: Context, target: TargetNotice, recipient: str) -
         "target": target.what,
         "due_at_text": format_local_datetime(target.due_at, context.policy),
     }
-    # This is the deduplication key. ``period`` increases when targets restart, and ``what`` is response or resolution.
+    # ``what`` is response or resolution.
     occasion = f"{target.number}:{target.period}:{target.what}"
     if target.due_at <= context.now:
         context.notify("ticket.target_missed", recipient, template_vars, occasion=occasion)

@@ -29,7 +29,6 @@ async def quarter_figures(context: Context) -> AsyncIterator[None]:
     if quarter is None:
         return
     try:
-        # ``publish`` only formats the statistics, and hides the small counts.
         published = publish(await _measure_quarter(context, quarter), context.now)
     except NotMeasurable as error:
         if error.code == "not_ready":  # this is temporary, and the earlier statistics stay in the meantime
@@ -91,7 +90,7 @@ async def prescriber_figures(context: Context) -> AsyncIterator[None]:
             recipient.email,
             # ``may_lack_reviews`` is set if imported prescriptions count, whose reviews may be in the previous system.
             template_context | {"period": period, "caveat": _CAVEAT if statistics.may_lack_reviews else None},
-            occasion=f"{recipient.account_id}:{quarter}",  # the deduplication key
+            occasion=f"{recipient.account_id}:{quarter}",
             is_per_address=False,  # A changed email address does not get a second copy.
         )
         yield

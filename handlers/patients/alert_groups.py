@@ -50,11 +50,10 @@ async def load_alert_groups(
     if not ids_to_load:
         return []
     keys = {patient_id[:KEY_DIGITS] for patient_id in ids_to_load}  # Every ID begins with its patient key.
-    # A patient key is a hash of the names, birth date and sex, so one key may yield several patients.
+    # One key may yield several patients.
     patients = await load_patients(tx, keys)
 
     # A proposed match who also fits somebody else is not certain, so load that match's proposals too.
-    # ``decided_id`` is the ID by administrators' decisions alone. Namesakes whom only the matching model separates share it.
     loaded_ids = {patient.decided_id for patient in patients}
     additional_ids = loaded_ids.difference(patient_ids)
     if additional_ids:

@@ -97,7 +97,6 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     notices.send_registration_received(context, role, link)
     await record_announcement(context, name_registration_wait(registration_id), context.now)
     context.publish("registration.received", {"registration_id": registration_id, "role": role.name})
-    # ``brings`` wakes the messages about this registration that arrived before it existed.
     return Done(brings=(f"registration_id:{registration_id}",))
 
 

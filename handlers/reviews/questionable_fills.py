@@ -30,7 +30,7 @@ def find_worst_case_supplies(supplies: Collection[Supply]) -> dict[RecordKey, Su
     for supply in opioids:
         worst_case = _concentrate_dose(supply)
         record = flagged_by_key[supply.key]
-        # A repeat is a suspected duplicate, and ``same_as`` is the key of the record that counts instead.
+        # ``same_as`` is the key of the record that counts instead.
         if record.is_repeat and record.same_as and _may_be_another_fill(record, flagged_by_key[record.same_as]):
             worst_case = _make_separate_fill(worst_case)
         if worst_case is not supply:

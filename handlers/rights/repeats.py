@@ -33,7 +33,6 @@ async def recheck_duplicate(
             await check_more(context, first_result)
     except Refuse as error:
         refusal = error.with_traceback(None)  # A shared constant would keep the frames, and so the message, in memory.
-        # ``is_query`` marks a request for patient data, whose reply states an outcome.
         return replace(refusal, result={"outcome": "disallowed"}) if context.message.rights.is_query else refusal
     except Defer as deferral:  # A duplicate is answered at once, so it cannot wait.
         return Refuse(deferral.code, deferral.text)

@@ -320,7 +320,7 @@ async def _drop_superseded_rows(
 async def _store_rows(context: HandlerContext[ImportFills, ParsedFills], rows: Sequence[FillRow]) -> Tally:
     """Store the rows, and count each row of the batch as stored, repeated or refused."""
     tx = context.tx
-    # A twin is the same fill under another of the pharmacy's numbers. This drops the rows that have a newer twin.
+    # This drops the rows that have a newer twin.
     contents = await other_numbers.replace_twins(tx, [row.content for row in rows], now=context.now, seq=context.seq)
     remaining_rows = rows
     if len(contents) < len(rows):

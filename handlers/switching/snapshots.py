@@ -1,8 +1,4 @@
-"""Compare an extract of fills with earlier ones, and void the fills that it no longer contains (rule 130).
-
-An extract is a file of fills exported from the state's previous system. It may be imported several times before the
-cutover.
-"""
+"""Compare an extract of fills with earlier ones, and void the fills that it no longer contains (rule 130)."""
 
 from __future__ import annotations
 

@@ -319,7 +319,6 @@ async def with_broker(settings: Settings, say: Say, *, data_dir: Path | None = N
         try:
             yield site
         finally:
-            # ``keeps`` says whether queued messages survive until the next run.
             if data_dir is not None and not broker.keeps:
                 await warn_of_lost_messages(site, say)
 

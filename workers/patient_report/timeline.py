@@ -210,7 +210,7 @@ def build_mme_steps(fills: Sequence[Fill], scale: Scale) -> list[MmeStep]:
         if fill.drug_class == "opioid" or fill.is_unknown:
             for day in _list_days(max(fill.starts_on, scale.first), min(latest_possible_end(fill), scale.last)):
                 fills_by_day[day].append(fill)
-    # A repeat is the second record of a fill that may have been reported twice. It must not double the dose.
+    # A repeat must not double the dose.
     repeats = find_repeat_numbers(fills)
     levels = {day: _sum_daily_mme(select_counted_fills(day_fills, repeats)) for day, day_fills in fills_by_day.items()}
     steps = []
