@@ -6,6 +6,7 @@ Only administrators and, for accesses, the patient see these.
 from __future__ import annotations
 
 import sys
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, replace
 from functools import partial
@@ -64,11 +65,18 @@ async def load_accesses(
     withheld_cases = await _select_withheld_cases(tx, rows) if is_for_patient else set()
     # A merged patient's report is logged under each of its keys, but is one access.
     accesses = {
-        (row["released_at"], row["seq"], row["name"]): _describe_access(row, policy)
+        (row["released_at"], row["seq"], row["name"], row["is_report"]): _describe_access(row, policy)
         for row in rows
         if _read_case(row) not in withheld_cases
     }
-    return tuple(accesses.values())[:_ACCESS_MAX]
+    # Reports and the staff's views each have the limit, so that repeated views cannot push a report off the list.
+    counts: Counter[int] = Counter()
+    listed = []
+    for (*_, is_report), access in accesses.items():
+        counts[is_report] += 1
+        if counts[is_report] <= _ACCESS_MAX:
+            listed.append(access)
+    return tuple(listed)
 
 
 async def find_withheld_cases(tx: Transaction, people: Collection[str]) -> set[Case]:

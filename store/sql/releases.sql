@@ -14,7 +14,7 @@ SELECT r.patient_id, r.seq, r.released_at, r.role, coalesce(a.first_name || ' ' 
     (SELECT count(*) FROM cases AS c
         WHERE c.account_id = r.account_id AND c.case_number = r.case_number AND c.closed_on IS NULL) AS open_cases,
     r.case_number, (SELECT requester_id FROM history_requests WHERE request_id = r.request_id) AS case_holder_id,
-    (SELECT operator FROM query_origins WHERE seq = r.seq) AS operator
+    (SELECT operator FROM query_origins WHERE seq = r.seq) AS operator, 1 AS is_report
 FROM json_each(:keys) AS k CROSS JOIN history_releases AS r LEFT JOIN accounts AS a ON a.account_id = r.account_id
     LEFT JOIN accounts AS s ON s.account_id = r.on_behalf_of
 WHERE r.patient_id >= k.value AND r.patient_id < k.value || 'g' ORDER BY r.released_at DESC, r.seq DESC LIMIT :most
@@ -27,7 +27,7 @@ SELECT r.patient_id, r.seq, r.released_at, r.role,
     (SELECT count(*) FROM cases AS c
         WHERE c.account_id = r.account_id AND c.case_number = r.case_number AND c.closed_on IS NULL) AS open_cases,
     r.case_number, (SELECT requester_id FROM history_requests WHERE request_id = r.request_id) AS case_holder_id,
-    (SELECT operator FROM query_origins WHERE seq = r.seq) AS operator
+    (SELECT operator FROM query_origins WHERE seq = r.seq) AS operator, 1 AS is_report
 FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value)
 CROSS JOIN LATERAL (SELECT * FROM history_releases WHERE patient_id >= k.value AND patient_id < k.value || 'g' OFFSET 0) AS r
 ORDER BY r.released_at DESC, r.seq DESC LIMIT :most

@@ -36,7 +36,7 @@ SELECT v.patient_key || v.part AS patient_id, v.seq, v.viewed_at AS released_at,
     coalesce((SELECT first_name || ' ' || last_name FROM accounts WHERE account_id = v.viewer_id), nullif(v.operator, ''),
         v.viewer_id) AS name,
     coalesce((SELECT requester_id FROM history_requests WHERE request_id = v.request_id), '') AS case_holder_id,
-    (SELECT operator FROM query_origins WHERE seq = v.seq) AS operator
+    (SELECT operator FROM query_origins WHERE seq = v.seq) AS operator, 0 AS is_report
 FROM patient_views AS v WHERE v.patient_key = :key AND v.kind IN ('match', 'alert', 'request')
 ORDER BY v.viewed_at DESC LIMIT :most
 

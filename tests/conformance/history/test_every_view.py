@@ -281,6 +281,14 @@ async def test_a_view_of_merged_records_stays_with_both_patients(office):
         assert list_viewers(await make_copy(office, patient)) == ["JO"]
 
 
+async def test_repeated_views_push_no_report_off_a_copy(office, monkeypatch):
+    monkeypatch.setattr("handlers.history.oversight._ACCESS_MAX", 2)
+    await office.ask("ADA", *NORA)
+    for _ in range(3):
+        await find_matches(office)
+    assert list_viewers(await make_copy(office)) == ["JO", "JO", "Sam Prescriber"]
+
+
 async def test_a_copy_does_not_reveal_who_searched_for_a_similar_patient(office):
     await office.ask("ADA", *OTHER)
     assert list_viewers(await make_copy(office)) == []
