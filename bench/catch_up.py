@@ -61,5 +61,9 @@ async def time_alert(site: Installation, number: int) -> float:
     body = write_high_dose(number, prescriber, now())
     began = time.monotonic()
     await fill(site.stage.amqp_url, FILE_KIND, [body])
-    await site.until(f"SELECT count(*) > 0 FROM clinical_alerts WHERE prescriber = '{prescriber}'", poll_seconds=0.01)
+    await site.until(
+        f"SELECT count(*) > 0 FROM clinical_alerts WHERE prescriber = '{prescriber}'",
+        poll_seconds=0.01,
+        deadline_seconds=60,
+    )
     return time.monotonic() - began

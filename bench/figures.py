@@ -29,7 +29,7 @@ class Size:
     entrance_seconds: int = 60
     switching_fills: int = 100_000
     switching_accounts: int = 300
-    switching_pharmacies: int = 100
+    switching_pharmacies: int = 800
     quarter_fills: int = 1_500_000
     past_searches: int = 200_000
     memory_units: int = 50

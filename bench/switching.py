@@ -25,6 +25,7 @@ from bench.figures import Row, Size
 from bench.installation import Installation, Template, build_site_settings, templates
 from bench.load import user
 from bench.stage import Stage
+from bench.state import add_drugs
 from messages.errors import Misconfigured
 from tests.helpers.databases import change, rows
 from workers.broker.topology import JOURNAL
@@ -201,7 +202,10 @@ async def _compare_waits(template: Template, size: Size, fills: int) -> Row:
     chance = random.Random(1)
     async with _start_migration(template, size, fills) as migration:
         site = migration.site
-        await site.warm_up()
+        await add_drugs(site.store, now())  # The new fills have one of these.
+        await migration.release_projection()
+        await time_alert(site, 0)  # The first file of a process takes longer.
+        await migration.hold_projection()
         for table, file in zip(("fills", "reviews"), migration.write_extracts(), strict=True):
             await migration.run("import", table, file)
         await migration.release_projection()
@@ -211,7 +215,7 @@ async def _compare_waits(template: Template, size: Size, fills: int) -> Row:
             await asyncio.sleep(chance.uniform(0, 1))  # An idle scheduler looks for work once a second.
             [(is_done,)] = await rows(site.store, _IS_DONE)
             waits = idle if is_done or idle else busy
-            waits.append(await time_alert(site, len(busy) + len(idle)))
+            waits.append(await time_alert(site, 1 + len(busy) + len(idle)))
     busy_ms, idle_ms = 1000 * mean(busy), 1000 * mean(idle)
     details = f"{busy_ms:.0f} ms (mean of {len(busy)}) ÷ {idle_ms:.0f} ms"
     return f"{fills:,} fills: wait for an alert, behind the import ÷ idle", f"{busy_ms / idle_ms:.2f}", details
