@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from handlers.program.dates import format_count
 from handlers.program.policy import Policy
 from store.contract import Transaction
-from store.reviews import catch_up, projection_progress
+from store.reviews import catch_up, projection_progress, treatments
 from store.reviews.remaining_work import RemainingWork, count_remaining_work
 
 
@@ -36,10 +36,14 @@ class ProjectionStatus:
 
 async def read_projection_status(tx: Transaction, policy: Policy) -> ProjectionStatus:
     """Return the projection's remaining work."""
+    progress = await projection_progress.progress(tx)
+    history = await catch_up.count_remaining(tx)
+    if not progress.numbers and await treatments.load_record_months(tx):  # A recount is requested, but has not begun.
+        history = replace(history, is_listing_patients=True)
     return ProjectionStatus(
         new_work=await count_remaining_work(tx, merges_automatically=policy.merge_same_patients),
-        history=await catch_up.count_remaining(tx),
-        rebuild_percent=(await projection_progress.progress(tx)).rebuild_percent,
+        history=history,
+        rebuild_percent=progress.rebuild_percent,
     )
 
 

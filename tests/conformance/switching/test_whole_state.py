@@ -15,7 +15,7 @@ from handlers.patients import keys
 from handlers.reviews.index_check import check_index
 from messages.message import GROUPS
 from store.reviews.remaining_work import RemainingWork
-from store.reviews.treatments import Treatment
+from store.reviews.treatments import Treatment, request_recount
 from tests.helpers import records
 from tests.helpers.databases import Fault, FaultyStore, ProcessEnded
 from tests.helpers.fill_imports import FIRST, LAST, LATER, Operator
@@ -297,3 +297,6 @@ async def test_the_status_counts_each_stage_until_everything_is_processed(open_s
         assert tables == await site.read_derived()
         for task in ("to index by patient", "patients to compute", "names to compare", "to check for a merge"):
             assert task in " ".join(sentences)
+
+        await site.portal.store.write(request_recount)
+        assert (await site.read_status()).describe()[0].startswith("Catching up")
