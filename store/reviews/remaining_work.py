@@ -22,7 +22,7 @@ class RemainingWork:
     """The possible matches that may be merged automatically, and the automatic merges that may be undone."""
 
 
-async def count_remaining_work(tx: Transaction, *, merges_automatically: bool) -> RemainingWork:
-    """Return the work of each stage. After a state's import, this reads millions of index entries."""
-    (row,) = await tx.rows("remaining_work.count", merges_automatically=int(merges_automatically))
+async def count_remaining_work(tx: Transaction, *, merges_automatically: bool, limit: int) -> RemainingWork:
+    """Return the work of each stage. Each count stops at ``limit``."""
+    (row,) = await tx.rows("remaining_work.count", merges_automatically=int(merges_automatically), most=limit)
     return build_from_row(RemainingWork, row)

@@ -99,7 +99,7 @@ class Site(Operator):
 
     async def read_status(self):
         policy = self.portal.processor.programme.policy
-        return await self.portal.store.read(partial(read_projection_status, policy=policy))
+        return await self.portal.store.read(partial(read_projection_status, policy=policy, limit=1000))
 
 
 @pytest.fixture

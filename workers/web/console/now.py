@@ -20,6 +20,8 @@ from workers.web.console.request_context import ConsoleContext
 from workers.web.console.safe_text import SafeText, pluralize
 from workers.web.console.search import backlog_url
 
+_COUNTED_WORK_MAX: Final = 50_000
+"""The page is refreshed every few seconds, so it counts less of the projection's work than `pmp status` does."""
 _BAR_DURATION: Final = timedelta(minutes=15)
 _BAR_COUNT: Final = 96
 _BAR_SPACING: Final = 10
@@ -50,7 +52,9 @@ async def now_page(context: ConsoleContext) -> Response:
     recent_processes = [
         process for process in status.processes if status.seen_at - process.seen_at < timedelta(hours=1)
     ]
-    projection = await context.site.store.read(lambda tx: read_projection_status(tx, context.site.programme.policy))
+    projection = await context.site.store.read(
+        lambda tx: read_projection_status(tx, context.site.programme.policy, limit=_COUNTED_WORK_MAX)
+    )
     return await context.page(
         "now",
         _format_title(len(alerts)),
