@@ -176,7 +176,7 @@ BOUNDED = {
     "held_messages.of_owners:inbox held_messages.submissions:inbox",
     "the messages that the projection has not reached": "imported_history.next_submission:inbox imported_history.born_on:inbox",
     "`pmp status` and the console count the work that waits now": "remaining_work.count:inbox "
-    "remaining_work.count:stale_patients remaining_work.count:patient_identities remaining_work.count:patient_proposals",
+    "remaining_work.count:stale_patients remaining_work.count:patient_proposals",
     "one page, which passes over the open proposals of the other group": "proposals.current_first:patient_proposals",
     "some days of one pharmacy, whose number the job limits": "catch_up.dispenser_patients:dispensations",
     "a range of one month's patients, whose size the job limits": "measures.records:patient_records "
