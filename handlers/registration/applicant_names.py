@@ -14,7 +14,7 @@ def is_same_name(form: Applicant, other: Applicant) -> bool:
     Nicknames and similar spellings do not agree, because twins often have such names.
     """
     generations = {_read_generation(form), _read_generation(other)} - {0}
-    if len(generations) > 1 or normalize_last_name(form.last_name) != normalize_last_name(other.last_name):
+    if len(generations) > 1 or _normalize_last_name(form.last_name) != _normalize_last_name(other.last_name):
         return False
     if letters_of(form.first_name) == letters_of(other.first_name):  # Mary Ann and Maryann
         return _may_be_same(letters_of(form.middle_name or ""), letters_of(other.middle_name or ""))
@@ -23,7 +23,15 @@ def is_same_name(form: Applicant, other: Applicant) -> bool:
     return first == other_first and _may_be_same(middle, other_middle)
 
 
-def normalize_last_name(last_name: str) -> str:
+def may_be_namesake(form: Applicant, first_name: str, last_name: str) -> bool:
+    """Return whether ``is_same_name`` can accept a form with these names, depending on its middle name."""
+    if _normalize_last_name(form.last_name) != _normalize_last_name(last_name):
+        return False
+    has_same_letters = letters_of(form.first_name) == letters_of(first_name)
+    return has_same_letters or name_words(form.first_name)[0] == name_words(first_name)[0]
+
+
+def _normalize_last_name(last_name: str) -> str:
     """Return the form in which two last names are compared."""
     return "".join(name_words(surname(last_name)))
 
@@ -33,7 +41,7 @@ def list_beginnings(last_name: str) -> set[str]:
 
     "Garcia" may be spelled "García", which begins with "garc". It may also follow an initial or a suffix, as in "J. Garcia".
     """
-    first_words = (normalize_last_name(last_name), *ascii_lowercase, *SUFFIXES)
+    first_words = (_normalize_last_name(last_name), *ascii_lowercase, *SUFFIXES)
     return {word[:length] for word in first_words for length in range(len(word) + 1)}
 
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from handlers.context import Context
 from handlers.patients.name_variants import normalize_phone
-from handlers.registration.applicant_names import is_same_name, list_beginnings, normalize_last_name
+from handlers.registration.applicant_names import is_same_name, list_beginnings, may_be_namesake
 from handlers.registration.license_spellings import may_be_same_license
 from messages.lists.registrations import FormWarning, WarningCode
 from messages.message import normalize_address
@@ -68,9 +68,8 @@ async def _list_possible_matches(context: Context, registration: Registration) -
     Any two details include the name, the email address or the date of birth, unless they are the license and badge numbers.
     """
     form = registration.applicant
-    own_name = normalize_last_name(form.last_name)
-    similar_names = await earlier_applications.list_last_names(context.tx, list_beginnings(form.last_name))
-    namesake_ids = {other_id for other_id, last_name in similar_names if normalize_last_name(last_name) == own_name}
+    ids_by_name = await earlier_applications.load_similar_names(context.tx, list_beginnings(form.last_name))
+    namesake_ids = {other_id for name, ids in ids_by_name.items() if may_be_namesake(form, *name) for other_id in ids}
     return await earlier_applications.list_possible_matches(
         context.tx, registration.email, form, namesake_ids=namesake_ids
     )

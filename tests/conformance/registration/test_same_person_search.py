@@ -18,7 +18,7 @@ from tests.helpers.databases import change
 from tests.helpers.license_lists import open_state
 
 SPELLINGS = {
-    "first_name": ["José", "Jose", "J. Jose", "Kim"],
+    "first_name": ["José", "Jose", "J. Jose", "Jo Sé", "Kim"],
     "last_name": [
         "Garcia", "GARCÍA", "GarcÃ\xada", "Garcia Jr.", "M. Garcia", "Júnior Garcia", "Gar-cia", "'Garcia", "Ávila", "Avila",
         "O'Neil", "O Neil", "ONEIL", "İnce", "Ince", "王",
@@ -50,7 +50,8 @@ async def store_random_people(store):
         await change(
             store,
             f"UPDATE registrations SET applicant = {quote(form.model_dump_json())}, last_name = {quote(form.last_name)}, "
-            f"email = '{form_email}', email_key = '{form_email}' WHERE registration_id = '{name}'",
+            f"first_name = {quote(form.first_name)}, email = '{form_email}', email_key = '{form_email}' "
+            f"WHERE registration_id = '{name}'",
         )
         await change(
             store,
