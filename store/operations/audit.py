@@ -42,7 +42,7 @@ ADDED: Final = "added"
 """The field for a statement that adds many rows. It has their number, not a hash."""
 
 SIGNED: Final = "rows"
-"""The field beside ``ADDED`` with the signature of each row, separated by blanks. Only the access log has it."""
+"""The field beside ``ADDED`` with the signature of each row, separated by blanks. See ``SIGNED_STATEMENTS``."""
 
 Change = tuple[str, Mapping[str, str | None]]
 """A statement that changed something, and the hashes of its fields."""

@@ -3,7 +3,7 @@
 An entry names all SQL statements that its message or scheduled job ran, with a keyed hash of each parameter. If a
 statement added a row, this module computes the same hashes from the table. Together they form the row's signature. Only
 columns that no statement ever updates are compared. SQLite's own parser finds these columns, so new tables need no code
-here. Rows that were added in bulk are counted, and those of the access log also have one hash each.
+here. Rows that were added in bulk are counted, and reviews and the access log also have one hash for each row.
 """
 
 from __future__ import annotations

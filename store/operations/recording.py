@@ -11,8 +11,8 @@ from typing import Final
 from store.contract import Row, Transaction, Value
 from store.operations.audit import ADDED, SIGNED, Change, keyed_hash, sign_row
 
-SIGNED_STATEMENTS: Final = frozenset({"releases.add", "views.add"})
-"""The bulk inserts of the access log. Their rows are evidence about a user, so counting them is not enough."""
+SIGNED_STATEMENTS: Final = frozenset({"releases.add", "views.add", "reviews.insert"})
+"""The bulk inserts of the access log and of imported reviews. They are evidence about a user, so a count is not enough."""
 
 
 class Recording:

@@ -14,10 +14,11 @@ from handlers.operations.projection_status import read_projection_status
 from handlers.patients import keys
 from handlers.reviews.index_check import check_index
 from messages.message import GROUPS
+from store.operations import overview
 from store.reviews.remaining_work import RemainingWork
 from store.reviews.treatments import Treatment, request_recount
 from tests.helpers import records
-from tests.helpers.databases import Fault, FaultyStore, ProcessEnded
+from tests.helpers.databases import Fault, FaultyStore, ProcessEnded, change
 from tests.helpers.fill_imports import FIRST, LAST, LATER, Operator
 from tests.portal.in_process import DirectPublisher, portal_in
 from workers.cli.importing import commands, run
@@ -267,6 +268,21 @@ async def test_the_cost_of_an_import_in_statements(open_site, store_url, monkeyp
         assert store.statements["identities.sounding_alike"] == 1
         assert store.statements.total() < 3 * len(VISITS)
         assert await site.rows("SELECT count(*) FROM reviews") == [(len(set(map(str, map(describe_review, VISITS)))),)]
+
+
+@pytest.mark.parametrize("damage", ["UPDATE reviews SET reviewer_id = 'OTHER'", "DELETE FROM reviews"])
+async def test_the_integrity_check_notices_a_damaged_imported_review(open_site, store_url, damage):
+    async with open_site(store_url) as site:
+        store, audit_keys = site.portal.store, site.portal.processor.programme.audit_keys
+
+        async def count_damaged_rows():
+            result = await store.read(lambda tx: overview.reconcile(tx, audit_keys))
+            return sum(violation.count for violation in result.offences if violation.rule == "row_missing")
+
+        await site.import_history(KIMS_COURSE, KIMS_COURSE)
+        assert await count_damaged_rows() == 0
+        await change(store, f"{damage} WHERE no = (SELECT min(no) FROM reviews)")
+        assert await count_damaged_rows() == 1
 
 
 async def test_reviews_without_a_sex_count_for_the_only_sex_with_fills(open_site, store_url):
