@@ -16,7 +16,7 @@ These folders are the workers proper. Read the first three first:
 
 These folders are the optional servers. No message needs them on its way from RabbitMQ to its email:
 
-* ``web/`` has the HTTP API and the operators' console, and also every process's health checks. ``fhir/`` translates FHIR for it.
+* ``web/`` has the HTTP API and the operators' console, and the workers' health checks too. ``fhir/`` translates FHIR for it.
 * ``portal/`` is the website for users, and ``patient_report/`` renders a report for it and for the command line.
 * ``sftp/`` receives pharmacies' files, and ``server_common/`` has what these servers share.
 

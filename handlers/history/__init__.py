@@ -27,6 +27,7 @@ Read the main modules in this order:
 3. ``report.py`` builds the report from ``supplies.py``, ``visibility.py``, ``fills.py``, ``indicators.py`` and ``cautions.py``.
 4. ``answers.py``, ``copies.py`` and ``sealing.py`` store and encrypt the reply.
 5. ``investigations.py`` has investigators' requests, and ``activity.py`` has the reports on prescribers and pharmacies.
-6. ``audits.py`` and ``oversight.py`` show who has seen a patient, which ``handlers.patients.views`` records. ``cases.py`` keeps
-   open investigations out of a patient's copy, and ``digest.py`` finds unusual searches for the daily email.
+6. ``audits.py`` and ``oversight.py`` show who has seen a patient, which ``handlers.patients.views`` records.
+   ``oversight.py`` also keeps open investigations out of a patient's copy, and ``cases.py`` decides which are open.
+   ``digest.py`` finds unusual searches for the daily email.
 """

@@ -8,9 +8,9 @@ administrator merges the two. The records keep their keys, but both keys now lea
 Words with a special meaning:
 
 * A *patient key* is a keyed hash of both names, the birth date and the sex (or the ZIP code, if the sex is unknown).
-* *Namesakes* are different people with the same key. Each one's patient ID is the key and a suffix of eight digits, its ``part``.
+* *Namesakes* are different people with the same key. Each one's patient ID is the key and a suffix (``part``) of 8 hex digits.
 * ``Traits`` are the details that separate patients under one key: middle name, suffix, identity numbers and an animal's name.
-  Records are *unclear* if they fit several namesakes, and then they join none of them.
+  Different addresses can separate them too. Records are *unclear* if they fit several namesakes, and then they join none.
 * A ``form`` is a ``NameVariant``: one way in which a person's details were written, normalized for comparison.
 * An ``Identity`` is an entry in the search index, whereas a patient's ``entries`` are parsed records (``ParsedRecord``).
 * ``bits`` is the score of a comparison, in which one bit doubles the odds. Together with any veto, it decides the ``likeness``:
@@ -18,9 +18,11 @@ Words with a special meaning:
 * ``decided_id`` is a patient's ID by merges and separations alone. Namesakes share it if only the model separates them.
 * Records are ``unread``, or *unprojected*, if they are stored, but the projection has not indexed them yet.
 * A *blocking key* (one of the ``clues``) is a keyed hash of a birth date with a phone or identity number. Patients who share one
-  are worth comparing. A *filler* is an identity number that pharmacies enter for patients who show no ID.
+  are worth comparing. Other clues list who has an identity number, and which traits a patient key has.
+* A *filler* is an identity number that pharmacies enter for patients who show no ID.
 * A *proposal*, or *possible match*, suggests merging two patients. Without a second ID it is a *mix*, and suggests separating the
-  people under one ID. To *tell apart* is to separate them, whereas to *split* is to undo a merge.
+  people under one ID. To *tell apart* is to separate them. The message ``PatientSplit`` undoes a merge, but the store's *split
+  keys* are those that were told apart.
 * ``upto`` is the number of the last message that a batch of background work covers.
 
 Read the main modules in this order:

@@ -13,7 +13,7 @@ Words with a special meaning:
 * The *duty* is the obligation to review. A course's ``missed`` has the dates of the prescriptions without a timely review, and an
   *excuse* is a search under a similar name that withholds such an accusation.
 * To *count* is to compute a patient's derived rows. A *mark* flags a patient for a *recount* from some day on, and the *catch-up*
-  recounts older data after an upgrade or a changed setting.
+  recounts older data after an upgrade, a changed setting or a change to a treatment program.
 * A ``Supply`` is a fill with its daily dose and the days on which it is used. To *place* it is to move or shorten those days. It
   is *doubted* if its days' supply is implausibly long, and a *repeat* if another record probably reports the same fill.
 * A ``Rule`` is a type of clinical alert, and a ``Level`` is its value on consecutive days, such as the daily MME.

@@ -9,7 +9,7 @@ one of each redelivered message. ``Processor.process`` (``processor.py``) runs e
 3. **Handle.** Run the handlers. Write each outcome, its audit entry and its outgoing messages (``outcome_writer.py``).
 4. **Commit.** Steps 2 and 3 run inside one transaction, which ``_commit`` opens and commits. If the site has a journal, it then
    publishes the transaction's change record.
-5. **Reply.** Wake the relay, which sends what is in the outbox table, and send the replies that are never stored
+5. **Reply.** Wake the relay, which sends what is in the outbox table, and send the replies that bypass that table
    (``replies.py``). The handler's reply policy decides which way a reply takes.
 
 When the batch returns, ``QueueConsumer._work`` acknowledges it. After a crash at any earlier point RabbitMQ delivers the batch

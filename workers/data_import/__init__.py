@@ -5,8 +5,8 @@
 For example, an operator runs `pmp import fills` on a vendor's spreadsheet, with --extracted-at and --complete-for. A sample shows
 no wrongly mapped column, so the rows are converted to ASAP text and sent one batch at a time. Three invalid rows are written to a
 file of refused rows, and because of them nothing is withdrawn yet. The operator corrects that file and imports it with the same
-options. The period's fills that only older extracts contained are then withdrawn, unless so many are missing that the operator
-must first confirm their number.
+options. The period's fills that only older extracts contained are then withdrawn, unless many are missing or the extract seems
+to have gaps. In those cases the operator must first confirm their number.
 
 Words with a special meaning:
 

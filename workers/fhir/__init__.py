@@ -4,8 +4,8 @@ This package only parses and formats. ``workers.web.fhir_routes`` serves the ope
 
 For example, an EHR posts a Parameters resource with a Patient and a Practitioner. ``parse_request`` takes the patient's current
 name, other names, birth date and home ZIP code as the search criteria, and the practitioner's identifiers to find her account.
-The route requests a report from the workers. ``build_parameters_response`` converts their reply into a Bundle, in which each fill
-is a MedicationDispense, and each risk indicator is a DetectedIssue.
+The route requests a report from the workers. ``build_parameters_response`` converts their reply into a Parameters resource with a
+Bundle, in which each fill is a MedicationDispense, and each risk indicator is a DetectedIssue.
 
 Words with a special meaning:
 

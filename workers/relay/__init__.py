@@ -16,7 +16,7 @@ Words with a special meaning:
 * A *refusal* by the mail server is *site-wide* if it concerns all our mail. It then costs an email no attempt.
 * A *rejection* is a final refusal that may be the address's fault, and a *recheck* is another attempt to find that out.
 * A *line* is a batch's emails to one address, in their order. A *rest* is a period in which the relay backs off.
-* An *answer* is the reply to a message. A *private* one is never stored, so the worker sends it itself.
+* An *answer* is the reply to a message. A *private* one never enters the outbox, so the worker sends it itself.
 
 Read the main modules in this order:
 

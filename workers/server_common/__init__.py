@@ -1,6 +1,6 @@
 """Provide what the HTTP API, the console, the portal and the SFTP server share: serving, request checks, TLS and logins.
 
-For example, a client calls the HTTP API with a user and a password. We store no passwords for such clients, so ``BrokerLogins``
+For example, a client calls the HTTP API with a user and a password. Only RabbitMQ checks these logins, so ``BrokerLogins``
 opens a connection to RabbitMQ with them. If RabbitMQ accepts it, the client's messages are published over that connection.
 
 Words with a special meaning:

@@ -9,7 +9,8 @@ Words with a special meaning:
 
 * A *role* is what a process does: worker, relay, scheduler or web. The portal and the SFTP server run without a database.
 * A *service* is a function that a background loop calls repeatedly, and ``Process.serve`` starts such a loop.
-* *Interactive* work is work for which a user may be waiting. *Bulk work* is files, imports, scheduled jobs and the projection.
+* *Interactive* work is work for which a user may be waiting. *Bulk work* is files, imports, the backlog, scheduled jobs and the
+  projection.
 * A ``large_job`` is a lock that lets large files, imports and the projection's steps run only one at a time.
 * ``turns`` is the object that processes a queue's backlog, one sender's batch at a time.
 * ``notes`` publishes change records to the journal, and ``failures`` stores the problems that become operator alerts.

@@ -1,4 +1,4 @@
-"""Serve the HTTP API for senders and the console for operators (`pmp web`), and every process's health checks and metrics.
+"""Serve the HTTP API for senders and the console for operators (`pmp web`), and the health checks and metrics of all roles.
 
 For example, a client without AMQP posts a ticket to /messages/ticket.opened, with its RabbitMQ login and an Idempotency-Key.
 ``HttpApi`` validates the body, publishes it with that login, and waits for the workers' reply, which becomes the response. The
