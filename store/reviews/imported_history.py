@@ -27,7 +27,7 @@ async def find_next_submission(tx: Transaction, *, first: int, upto: int) -> int
 
 async def load_by_birth_dates(tx: Transaction, days: Collection[str], *, after: int, upto: int) -> Sequence[Row]:
     """Return the records that the batches in a range changed for people born on these days, as a ``Page`` has them."""
-    return await tx.rows("imported_history.born_on", days=json.dumps(sorted(days)), after=after, upto=upto)
+    return await tx.rows("imported_history.born_on", born_on_days=json.dumps(sorted(days)), after=after, upto=upto)
 
 
 async def queue_patients(tx: Transaction, days: Mapping[str, str]) -> None:

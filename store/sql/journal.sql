@@ -40,7 +40,7 @@ SELECT CAST(coalesce(json_agg(no), '[]') AS text) AS numbers FROM journal_change
 
 -- name: own_change_numbers sqlite
 -- SQLite has one writer at a time, so it gains nothing from packing early.
-SELECT '[]' AS numbers
+SELECT json_group_array(no) AS numbers FROM journal_changes WHERE no > :after AND false
 
 -- name: own_change_numbers postgres
 -- A visible row whose transaction is still in progress is our own, or that of one of our savepoints. Their IDs are not older

@@ -36,7 +36,7 @@ async def load_reviewers(tx: Transaction, account_ids: Collection[str]) -> dict[
 
 async def load_keys(tx: Transaction, days: Collection[tuple[str, str]]) -> set[ReviewKey]:
     """Return the stored reviews for these pairs of a patient key and a day."""
-    return {ReviewKey._make(row) for row in await tx.rows("imports.reviews", days=json.dumps(sorted(days)))}
+    return {ReviewKey._make(row) for row in await tx.rows("imports.reviews", pairs=json.dumps(sorted(days)))}
 
 
 async def insert(

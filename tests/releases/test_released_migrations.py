@@ -12,6 +12,7 @@ from tests.releases.migration_digests import ENGINES, digest_of
 
 _ADDS = re.compile(
     r"CREATE (UNIQUE )?INDEX |CREATE TABLE |DROP INDEX |INSERT INTO |UPDATE \w+ |ALTER TABLE \w+ ADD COLUMN "
+    r"|ALTER TABLE \w+ REPLICA IDENTITY USING INDEX \w+$"
 )
 _ALTERS_MORE = re.compile(r"ALTER TABLE .*\b(DROP|RENAME|ALTER)\b")
 

@@ -33,6 +33,7 @@ _KINDS_BY_REASON = {
         "session.link_requested"
     ),
     "The terms of use do not restrict any request that the probes make.": "account.terms_accepted account.terms_published",
+    "It applies only to an account that has no access.": "account.case_closed",
     "The stories' administrators come from the settings, and have no accounts.": "approval.admin_authorised",
     "The step `verify_access` sends it only if there is a task.": "approval.followed_up",
     "It changes what a pharmacy owes or where its reports go, but not who may submit.": (

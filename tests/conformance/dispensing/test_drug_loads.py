@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from handlers.digest import SectionRows
+from handlers.digest import DigestContext, SectionRows
 from handlers.dispensing.digest import drugs_unknown
 from handlers.drugs.unknown_drugs import unknown_drugs
 from handlers.operations import status_snapshot
@@ -156,8 +156,7 @@ async def test_the_daily_e_mail_counts_fills_with_unknown_drugs(store):
     await bring(store, record("1", product_id=PACKAGE), record("2"), record("3"))
 
     async def section(tx, days):
-        day = SimpleNamespace(tx=tx, today=NOW.date() + timedelta(days=days), last_on=None)
-        return await drugs_unknown(day)
+        return await drugs_unknown(DigestContext(tx=tx, programme=PROGRAMME, now=NOW + timedelta(days=days)))
 
     assert await store.read(lambda tx: section(tx, 1)) == SectionRows(
         ("2 prescriptions with 1 unrecognized drug code",), 2

@@ -18,7 +18,8 @@ from workers.settings.warnings import list_ineffective_settings
 
 ROOT = Path(__file__).parents[3]
 LATER = datetime(2100, 1, 1, tzinfo=UTC)  # No example's date is in the future then.
-MANUAL = "\n".join(page.read_text() for page in sorted((ROOT / "docs").rglob("*.md")))
+TUTORIAL = ROOT / "docs" / "adding-a-message.md"  # Its examples are no settings, and have their own test.
+MANUAL = "\n".join(page.read_text() for page in sorted((ROOT / "docs").rglob("*.md")) if page != TUTORIAL)
 BLOCKS = re.findall(r"^```toml\n(.*?)^```", MANUAL, re.DOTALL | re.MULTILINE)
 LINES = sorted(set(re.findall(r"`([a-z_]+(?:\.[a-z_]+)* = [^`]+)`", MANUAL)))
 ALREADY_SET = {"administrators", "amqp_url", "management_url", "store", "sealing_keys"}
