@@ -25,6 +25,8 @@ Words with a special meaning:
 * A ``Report`` is one reported status with its ``verdict``, which says whether it was stored, or why it was not.
 * The *owner* of an address or password is an account, or the registration of an applicant who has no account yet.
 * A *link* is either a delegate's permission to act for a supervisor, or a secret URL in an email. A *factor* is an MFA device.
+* A session's ``holder`` is the type of its user: an account, an applicant, or someone who came by a link or a launch. It is
+  "code" while the MFA code is still missing.
 
 Read the main modules in this order:
 

@@ -24,6 +24,8 @@ Words with a special meaning:
 * ``covered_to`` is the last day that a dispenser has reported, and a *gap* is a period of missing days before it.
 * A *contact* is an address that gets a dispenser's emails, and may report for it through a portal.
 * A *program* is often an opioid treatment program. Its records are *protected*, which hides them from law enforcement.
+* A dispenser's ``history`` (``OverdueDispenser``) has all that decides which days it owes, even if it is not overdue. Its
+  ``facility`` is its type, such as a treatment program, and a *zero report* says that it dispensed nothing in a period.
 
 Read the main modules in this order:
 

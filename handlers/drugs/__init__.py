@@ -16,6 +16,8 @@ Words with a special meaning:
 * A product is ``unjudged`` if it could not be classified as monitored or not. It must not be treated as harmless.
 * A *suspect word* is a brand, a word stem or a substance's name that suggests a monitored substance.
 * A ``Remark`` or a ``ProductNote`` tells the operator what a load has completed, corrected or left out.
+* A substance ``is_any_supply`` if every fill must be reported, and not only a supply for more than 48 hours. It
+  ``is_decontrolled`` if it is no longer controlled, although older listings may give it a schedule.
 
 Read the main modules in this order:
 

@@ -19,6 +19,10 @@ Words with a special meaning:
 * A ``Dispensed`` is one fill with its drugs and its supply. A *hidden* fill is one that the audience may not see.
 * An *indicator* is a period in which a risk threshold was reached, and a *fact* is a clinical remark that no indicator covers. A
   *caution* warns that data may be incomplete or wrong, and records that arrived after ``complete_to`` may be missing.
+* A ``Request`` is a stored search. A *case* is an investigation, under whose ``case_number`` an investigator requests reports.
+* Records are ``unprojected`` until the projection has indexed them, so a report finds them by birth dates (``born_on``).
+* ``decided_id`` is a patient's ID by merges and separations alone, so *namesakes* (people with the same key) can share it.
+* A *treatment number* is that of an opioid treatment program, whose fills are hidden from investigators.
 
 Read the main modules in this order:
 

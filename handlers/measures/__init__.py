@@ -16,6 +16,8 @@ Words with a special meaning:
 * A fill's ``duty`` says whether its prescription needed a review, and whether it got one.
 * A prescriber's *number* is a DEA number or an NPI, and *peers* are prescribers with the same role and specialty.
 * In a study, a *code* stands for a patient, prescriber or pharmacy. It is derived from the secret ``StudyKey``.
+* ``mme`` is a dose in morphine milligram equivalents. A ``Window`` says which months' fills can count for a quarter.
+* ``notes`` warn a reader of missing data, and ``hints`` tell the operator what may have affected the result.
 
 Read the main modules in this order:
 

@@ -23,7 +23,9 @@ Words with a special meaning:
 * A *proposal*, or *possible match*, suggests merging two patients. Without a second ID it is a *mix*, and suggests separating the
   people under one ID. To *tell apart* is to separate them. The message ``PatientSplit`` undoes a merge, but the store's *split
   keys* are those that were told apart.
-* ``upto`` is the number of the last message that a batch of background work covers.
+* A ``verdict`` is a comparison's result, whose ``stranger`` and ``relative`` are its bits against those two explanations.
+  ``counts`` says how common each name and home is, and ``generation`` is a suffix such as Jr. as a number.
+* A ``span`` is the range of records that a batch of background work covers, and ``upto`` is its last whole message.
 
 Read the main modules in this order:
 

@@ -22,6 +22,9 @@ Words with a special meaning:
 * A *change request* is a change to an account that needs an administrator's approval. Its ``what`` is its type.
 * A *holder* of a number is an account or a pending registration that has this NPI or DEA number.
 * A *conflict* is a disagreement between an account's access and the sanctions or bans on file. An administrator verifies it.
+* ``state_since`` is when a registration entered its state. A *link* is a delegate's tie to a supervisor, or a URL in an email.
+* An applicant who prescribes under a hospital's DEA number has an ``institution_dea_number`` with a personal suffix.
+* An *agency list* names an agency's investigators, and a ``ground`` is the reason code in an account's history.
 
 Read the main modules in this order:
 

@@ -18,6 +18,8 @@ Words with a special meaning:
 * A *twin* is the same fill under another of its pharmacy's numbers.
 * To *withdraw* a fill is to void it because a newer, complete extract lacks it.
 * A ``Sheet`` defines the columns of an import table.
+* A *dropped* cell is an invalid value that was left out of a row, which is stored with a warning.
+* To apply a credential *silently* is to suspend or reinstate its account without an email.
 
 Read the main modules in this order:
 

@@ -11,6 +11,8 @@ Words with a special meaning:
 * ``why`` is the operator's reason, which is recorded. ``most`` is a limit, and ``no`` is the number of a row.
 * ``open_existing_store`` opens the database. ``store_to_change`` also puts the command's changes into the journal.
 * In an option's ``Parameter``, an empty ``negative`` keeps cyclopts from adding a negated form such as --no-json.
+* ``load_site_settings`` also takes the broker and the sealing key from a running `pmp up`. ``build_decision`` pairs the operator
+  with the reason, for the audit trail. ``AsJson``, ``DryRun`` and ``ReasonOption`` are the shared options.
 
 Read ``commands.py``, ``app.py`` and ``output.py`` first. The commands are grouped by who uses them:
 

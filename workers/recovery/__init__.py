@@ -19,6 +19,11 @@ Words with a special meaning:
 * A ``Withdrawal`` is an access that a lost commit took away. It is applied even if its message cannot be repeated.
 * A *finding* tells the operator what a recovery has left to do.
 * A virtual host's *owner* is the database that has claimed it. That database's ID in RabbitMQ is also called a *mark*.
+* A change record's ``note_no`` counts up, and its ``note_id`` is random. A large commit has several, and the final one
+  ``is_last``.
+* An ``offset`` is a position in the journal, and ``coverage`` is what the database knows about how complete the journal is.
+* ``classify`` says how a lost message is treated. A "decision" is repeated unless later work concerns its record. A "momentary"
+  one, such as a sign-in, is not repeated, and a "numbered" one, which may name row numbers, becomes a dead letter.
 
 Read the main modules in this order:
 

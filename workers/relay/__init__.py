@@ -17,6 +17,8 @@ Words with a special meaning:
 * A *rejection* is a final refusal that may be the address's fault, and a *recheck* is another attempt to find that out.
 * A *line* is a batch's emails to one address, in their order. A *rest* is a period in which the relay backs off.
 * An *answer* is the reply to a message. A *private* one never enters the outbox, so the worker sends it itself.
+* A ``LeasedMessage`` is a leased row, whose ``destination`` is an address or a queue. A ``SendingOutcome`` is its result.
+* A ``FailureLog`` limits the rate of log lines, and its ``admit`` says whether one more may be written.
 
 Read the main modules in this order:
 

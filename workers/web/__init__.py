@@ -13,6 +13,8 @@ Words with a special meaning:
 * ``SafeText`` is a string that is marked as free of patient data. The console's templates can print no other strings.
 * A *snapshot* is the state of the database with the operator alerts, which the console and the metrics share.
 * A *cause* groups the messages that have failed for the same reason. To *rehearse* them is to do a dry run.
+* In the console, ``context.site`` is the state that all pages share, and ``context.decision`` returns the operator with the
+  reason that was entered. The form field "do" names the button that was pressed.
 
 Read the main modules in this order:
 
