@@ -44,18 +44,13 @@ async def audited_searches(
     patients_by_search = {search: audited or _get_patient_ids(search) for search in found if _is_clinical(search)}
     queried_ids = [search.patient_id for search in found if search.act == "query" and search.patient_id]
 
-    # An audit is evidence against a user, so even a file that has only just arrived counts as missing data.
-    # This is checked first, because the file may be stored while we read.
-    has_backlog = await unprocessed.oldest_at(tx) is not None
-    if not has_backlog:  # Submissions may also be waiting in RabbitMQ.
-        # ``unsearched_from`` is about records that a search skipped. Those are checked below.
-        has_backlog = (await assess_completeness(tx, unsearched_from=None, now=now)).is_doubtful
+    has_backlog = await _has_backlog(tx, now=now)  # This comes first, because a file may be stored while we read.
     unprojected = UnprojectedRecords(tx)  # The newest records, which are not yet indexed by patient.
     # A patient ID begins with the patient key, under which the records are stored.
     patient_keys = {patient_id[:KEY_DIGITS] for patient_id in chain(queried_ids, *patients_by_search.values())}
     # This loads the persons under these keys, each with their records.
     patients = await load_patients_with_unprojected(unprojected, patient_keys)
-    clinician_ids = {_get_clinician_id(search) for search in patients_by_search}
+    clinician_ids = set(map(_get_clinician_id, patients_by_search))
     numbers_by_clinician = {user_id: await numbers_in_fills(tx, user_id) for user_id in sorted(clinician_ids)}
     has_all_records = not has_backlog and unprojected.complete_to is None
 
@@ -68,6 +63,14 @@ async def audited_searches(
         _add_origin(_describe_search(search, users, patients, own_fills.get(search)), search, origins[search.seq])
         for search in found
     )
+
+
+async def _has_backlog(tx: Transaction, *, now: datetime) -> bool:
+    """Return whether submissions wait, here or in RabbitMQ. An audit is evidence, so even the newest file counts."""
+    if await unprocessed.oldest_at(tx) is not None:
+        return True
+    # ``unsearched_from`` is about records that a search skipped, which the caller checks.
+    return (await assess_completeness(tx, unsearched_from=None, now=now)).is_doubtful
 
 
 def _assign_view(search: Search, audited: Sequence[str]) -> Search:

@@ -83,11 +83,8 @@ async def release(
         included_ids = await find_unmerged_ids(context.tx, approved_records)
     else:
         included_ids = await find_included_ids(context.tx, patient_ids, records, born_on)
-    # The review also counts for records that lack the patient's sex, unless those could be a similar person's.
-    # A person's ``likeness`` says how sure the match is: "weak", "probable" or "same".
-    has_close_match = any(person.likeness != "weak" for person in similar)
-    additional_key = "" if has_close_match else _derive_key_without_sex(report.patient)
     if not review.is_withheld:
+        additional_key = _choose_additional_review_key(report.patient, similar)
         await record_review(context, asker, sorted(included_ids), also_key=additional_key)
         await mark_alerts_viewed(context, review)
     warning = review.status.text if review.status else None
@@ -112,8 +109,11 @@ async def release(
     )
 
 
-def _derive_key_without_sex(patient: ReportedPatient | None) -> str:
-    if patient is None or patient.animal_name is not None:
+def _choose_additional_review_key(patient: ReportedPatient | None, similar: Iterable[ListedPerson]) -> str:
+    """Return the key of the records that lack the patient's sex. The review counts for them, unless they may be another's."""
+    # A person's ``likeness`` says how sure the match is: "weak", "probable" or "same".
+    has_close_match = any(person.likeness != "weak" for person in similar)
+    if patient is None or patient.animal_name is not None or has_close_match:
         return ""
     born_on = patient.date_of_birth.isoformat()
     return key_without_sex(Person(patient.last_name, patient.first_name, born_on, patient.gender, patient.zip))
