@@ -24,6 +24,7 @@ from messages.message import (
     Sealed,
     ShortLine,
     codes,
+    from_text,
     person,
     publishes,
 )
@@ -283,7 +284,7 @@ class AccountCaseClosed(FromAdministrator):
     )
 
     case_number: ShortLine
-    reason: Prose
+    reason: Annotated[Prose, from_text(str.strip)]
 
     @property
     def is_withdrawal(self) -> bool:

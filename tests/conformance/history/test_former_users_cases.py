@@ -1,6 +1,7 @@
 """A patient's copy withholds the looks for an open case, and an administrator can close a former user's case (rule 104)."""
 
 import pytest
+from pydantic import ValidationError
 
 from handlers.outcomes import DONE
 from messages.account import AccountCaseClosed, AccountDeactivated, AccountReinstated, AccountRevoked, AccountSuspended
@@ -97,6 +98,11 @@ async def test_an_administrators_views_for_an_open_case_are_withheld_too(office)
     assert list_viewers(await make_copy(office)) == ["JO"]
     await office.send(ReviewCaseClosed(account_id="KIM", case_number="C-1"))
     assert list_viewers(await make_copy(office)) == ["JO", "JO", "JO", "JO", "KIM"]
+
+
+def test_a_blank_reason_closes_no_case():
+    with pytest.raises(ValidationError, match="reason"):
+        AccountCaseClosed(**ABOUT_KIM, case_number="C-1", reason=" \n")
 
 
 async def test_only_administrators_see_the_reason_and_the_colleague(office):
