@@ -104,14 +104,17 @@ async def find_users_with_many_untreated_looks(
     """Return the users who look at untreated patients far more often than others in their role, each with the count."""
     look_counts: Counter[str] = Counter()
     untreated_counts: Counter[str] = Counter()
+    acts_for: dict[str, str] = {}
     async for page in requests.page_accesses(context.tx, since=context.now - timedelta(days=_LOOKS_DAYS)):
         identifiable_looks = await treating.known(page)
         treated_looks = await treating.among(identifiable_looks)
+        acts_for.update((look.requester_id, look.acts_for) for look in identifiable_looks)
         look_counts.update(look.requester_id for look in identifiable_looks)
         untreated_counts.update(look.requester_id for look in identifiable_looks if look not in treated_looks)
     role_by_user = {}
     for user_id in look_counts:
-        account = await accounts.get(context.tx, user_id)
+        # An operator has no role, and is compared with the users in the role of the account that the command used last.
+        account = await accounts.get(context.tx, user_id) or await accounts.get(context.tx, acts_for[user_id])
         role_by_user[user_id] = account.role if account else ""
     return list(_find_outliers(look_counts, untreated_counts, role_by_user))
 

@@ -41,6 +41,7 @@ from handlers.operations.highlights import (
 )
 from handlers.program.dates import format_long_date
 from messages.lists.today import PAGE_ROWS, TOP_ROWS, TodayCounts, TodayRow, TodaySection, TodayTask
+from messages.values.operators import OPERATOR_PREFIX
 from store.accounts import accounts, numbers, user_names
 from store.contract import Row, Transaction
 from store.help_desk import tickets
@@ -288,4 +289,6 @@ async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section)
 async def _find_display_name(tx: Transaction, reference: str, page: str) -> str | None:
     if page == "admin_ticket":
         return f"{await tickets.get_subject(tx, reference)} ({reference})"
+    if page == "admin_account" and reference.startswith(OPERATOR_PREFIX):
+        return f"System operator {reference.removeprefix(OPERATOR_PREFIX)}"
     return await user_names.get(tx, reference) if page in _PAGES_ABOUT_PEOPLE else None

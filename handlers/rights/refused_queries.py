@@ -9,6 +9,7 @@ from typing import Any
 from handlers.context import HandlerContext
 from handlers.outcomes import Refuse
 from handlers.rights.conduct_cases import open_automatic_case
+from messages.values.operators import parse_app_id
 from store.reviews import reviews
 
 _SUSPICIOUS_CODES = frozenset({"no_active_case", "no_queries", "number_of_another"})
@@ -46,7 +47,8 @@ async def record_refused_query(
         now=context.now,
         seq=context.seq,
     )
-    if refusal.code in _SUSPICIOUS_CODES:
+    # The user is not to blame for a command. The daily list of denied searches names its operator.
+    if refusal.code in _SUSPICIOUS_CODES and parse_app_id(context.envelope.app_id) is None:
         since = context.now - timedelta(days=_WINDOW_DAYS)
         refusal_count = await reviews.count_refusals(context.tx, requester, _SUSPICIOUS_CODES, since=since)
         if refusal_count % _REFUSALS_PER_CASE == 0:

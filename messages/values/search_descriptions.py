@@ -36,6 +36,7 @@ UNUSUAL_USE_DESCRIPTIONS: Final = {
     "many users for one person": (
         "searched for a patient who was also searched by many other users with no known treatment relationship"
     ),
+    "name on account": "used an account to search for its owner, or for someone with the owner's last name",
     "no treatment": "searched for an unusually high number of patients they have not prescribed or dispensed for",
     "own record": "searched for their own record",
     "same last name": "searched for someone who shares their last name",

@@ -207,7 +207,10 @@ async def page_pending(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Se
 async def page_accesses(
     tx: Transaction, *, since: datetime, page: int = 1000
 ) -> AsyncIterator[Sequence[PatientAccess]]:
-    """Yield the accesses to patients' fills since a time, page by page. Only users who treat patients are included."""
+    """Yield the accesses to patients' fills since a time, page by page.
+
+    Only the accounts of users who treat patients are included. The requester of a command's access is its operator.
+    """
     # Requests are numbered in the order of their arrival, so the pages start at the first number in the period.
     first_request = await tx.row("history.first_since", since=format_db_timestamp(since))
     if first_request is None:
@@ -217,7 +220,10 @@ async def page_accesses(
     ):
         yield [
             PatientAccess(
-                row["requester_id"], row["on_behalf_of"] or row["requester_id"], patient_id, bool(row["is_required"])
+                row["operator_id"] or row["requester_id"],
+                row["on_behalf_of"] or row["requester_id"],
+                patient_id,
+                bool(row["is_required"]),
             )
             for row in rows
             for patient_id in json.loads(row["patient_ids"])

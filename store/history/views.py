@@ -43,6 +43,8 @@ class NameSearch(NamedTuple):
     requester_id: str
     criteria: str
     asked_at: datetime
+    operator_id: str
+    """This is empty unless a command made the search."""
 
 
 async def insert(tx: Transaction, view: View, patients: Iterable[tuple[str, str]], *, now: datetime, seq: int) -> None:
@@ -71,4 +73,5 @@ async def iter_staff_searches(tx: Transaction, from_at: datetime, to_at: datetim
         async for rows in paged(tx, statement, page=_PAGE, after=after, to_at=format_db_timestamp(to_at)):
             for row in rows:
                 if row["criteria"]:
-                    yield NameSearch(row["requester_id"], row["criteria"], parse_timestamp(row["asked_at"]))
+                    asked_at = parse_timestamp(row["asked_at"])
+                    yield NameSearch(row["requester_id"], row["criteria"], asked_at, row["operator_id"] or "")

@@ -134,5 +134,6 @@ SELECT no FROM history_requests WHERE asked_at >= :since ORDER BY asked_at, no L
 
 -- name: looks
 -- Rule 115: Requests of people who treat patients, with those whose fills they got, page by page.
-SELECT no, requester_id, on_behalf_of, patient_ids, is_required FROM history_requests
+SELECT no, requester_id, on_behalf_of, patient_ids, is_required,
+    (SELECT operator_id FROM query_origins WHERE seq = r.seq) AS operator_id FROM history_requests AS r
 WHERE no > :after AND audience = 'treating' AND patient_ids <> '[]' ORDER BY no LIMIT :most

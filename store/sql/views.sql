@@ -42,10 +42,12 @@ ORDER BY v.viewed_at DESC LIMIT :most
 
 -- name: match_searches
 -- Rule 115: The names that administrators looked up among the possible patient matches, page by page.
-SELECT no, viewed_at AS asked_at, viewer_id AS requester_id, criteria FROM patient_views
+SELECT no, viewed_at AS asked_at, viewer_id AS requester_id, criteria,
+    (SELECT operator_id FROM query_origins WHERE seq = v.seq) AS operator_id FROM patient_views AS v
 WHERE kind = 'match_search' AND (viewed_at, no) > (:from_at, :after) AND viewed_at < :to_at ORDER BY viewed_at, no LIMIT :most
 
 -- name: audit_searches
 -- Rule 115: The audits of a period, page by page.
-SELECT no, asked_at, requester_id, CASE WHEN act = 'patient_audit' THEN criteria ELSE '' END AS criteria FROM search_audits
+SELECT no, asked_at, requester_id, CASE WHEN act = 'patient_audit' THEN criteria ELSE '' END AS criteria,
+    (SELECT operator_id FROM query_origins WHERE seq = a.seq) AS operator_id FROM search_audits AS a
 WHERE (asked_at, no) > (:from_at, :after) AND asked_at < :to_at ORDER BY asked_at, no LIMIT :most

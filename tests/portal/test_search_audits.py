@@ -124,3 +124,8 @@ async def test_an_administrator_closes_a_former_officers_case_from_the_patients_
     assert all(words in admin.text for words in ("The case has been closed", MARKUP))
     assert officer.name in await make_copy()
     assert "Review case" not in admin.text
+
+
+async def test_a_task_about_an_operator_leads_to_the_operators_audit(portal):
+    admin = await portal.browser(await portal.person(ADMIN))
+    assert "You are auditing olga (system operator)" in (await admin.open("/admin/accounts/operator:olga")).text

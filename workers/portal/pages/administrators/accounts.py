@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Final
+from urllib.parse import quote
 
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
@@ -29,6 +30,7 @@ from messages.approval import ApprovalTrainingCompleted
 from messages.credential import SANCTIONS
 from messages.lists.accounts import ListedAccount
 from messages.message import Message
+from messages.values.operators import OPERATOR_PREFIX
 from messages.values.sentences import format_full_name
 from workers.portal.fields import Choice, Date, Field, Text
 from workers.portal.forms import Form
@@ -291,7 +293,9 @@ async def find_accounts(context: RequestContext) -> Response:
 
 @page("/admin/accounts/{account_id}", "administer")
 async def show_account(context: RequestContext) -> Response:
-    """Show all about one account."""
+    """Show all about one account. Tasks link here for an operator too, who has no account but can be audited."""
+    if context.path["account_id"].startswith(OPERATOR_PREFIX):
+        return context.redirect(f"/admin/searches/by/{quote(context.path['account_id'], safe='')}")
     account = await context.read_one("accounts", ListedAccount, context.path["account_id"])
     return context.render(
         "accounts/one.html",
