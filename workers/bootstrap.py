@@ -41,7 +41,7 @@ from workers.startup.bulk_process import BulkProcess
 from workers.startup.bulk_work import BulkWork
 from workers.startup.checks import monitor_host_ownership, start_checks
 from workers.startup.consumers import ConsumerBuilder
-from workers.startup.email_check import build_checked_renderer
+from workers.startup.email_check import build_checked_renderer, refuse_unwritable_mail_folder
 from workers.startup.login_check import LoginCheck
 from workers.startup.process import Process, open_process
 from workers.web.role import web_services
@@ -73,6 +73,8 @@ async def run(
             consumed.
     """
     renderer = build_checked_renderer(settings) if "relay" in roles else None
+    if "relay" in roles:
+        refuse_unwritable_mail_folder(settings)
     if "worker" in roles:  # Messages wait in a temporary file when too many have arrived.
         refuse_unusable_temporary_folder()
     async with open_process(settings) as process:

@@ -81,6 +81,29 @@ def test_the_volumes_database_stays_in_use_until_it_is_moved_to_the_files_path(v
     assert database_warnings() == []
 
 
+def test_the_volumes_mail_folder_stays_in_use_until_the_files_is_writable(volume, tmp_path):
+    obstacle = tmp_path / "server"
+    obstacle.touch()
+    line = f'mail_folder = "{obstacle}/mail"'
+    write_settings(line)
+    assert load_settings().mail_folder == obstacle / "mail"  # A new volume has no folder to keep.
+
+    (volume / "mail").mkdir()
+    (shown,) = [row for row in describe_settings(load_settings()) if row.name == "PMP_MAIL_FOLDER"]
+    assert (shown.value, shown.source) == (str(volume / "mail"), "default")
+    (warning,) = list_overridden_settings()
+    assert f"{volume}/mail stays in use" in warning
+    assert warning in list_warnings(load_settings())
+
+    write_settings(f'{line}\ntransport = "smtp"')
+    assert list_overridden_settings() == []
+
+    write_settings(line)
+    obstacle.unlink()
+    assert load_settings().mail_folder == obstacle / "mail"
+    assert list_overridden_settings() == []
+
+
 def test_another_spelling_of_the_volumes_database_is_no_conflict(volume):
     create_tables(volume / "pmp.db")
     write_settings('store = "pmp.db"')

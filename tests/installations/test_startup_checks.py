@@ -11,7 +11,7 @@ from tests.helpers.ports import free_port
 from workers.cli import main
 from workers.infrastructure.temporary_files import open_temporary_file, refuse_unusable_temporary_folder
 from workers.settings import load_settings
-from workers.startup.email_check import build_checked_renderer
+from workers.startup.email_check import build_checked_renderer, refuse_unwritable_mail_folder
 from workers.web.role import refuse_exposed_api
 
 
@@ -49,6 +49,21 @@ def test_a_sites_faulty_template_is_not_blamed_on_the_installation(tmp_path):
     template.write_text("{{ misspelled }}")
     with pytest.raises(Misconfigured, match=r"^The following email templates have errors"):
         build_checked_renderer(settings)
+
+
+@pytest.mark.parametrize("command", ["relay", "run"])
+def test_an_unwritable_mail_folder_stops_the_start(command, tmp_path, monkeypatch, capsys):
+    (tmp_path / "file").touch(mode=0o700)
+    monkeypatch.setenv("PMP_MAIL_FOLDER", "file/mail")
+    assert main([command]) == 78
+    assert f"{tmp_path}/file/mail, is not writable. Correct PMP_MAIL_FOLDER" in capsys.readouterr().err
+
+
+def test_the_mail_folder_may_be_missing_and_a_mail_server_needs_none(tmp_path):
+    (tmp_path / "file").touch()
+    refuse_unwritable_mail_folder(load_settings(mail_folder="new/mail"))
+    refuse_unwritable_mail_folder(load_settings(mail_folder="file/mail", transport="smtp"))
+    assert not (tmp_path / "new").exists()
 
 
 @pytest.mark.parametrize("command", ["worker", "run", "drugs update"])

@@ -14,7 +14,7 @@ from pydantic_core import to_jsonable_python
 
 from handlers.program.policy import Policy
 from store.contract import is_postgres
-from workers.settings.image import find_unmoved_database
+from workers.settings.image import find_fallback_mail_folder, find_unmoved_database
 from workers.settings.model import Settings
 from workers.settings.sources import Origin, find_origin, read_file, settings_file
 from workers.settings.web import WebSettings
@@ -56,6 +56,8 @@ def describe_settings(settings: Settings) -> Sequence[SettingDescription]:
     file_values = dict(read_file(settings_file()))
     if find_unmoved_database(file_values):  # The database in use is the image's default.
         del file_values["store"]
+    if find_fallback_mail_folder(file_values):
+        del file_values["mail_folder"]
     rows = []
     for name, info in fields().items():
         if name != "programme":

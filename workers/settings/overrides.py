@@ -8,29 +8,39 @@ from typing import Any
 
 from handlers.program.policy import Policy
 from messages.errors import Misconfigured
-from workers.settings.image import find_unmoved_database
+from workers.settings.image import find_fallback_mail_folder, find_unmoved_database
 from workers.settings.model import Settings, load_settings
 from workers.settings.sources import PREFIX, find_origin, read_file, settings_file
 
 
 def list_overridden_settings() -> list[str]:
-    """Return a sentence for each value of the settings file that a variable or the image's database overrides."""
+    """Return a sentence for each value of the settings file that a variable or the image's volume overrides."""
     file_values = read_file(settings_file())
     paths: list[tuple[str, ...]] = [(name,) for name in file_values if name != "programme"]
     paths += [("programme", name) for name in Policy.model_fields]
     variable_warnings = [_describe_override(path) for path in paths if _is_overridden(path, file_values)]
-    return [*_warn_of_unmoved_database(file_values), *variable_warnings]
+    return [*_warn_of_unmoved_database(file_values), *list_mail_folder_warnings(), *variable_warnings]
 
 
 def list_database_warnings() -> list[str]:
     """Return a sentence if the database in use is not the one in the settings file.
 
-    Only this override deserves a warning at every start. Others, such as a port for each process, are often intended.
+    This deserves a warning at every start. Other variables, such as a port for each process, are often intended.
     """
     file_values = read_file(settings_file())
     if _is_overridden(("store",), file_values):
         return [_describe_override(("store",))]
     return list(_warn_of_unmoved_database(file_values))
+
+
+def list_mail_folder_warnings() -> list[str]:
+    """Return a sentence if emails are written to the image's volume, although the settings file names another folder."""
+    fallback = find_fallback_mail_folder(read_file(settings_file()))
+    if fallback is None or load_settings().transport != "folder":
+        return []
+    return [
+        f"The mail_folder in the settings file is not writable, so {fallback} stays in use. Remove or correct that line."
+    ]
 
 
 def _is_overridden(path: tuple[str, ...], file_values: Mapping[str, Any]) -> bool:

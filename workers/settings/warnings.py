@@ -11,7 +11,7 @@ from handlers.program.roles import list_role_warnings
 from messages.errors import Misconfigured
 from workers.settings.model import Settings
 from workers.settings.names import warn_of_ignored_names
-from workers.settings.overrides import list_database_warnings
+from workers.settings.overrides import list_database_warnings, list_mail_folder_warnings
 from workers.settings.sources import read_file, settings_file
 
 _EXAMPLE_DOMAINS = ("example.org", "example.com", "example.net")  # RFC 2606: addresses for examples
@@ -24,6 +24,7 @@ def list_warnings(settings: Settings) -> list[str]:
     return [
         *list_ineffective_settings(settings, datetime.now(UTC)),
         *list_database_warnings(),
+        *list_mail_folder_warnings(),
         *_audit_warnings(settings),
         *_address_warnings(settings),
         *_inbox_warnings(settings),

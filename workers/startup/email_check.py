@@ -1,10 +1,11 @@
-"""Check at startup that this installation can render emails, so that a relay that could send none is never ready."""
+"""Check at startup that this installation can render and save emails, so that a relay that could send none is never ready."""
 
 from __future__ import annotations
 
 from messages.errors import Misconfigured
 from notifier.render import Renderer
 from workers.factory import build_renderer
+from workers.infrastructure.folders import can_write_to
 from workers.settings import Settings
 
 _SAMPLE_EMAIL = "ticket.opened"
@@ -29,3 +30,12 @@ def build_checked_renderer(settings: Settings) -> Renderer:
     renderer = build_renderer(settings) if settings.template_folder else built_in_renderer
     renderer.check()
     return renderer
+
+
+def refuse_unwritable_mail_folder(settings: Settings) -> None:
+    """Raise ``Misconfigured`` if emails go to a folder that this process may not write to."""
+    if settings.transport == "folder" and not can_write_to(settings.mail_folder):
+        raise Misconfigured(
+            f"The mail folder, {settings.mail_folder.absolute()}, is not writable. Correct PMP_MAIL_FOLDER, or connect a "
+            "mail server, as docs/operations/mail.md describes."
+        )
