@@ -1,5 +1,5 @@
 # The SFTP server. Its volume has the host key and the waiting uploads, so encrypt it and back up the key.
-# The Secret pmp-sftp has sftp.toml. See the comments in worker.yaml.
+# The Secret pmp-sftp has sftp.toml and the optional ca.crt. See the comments in worker.yaml.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
