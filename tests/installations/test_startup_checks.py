@@ -76,6 +76,14 @@ def test_a_missing_temporary_folder_stops_the_start(command, tmp_path, monkeypat
     assert f"{tmp_path}/missing, is missing or not writable. Set TMPDIR" in capsys.readouterr().err
 
 
+def test_a_database_file_that_cannot_be_created_is_explained(tmp_path, monkeypatch, capsys):
+    (tmp_path / "file").touch()
+    monkeypatch.delenv("PMP_AMQP_URL")
+    monkeypatch.setenv("PMP_STORE", "file/folder/pmp.db")
+    assert main(["migrate"]) == 78
+    assert "Not a directory. Check the SQLite path in PMP_STORE." in capsys.readouterr().err
+
+
 def test_a_full_temporary_folder_is_no_reason_to_stay_stopped(monkeypatch):
     def refuse(**_):
         raise OSError(errno.ENOSPC, "No space left on device")
