@@ -26,6 +26,13 @@ async def refuse_searches(portal, user_count):
     await portal.store.write(log)
 
 
+async def open_ticket(portal, ticket_id, category):
+    await portal.does(
+        TicketOpened, ticket_id=ticket_id, category=category, requester_name="Kim Vo",
+        requester_email=f"{ticket_id}@example.org", subject=f"A {category} matter", description="Please help.",
+    )  # fmt: skip
+
+
 def list_users(page):
     return re.findall(r'href="/admin/searches/by/USER-(\d+)"', page.response.text)
 
@@ -52,19 +59,30 @@ async def test_a_page_beyond_the_end_leads_to_the_first_one(portal):
 async def test_urgent_tickets_are_the_first_task_until_they_are_answered(portal):
     await refuse_searches(portal, 1)
     for category in ("low", "high", "critical", "medium"):
-        await portal.does(
-            TicketOpened, ticket_id=category, category=category, requester_name="Kim Vo", requester_email="kim@example.org",
-            subject=f"A {category} matter", description="Please help.",
-        )  # fmt: skip
+        await open_ticket(portal, category, category)
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
     urgent, other = admin.main.all("section")[:2]
-    assert urgent.text.startswith("Tickets awaiting the help desk (4)")
+    assert urgent.text.startswith("Tickets awaiting the help desk (2)")
+    assert other.text.startswith("Tickets awaiting the help desk (2)")
     ranked = re.compile(r"A (\w+) matter .*? (\w+) Waiting: Today")
     assert ranked.findall(urgent.text) == [("critical", "Urgent"), ("high", "Urgent")]
     assert ranked.findall(other.text) == [("medium", "New"), ("low", "New")]
     assert (urgent.get("id"), other.get("id")) == ("tickets-awaiting-the-help-desk", "")
     await portal.does(TicketAnswered, ticket_id="critical", actor=ADMINISTRATOR, answer="We are on it.")
     assert re.findall(r"A (\w+) matter", (await admin.open("/admin/today")).text) == ["high", "medium", "low"]
+
+
+@pytest.mark.parametrize(
+    ("urgent_count", "other_count", "has_more_urgent"), [(1, 6, False), (5, 1, False), (6, 2, True)]
+)
+async def test_each_heading_of_a_long_section_counts_its_own_tasks(portal, urgent_count, other_count, has_more_urgent):
+    for number, category in enumerate(["high"] * urgent_count + ["low"] * other_count):
+        await open_ticket(portal, f"T-{number}", category)
+    admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
+    urgent, other = admin.main.all("section")[:2]
+    assert urgent.text.startswith(f"Tickets awaiting the help desk ({urgent_count})")
+    assert ("View all" in urgent.text) == has_more_urgent
+    assert other.text.startswith(f"Tickets awaiting the help desk ({other_count}) {other_count} new View all")
 
 
 async def test_a_pending_applicant_is_not_listed_as_without_an_account_and_a_card_is_brief(portal):
