@@ -210,9 +210,8 @@ async def _recheck_access(context: DigestContext, entries: Sequence[DigestEntry]
     involved_ids = {account_id for entry in entries for account_id in (entry.reference, entry.by)}
     changed_ids = await bans.list_changed(context.tx, involved_ids, since=context.policy.day_begins(checked_on))
     stale_ids = {entry.reference for entry in entries if changed_ids & {entry.reference, entry.by}}
-    if not any(
-        entry.is_urgent or entry.since for entry in entries
-    ):  # An earlier release stored the rows without a rank.
+    has_ranks = any(entry.is_urgent or entry.since for entry in entries)
+    if not has_ranks:  # An earlier release stored the rows.
         stale_ids = {entry.reference for entry in entries}
     current = await (await ConflictFinder.load(context)).list_conflicts(stale_ids) if stale_ids else []
     unchanged = [entry for entry in entries if entry.reference not in stale_ids]
