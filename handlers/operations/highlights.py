@@ -97,6 +97,10 @@ async def highlight_rows(
 ) -> HighlightedRows:
     """Order the rows by their rank. Within a rank, the section's own order stays."""
     all_entries = await rows.read(0, rows.row_count)
+    if section.leads_when_urgent:
+        # Only the first urgent rows are shown, and a ban that was reported late would otherwise be behind the backlog.
+        baseline = find_baseline(context).isoformat()
+        all_entries = sorted(all_entries, key=lambda entry: not _is_new(entry, listings, baseline))
     entries = list(zip(all_entries, choose_highlights(context, section, all_entries, listings), strict=True))
     if section.is_standing:  # Its first rows are the worst cases, and not the latest.
         return HighlightedRows(rows, entries)
