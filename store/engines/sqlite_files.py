@@ -39,7 +39,8 @@ class OpenFiles:
                 return
         raise StoreUnusable(
             "The database file or its -wal file was deleted or replaced while in use. Messages wait in RabbitMQ. "
-            "Stop all processes. Then put the files in PMP_STORE back, or follow the manual's steps to restore a backup."
+            "Stop all processes. Then put the files in PMP_STORE back, or follow the manual's steps to restore a backup. "
+            "If you have just restored one, start again: the old -wal and -shm files damage it unless you move them first."
         )
 
     def _is_overwritten(self) -> bool:

@@ -80,6 +80,14 @@ async def test_links_backups_and_maintenance_are_no_loss(tmp_path, monkeypatch, 
         assert await rows(store, "SELECT count(*) FROM migrations") == [(before + 2,)]
 
 
+async def test_a_database_that_is_created_through_a_link_is_private(tmp_path):
+    (tmp_path / "disk").mkdir()
+    (tmp_path / "pmp.db").symlink_to("disk/site.db")
+    async with opened(tmp_path / "pmp.db") as store:
+        await store.write(lambda tx: tx.execute("CREATE TABLE patients (name TEXT)"))
+        assert [file.stat().st_mode & 0o777 for file in (tmp_path / "disk").iterdir()] == [0o600] * 3
+
+
 async def test_a_backup_that_is_restored_while_the_site_is_stopped_takes_writes(tmp_path):
     file, backup = create_tables(tmp_path / "pmp.db"), tmp_path / "backup.db"
     async with opened(file) as store:
