@@ -44,7 +44,10 @@ def explain_unsent(unsent: UnsentReason) -> Explanation:
         next_step = "If it is still useful, send it with `pmp outbox release`."
         return Explanation("The email missed its deadline, so it was not sent.", next_step)
     if unsent.channel == "mail" and (codes := find_smtp_codes(reply)):
-        return Explanation(f"The mail server rejected the email with {codes}.", f"Run {listing} to see its reply.")
+        next_step = f"Run {listing} to see its reply."
+        if unsent.awaits_recheck:
+            next_step += " The email will be retried later, or at once after `pmp outbox retry`."
+        return Explanation(f"The mail server rejected the email with {codes}.", next_step)
     return Explanation("The message was not sent.", f"Run {listing} to see why.")
 
 

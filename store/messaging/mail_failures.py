@@ -11,9 +11,10 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal
 
-from store.contract import Row, Transaction, parse_timestamp
+from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
 from store.fields import build_from_row, collect_parameters, run_with_attribute_parameters
-from store.messaging.outbox import UNDELIVERABLE_PREFIX
+from store.operations import unsent
+from store.operations.audit import Operator, record_operator_action
 
 Onset = Literal["working", "untried", "dormant"]
 """Whether the address received its last email recently, never, or long ago."""
@@ -22,7 +23,7 @@ Cause = Literal["nobody_accepted", "large_share", "sender", "continued", "recove
 
 RETRYING_PREFIX = "retrying: "
 """The prefix of the stored reply of an email that is kept after a failure. It does not show that sending has stalled."""
-RECHECK_PREFIX = f"{UNDELIVERABLE_PREFIX}will be retried: "
+RECHECK_PREFIX = unsent.RECHECK_PREFIX
 """The prefix of the stored reply of a rejected email that will be tried again, to find out whether its address works."""
 RECHECK_REPLY = f"{RETRYING_PREFIX}the address may work again"
 """The stored reply of such an email when it is due. It is sent even if the address is suppressed."""
@@ -165,3 +166,13 @@ async def requeue_rechecks(tx: Transaction, now: datetime) -> None:
     first_at, second_at, third_at = (now - delay for delay in RETRY_DELAYS)
     times = {"first_at": first_at, "second_at": second_at, "third_at": third_at}
     await run_with_attribute_parameters(tx, "mail_failures.requeue_rechecks", reply=RECHECK_REPLY, now=now, **times)
+
+
+async def recheck_now(tx: Transaction, *, operator: Operator, reason: str, now: datetime) -> int:
+    """Make the rejected emails due that would be tried again later. Return how many."""
+    count = await tx.run("mail_failures.recheck_now", reply=RECHECK_REPLY, now=format_db_timestamp(now))
+    if count:
+        await record_operator_action(
+            tx, "outbox hurried", f"emails: {count}", operator=operator, reason=reason, now=now
+        )
+    return count

@@ -30,7 +30,7 @@ from store.operations.integrity_checks import IntegrityResult
 from store.operations.message_checks import Offender, Offenders
 from store.operations.sweep_progress import Progress
 from store.operations.unprocessed import SenderBacklog
-from store.operations.unsent import UnsentReason, list_reasons
+from store.operations.unsent import UnsentReason, list_reasons, list_recheck_replies
 from store.paging import iter_page_totals
 
 STATES = message_checks.STATES
@@ -125,6 +125,8 @@ class Status:
     """The scheduled jobs whose long runs are making progress."""
     unsent_reasons: tuple[UnsentReason, ...] = ()
     """Why the outgoing messages that await an operator's decision were not sent."""
+    recheck_replies: tuple[str, ...] = ()
+    """The mail server's reply to each rejected email that will be tried again, newest first. They raise no alert."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,6 +258,7 @@ async def status(tx: Transaction, now: datetime) -> Status:
         backlog=tuple(await unprocessed.summarize_by_sender(tx)),
         progress=await sweep_progress.list_recent(tx, now),
         unsent_reasons=await list_reasons(tx, limit=COUNTED_MAX),
+        recheck_replies=tuple(await list_recheck_replies(tx, limit=COUNTED_MAX)),
     )
 
 

@@ -13,6 +13,8 @@ from store.operations.audit import Operator, record_operator_action
 NOT_SENT_PREFIX: Final = "not sent: "
 """Begins the stored reason of an email that the relay gave up by itself. A refused one was too late, or failed to render."""
 TOO_LATE: Final = "it is too late for this email"
+RECHECK_PREFIX: Final = "undeliverable: will be retried: "
+"""The prefix of the stored reply of a rejected email that will be tried again, to find out whether its address works."""
 _PAGE_SIZE: Final = 500
 
 
@@ -35,10 +37,20 @@ class UnsentReason:
         is_given_up = self.channel == "mail" and is_undelivered and reply.startswith(NOT_SENT_PREFIX)
         return is_given_up and not reply.endswith(TOO_LATE)
 
+    @property
+    def awaits_recheck(self) -> bool:
+        """Whether this is an email whose recipient was rejected, and which the relay will try again by itself."""
+        return self.state == "refused" and (self.reply or "").startswith(RECHECK_PREFIX)
+
 
 async def list_reasons(tx: Transaction, *, limit: int) -> tuple[UnsentReason, ...]:
     """Return the reasons of some messages that await an operator's decision."""
     return tuple(build_from_row(UnsentReason, row) for row in await tx.rows("unsent.reasons", most=limit))
+
+
+async def list_recheck_replies(tx: Transaction, *, limit: int) -> list[str]:
+    """Return the mail server's replies to the rejected emails that will be tried again, newest first."""
+    return [row["reply"].removeprefix(RECHECK_PREFIX) for row in await tx.rows("unsent.awaiting_recheck", most=limit)]
 
 
 async def list_unrendered(tx: Transaction) -> list[int]:

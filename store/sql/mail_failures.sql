@@ -97,3 +97,8 @@ WHERE channel = 'mail' AND state = 'sent' AND lower(destination) = :address_key 
 UPDATE outbox SET state = 'due', due_at = :now, settled_at = NULL, reply = :reply
 WHERE state = 'refused' AND reply LIKE 'undeliverable: will be retried: %' AND settled_at <= :first_at
     AND settled_at <= CASE attempts WHEN 1 THEN :first_at WHEN 2 THEN :second_at ELSE :third_at END
+
+-- name: recheck_now
+-- This attempt is an extra one, so that retrying too early does not use up the scheduled attempts.
+UPDATE outbox SET state = 'due', due_at = :now, settled_at = NULL, reply = :reply, attempts = attempts - 1
+WHERE state = 'refused' AND reply LIKE 'undeliverable: will be retried: %'

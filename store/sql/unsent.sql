@@ -15,3 +15,8 @@ SELECT channel, state, reply, unknowns FROM outbox WHERE no = :no
 -- name: requeue
 -- The email is due like a new one. Unlike a release, this does not lift its deadline.
 UPDATE outbox SET state = 'due', due_at = :now, settled_at = NULL, reply = NULL WHERE no = :no AND state IN ('refused', 'held')
+
+-- name: awaiting_recheck
+-- The replies to the rejected emails that the relay will try again by itself, newest first.
+SELECT reply FROM outbox WHERE state = 'refused' AND reply LIKE 'undeliverable: will be retried: %'
+ORDER BY settled_at DESC LIMIT :most

@@ -19,7 +19,7 @@ from messages.errors import Permanent
 from messages.redaction import describe_redacted_body
 from store.contract import Row, Store, Transaction
 from store.engines.long_reads import long_reads
-from store.messaging import dead_letters, outbox
+from store.messaging import dead_letters, mail_failures, outbox
 from store.messaging.dead_letters import Filter
 from store.messaging.deferred import read_envelope
 from store.operations import unsent
@@ -186,7 +186,9 @@ async def retry_emails_now(store: Store, decision: Decision) -> int:
     with long_reads():
         numbers = await store.read(lambda tx: outbox.awaiting_attempt(tx, decision.now()))
         pages = (numbers[start : start + _PAGE_SIZE] for start in range(0, len(numbers), _PAGE_SIZE))
-        return sum([await store.write(partial(make_due, numbers=page)) for page in pages])
+        count = sum([await store.write(partial(make_due, numbers=page)) for page in pages])
+    recheck = partial(mail_failures.recheck_now, operator=decision.operator, reason=decision.why, now=decision.now())
+    return count + await store.write(recheck)
 
 
 async def read_dead_letter(store: Store, no: int, reveal: Decision | None = None) -> Row | None:

@@ -20,7 +20,7 @@ from tests.helpers.records import know_drugs
 from tests.helpers.reminders import Practice
 from tests.unit.handlers.bench import HandlerBench, example_programme
 from tests.unit.workers.relay.bench import BEGIN, FACTS, RelayBench
-from workers.operator_tools.operator_actions import RERENDER, Decision
+from workers.operator_tools.operator_actions import RERENDER, Decision, retry_emails_now
 
 
 @pytest.fixture
@@ -78,6 +78,26 @@ async def test_rejected_recipients_are_logged_with_the_code_but_without_the_addr
         "The mail server rejected the email with 554 5.7.1."
     ] * 3
     assert "example.org" not in str(lines)
+
+
+async def test_a_rejected_recipient_is_shown_and_can_be_retried_at_once_however_often(relay):
+    async def list_shown():
+        snapshot = await relay.store.read(lambda tx: take_snapshot(tx, Policy(), relay.now))
+        assert not [alert.name for alert in snapshot.needs if "mail" in alert.name or "bounce" in alert.name]
+        return [reply[:9] for reply in snapshot.status.recheck_replies]
+
+    await relay.stage(2)
+    relay.server.results = [Accepted("250 OK"), *[Refused(554, "5.7.1 Relay access denied")] * 5]
+    sender, decision = relay.sender(), Decision(Operator("ana"), "Repaired.", lambda: relay.now)
+    for _ in range(5):
+        with capture_logs() as lines:
+            await sender.run_once()
+        assert "pmp outbox retry" in warnings(lines)[0]["next_step"]
+        assert await list_shown() == ["554 5.7.1"]
+        assert await retry_emails_now(relay.store, decision) == 1
+    await sender.run_once()
+    assert (await states(relay.store), await list_shown()) == (["sent", "sent"], [])
+    assert await retry_emails_now(relay.store, decision) == 0
 
 
 async def test_only_an_email_that_may_have_arrived_is_held_and_a_flood_does_not_hide_it(relay):

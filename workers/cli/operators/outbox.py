@@ -5,7 +5,7 @@ An email is held if it may already have arrived, so that an operator decides whe
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Annotated, Literal
 
 from cyclopts import App, Parameter
@@ -45,9 +45,15 @@ Channel = Annotated[Literal["any", "mail", "event", "answer"], Parameter(help="F
 Name = Annotated[str, Parameter(help="Filter by name, such as ticket.opened.")]
 _STATE = Parameter(help="Filter by state.")
 _FIELDS = "no channel name destination state attempts created_at due_at settled_at reply seq correlation_id".split()
-_NEXT_STEPS = {
-    "Held emails may already have been delivered. Check with the recipient before resending.": frozenset({"held"}),
-    "To resend: `pmp outbox release NO --why …`. To discard: `pmp outbox discard NO --why …`.": SEND_AGAIN.states,
+_HELD = "Held emails may already have been delivered. Check with the recipient before resending."
+_UNRENDERED = "To send the emails that could not be rendered, after the repair: `pmp outbox rerender --why …`."
+_RECHECKED = "To send the emails that will be retried, without waiting: `pmp outbox retry --why …`."
+_UNDECIDED = "To resend: `pmp outbox release NO --why …`. To discard: `pmp outbox discard NO --why …`."
+_NEXT_STEPS: dict[str, Callable[[unsent.UnsentReason], bool]] = {
+    _HELD: lambda message: message.state == "held",
+    _UNRENDERED: lambda message: message.state == "refused" and message.is_render_failure,
+    _RECHECKED: lambda message: message.awaits_recheck,
+    _UNDECIDED: lambda message: message.state in SEND_AGAIN.states,
 }
 
 
@@ -79,8 +85,8 @@ async def outbox_list(
         # The queries return the newest rows first, so that the limit cuts off the oldest.
         rows = list(reversed(await store.read(read_rows)))
     current_time = now()
-    listed_states = {row["state"] for row in rows}
-    next_steps = [step for step, relevant_states in _NEXT_STEPS.items() if listed_states & relevant_states]
+    reasons = [unsent.UnsentReason(row["channel"], row["state"], row["reply"]) for row in rows]
+    next_steps = [step for step, is_relevant in _NEXT_STEPS.items() if any(map(is_relevant, reasons))]
     if len(rows) == most:
         next_steps.append("There may be older messages. To see them, raise `--limit`.")
     print_list(

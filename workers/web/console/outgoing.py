@@ -48,21 +48,27 @@ async def outgoing_page(context: ConsoleContext) -> Response:
     suppressed_address_count = await context.site.store.read(bounces.count_suppressed)
     stalled_alerts = [alert for alert in snapshot.needs if alert.name in _STALLED_ALERTS]
     title = stalled_alerts[0].text if stalled_alerts else _describe_undecided(undecided_groups)
-    mail_server_reply = status.last_reply  # Its reply to an email that it has not accepted yet.
+    # ``status.outbox`` has a count for each channel and state, and ``seen_at`` is the time of the snapshot.
+    due = [_describe_due(group, status.seen_at) for group in status.outbox if group.state == "due"]
     has_due_email = any(row["channel"] == "mail" for row in next_due)
+    mail_server_reply = (
+        status.last_reply if has_due_email else ""
+    )  # Its reply to an email that it has not accepted yet.
+    if status.recheck_replies:
+        due.append(_describe_rechecks(len(status.recheck_replies)))
+        mail_server_reply = mail_server_reply or status.recheck_replies[0]
     return await context.page(
         "outgoing",
         title,
         still=stalled_alerts,
         sent=_count_sent_emails(status),
-        # ``status.outbox`` has a count for each channel and state, and ``seen_at`` is the time of the snapshot.
-        due=[_describe_due(group, status.seen_at) for group in status.outbox if group.state == "due"],
-        reply=mail_server_reply if next_due else "",
+        due=due,
+        reply=mail_server_reply,
         groups=undecided_groups,
         chosen=(name, state),
         held=undecided,
         others=next_due,
-        can_hurry=has_due_email and bool(mail_server_reply),  # Whether to offer an immediate retry.
+        can_hurry=bool(mail_server_reply),  # Whether to offer an immediate retry.
         addressee=format_destination,  # The template calls this for each row.
         stopped=suppressed_address_count,
     )
@@ -85,6 +91,11 @@ def _describe_due(group: OutboxCount, now: datetime) -> SafeText:
     if group.oldest_at is not None and group.oldest_at < now:
         text += f" (oldest: {format_age(group.oldest_at, now)} ago)"
     return safe_text.sentence(text)
+
+
+def _describe_rechecks(count: int) -> SafeText:
+    noun = "email" if count == 1 else "emails"
+    return safe_text.sentence(f"{safe_text.capped_number(count)} rejected {noun} will be retried")
 
 
 async def decide(context: ConsoleContext) -> Response:

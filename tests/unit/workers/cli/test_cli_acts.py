@@ -66,10 +66,19 @@ def test_a_rate_that_is_none_is_2(store: Path, pmp: Pmp, rate: str) -> None:
 def test_rerender_queues_the_emails_that_could_not_be_rendered(store: Path, pmp: Pmp) -> None:
     change(store, "UPDATE outbox SET state = 'refused', reply = 'not sent: TypeError, see the log' WHERE no = 1")
     assert "pmp outbox rerender" in " ".join(pmp("status")[1].split())
+    assert "pmp outbox rerender" in " ".join(pmp("outbox", "list")[1].split())
     assert json.loads(pmp("outbox", "rerender", "--why", "mended", "--dry-run", "--json")[1])["numbers"] == [1]
     assert pmp("outbox", "rerender", "--why", "mended")[:2] == (0, "Queued: 1.\n")
     assert pmp("outbox", "rerender", "--why", "once more")[:2] == (0, "Queued: 0.\n")
     assert rows(store, "SELECT act, why FROM operator_acts ORDER BY no")[-1] == ("outbox released", "mended")
+
+
+@pytest.mark.parametrize(("prefix", "count"), [("undeliverable: will be retried: ", 1), ("undeliverable: ", 0)])
+def test_retry_sends_a_rejected_email_that_would_be_retried(store: Path, pmp: Pmp, prefix: str, count: int) -> None:
+    change(store, "UPDATE outbox SET state = 'sent'")
+    change(store, f"UPDATE outbox SET state = 'refused', attempts = 1, reply = '{prefix}554 5.7.1 No' WHERE no = 1")
+    assert " ".join(pmp("outbox", "list")[1].split()).count("pmp outbox retry") == count
+    assert json.loads(pmp("outbox", "retry", "--why", "mended", "--json")[1]) == {"due_now": count}
 
 
 def test_retry_ends_the_pause_between_attempts(store: Path, pmp: Pmp) -> None:

@@ -12,7 +12,7 @@ from store.operations import flow, integrity_checks
 from store.operations.audit import ChainHead
 from store.operations.integrity_checks import IntegrityResult
 from tests.helpers.console import every_page, site_of
-from tests.helpers.databases import rows, sqlite_store
+from tests.helpers.databases import change, rows, sqlite_store
 from tests.helpers.running import process
 from tests.helpers.site_at_night import at_night
 from tests.unit.workers.cli.filled_store import SECRET, fill, message
@@ -242,6 +242,20 @@ async def test_an_operator_tries_waiting_emails_now(desk):
     assert "Please enter a reason" in await desk.said("/outgoing", {"do": "now"})
     assert "emails will be retried now" in await desk.said("/outgoing", {"do": "now", "why": "It works again."})
     assert "No emails are waiting" in await desk.said("/outgoing", {"do": "now", "why": "Once more."})
+
+
+async def test_an_operator_sees_and_retries_an_email_whose_recipient_was_rejected(desk: Desk) -> None:
+    await desk.site.store.write(lambda tx: at_night(tx, datetime.now(UTC), failures=1))
+    rejected = "state = 'refused', attempts = 1, reply = 'undeliverable: will be retried: 554 5.7.1 No relay'"
+    await change(desk.site.store, "UPDATE outbox SET state = 'sent'")
+    await change(
+        desk.site.store,
+        f"UPDATE outbox SET {rejected} WHERE no = (SELECT min(no) FROM outbox WHERE channel = 'mail')",
+    )
+    await desk.sign_in()
+    page = (await desk.browser.get("/outgoing")).text
+    assert all(text in page for text in ("1 rejected email will be retried", "554 5.7.1 No relay", "Retry now"))
+    assert "1 email will be retried now" in await desk.said("/outgoing", {"do": "now", "why": "It works again."})
 
 
 async def test_an_operator_decides_about_one_kind_of_email_at_once(desk: Desk) -> None:
