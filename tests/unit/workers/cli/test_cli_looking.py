@@ -82,6 +82,10 @@ def test_status_tells_a_scheduled_message_from_one_that_is_due(store: Path, pmp:
     assert "Outbox: 1 event pending." in pmp("status")[1]
     change(store, "UPDATE outbox SET due_at = '2999-01-01T11:30:00.000000Z'")
     assert "Outbox: 1 event scheduled (next: Jan 1, 2999, 11:30 AM UTC)." in pmp("status")[1]
+    change(
+        store, "UPDATE outbox SET channel = 'mail', state = 'refused', reply = 'undeliverable: will be retried: 554'"
+    )
+    assert "Outbox: 2 rejected emails to be retried." in pmp("status")[1]
 
 
 def test_status_begins_with_one_sentence(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
