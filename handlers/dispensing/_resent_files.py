@@ -58,10 +58,13 @@ class ResentFile:
 
     async def record_new_warnings(self, context: AnyContext, read: ParsedSubmission, report: FileReport) -> set[int]:
         """Return the indexes of the settled pharmacies with warnings that were not emailed yet, and store that they are now."""
+        unlisted = _describe_unlisted_warnings(report)
+        if unlisted and not self.earlier_seq:  # The stored report will not show that they were emailed.
+            await repeats.put_emailed_warnings(context.tx, context.seq, unlisted)
         if not self.differences:
             return set()
         emailed = await repeats.load_emailed_warnings(context.tx, self.earlier_seq)
-        warnings = _describe_warnings(_list_faults(report))
+        warnings = _describe_warnings(_list_faults(report)) | unlisted
         new_warnings = warnings.keys() - emailed - _describe_warnings(self.earlier_report["faults"]).keys()
         if new_warnings:
             await repeats.put_emailed_warnings(context.tx, self.earlier_seq, emailed | new_warnings)
@@ -80,6 +83,15 @@ def _drop_recomputed(report: Mapping[str, Any]) -> dict[str, Any]:
 
 def _list_faults(report: FileReport) -> Iterable[Mapping[str, Any]]:
     return (fault.as_json() for fault in report.faults)
+
+
+def _describe_unlisted_warnings(report: FileReport) -> dict[str, str | None]:
+    """Do as ``_describe_warnings`` for the unlisted ones. Those of one pharmacy and check count as one."""
+    return {
+        f"{label} {check}": label
+        for label, unlisted in report.unlisted.items()
+        for check in RESULT_CHECKS.intersection(unlisted.counts)
+    }
 
 
 def _describe_warnings(faults: Iterable[Mapping[str, Any]]) -> dict[str, str | None]:

@@ -64,7 +64,8 @@ class CheckedSubmission:
         self._register_checks = register_checks
         self._sources = sources  # The entry of each pharmacy in the register of dispensers.
         # The ledger starts with the faults that the parser has found. ``rules`` has the severity of each check.
-        self._ledger = ErrorCollector(read.rules, read.report.faults, read.report.faults_total)
+        self._ledger = ErrorCollector(read.rules, read.report.faults, read.report.faults_total, read.report.unlisted)
+        self._labels = [pharmacy.label for pharmacy in read.pharmacies]
         self._severities = cache(self._ids_by_severity)
         # These are added to the parser's record counts of each pharmacy. A record that had a warning and is then
         # rejected moves from one count to the other, so the second one can be negative.
@@ -75,7 +76,6 @@ class CheckedSubmission:
         self.is_void_of_failed_file = False
         self._unknown_revision_lines: set[int] = set()
         self._doubled_lines = {fault.line for fault in read.report.faults if fault.check == "R32"}
-        self.pharmacies_to_review: set[int] = set()  # They have a warning about the result, even if it is not listed.
         # The late records of each pharmacy. They need no correction, so the report gives them only one line.
         self._late_counts = [0] * len(sources)
         self._first_late: dict[int, tuple[Finding, Content, int]] = {}
@@ -118,6 +118,7 @@ class CheckedSubmission:
             pharmacies=pharmacies,
             faults=faults,
             faults_total=self._ledger.total,
+            unlisted=self._ledger.unlisted,
             zero_reports_in_error=parsed.zero_reports_in_error + barred_zero_reports,
             voids=self._voids,
             voids_in_error=self._voids_in_error,
@@ -188,7 +189,6 @@ class CheckedSubmission:
                 if finding := unreported.pop(content.identity, None):
                     self._report_findings((finding,), run.pharmacy, content, line)
                     self._doubled_lines.add(line)
-                    self.pharmacies_to_review.add(run.pharmacy)
                     is_counted = bool(content.warnings) or line in self._unknown_revision_lines
                     if not is_counted:
                         self._with_warnings[run.pharmacy] += 1
@@ -200,7 +200,6 @@ class CheckedSubmission:
             if is_doubled and finding.check.startswith("R32"):
                 continue
             self._report_findings((finding,), pharmacy, content, line)
-            self.pharmacies_to_review.add(pharmacy)
             is_counted = is_doubled or bool(content.warnings) or line in self._unknown_revision_lines
             # Voids and outdated records have counts of their own.
             if not (is_counted or status == "void" or finding.check.startswith("R33")):
@@ -312,10 +311,10 @@ class CheckedSubmission:
             if finding.check == "R31" and self._summarizes_late:
                 self._late_counts[pharmacy] += 1
                 self._first_late.setdefault(pharmacy, (finding, content, line))
-            elif self._ledger.lists(finding):
+            elif self._ledger.lists(finding, self._labels[pharmacy]):
                 self._add_fault(finding, pharmacy, content, self._locate_finding(finding, line))
             else:  # Counting is cheaper, and a file may have a finding for every record.
-                self._ledger.count(finding)
+                self._ledger.count(finding, self._labels[pharmacy])
 
     def _report_late_records(self) -> None:
         """Add one warning for each pharmacy with late records. It names the first of them."""
@@ -330,7 +329,7 @@ class CheckedSubmission:
         return self._ledger.note(
             finding,
             line,
-            pharmacy=self._parsed.pharmacies[pharmacy].label,
+            pharmacy=self._labels[pharmacy],
             prescription=sanitize_identifier(content.prescription_number),
             fill_date=content.filled_on,
             of=of,

@@ -374,6 +374,7 @@ def parse_record_list(message: DispensationRecordsSubmitted, now: datetime, poli
         ),
         faults=reader.ledger.listed,
         faults_total=reader.ledger.total,
+        unlisted=reader.ledger.unlisted,
     )
     runs = group_into_runs(reader.valid_records)
     return ParsedSubmission(

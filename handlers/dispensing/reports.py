@@ -20,7 +20,7 @@ from handlers.outcomes import Done, Refuse
 from handlers.program.dates import format_local_datetime
 from messages.asap.form_messages import format_form_error
 from messages.asap.report import FileReport, Form, PharmacyCounts
-from messages.asap.validation_errors import Fault, pharmacy_label, sanitize_identifier
+from messages.asap.validation_errors import Fault, FaultList, pharmacy_label, sanitize_identifier
 from messages.asap.values import Pharmacy
 from messages.dispensation import DispensationFileUploaded
 from messages.message import normalize_address
@@ -146,9 +146,11 @@ async def mail_reports(
         file_variables = _describe_file(context, file_name, full_report.transaction) | advice.variables_for(address)
         zero_reports = _list_zero_reports(read, checked, pharmacy_indexes)
         report = _restrict_report(full_report, pharmacy_indexes, zero_reports=len(zero_reports))
+        # The void of a file has no pharmacies of its own, but its faults may be about several.
+        names_pharmacy = len(report.pharmacies) > 1 or report.form == "void"
         fault_variables: dict[str, JsonValue] = {
             "faults_total": report.faults_total,
-            "faults": _describe_faults(report.faults, names_pharmacy=len(report.pharmacies) > 1),
+            "faults": _describe_faults(report.faults, names_pharmacy=names_pharmacy),
         }
         if report.form == "failed":
             context.notify("submission.failed", address, file_variables | fault_variables)
@@ -158,7 +160,7 @@ async def mail_reports(
             # A void has a single set of counts, for the whole transaction.
             own_counts = counts if report.form == "void" else [counts[index] for index in pharmacy_indexes]
             variables = file_variables | fault_variables | {"status": report.status, "text": report.text}
-            variables |= _describe_counts(report, own_counts) | _list_flags(report, checked, pharmacy_indexes)
+            variables |= _describe_counts(report, own_counts) | _list_flags(report, checked)
             variables.setdefault(
                 "transaction", read.control_number
             )  # A zero report without a file has only our number.
@@ -228,11 +230,18 @@ def _restrict_report(report: FileReport, indexes: Sequence[int], *, zero_reports
     if len(indexes) == len(report.pharmacies):
         return report
     pharmacies = tuple(report.pharmacies[index] for index in indexes)
-    labels = {pharmacy_label(pharmacy.dea, pharmacy.ncpdp, pharmacy.npi) for pharmacy in pharmacies}
-    faults = tuple(
-        fault for fault in report.faults if fault.pharmacy in labels or not (fault.pharmacy or fault.prescription)
-    )
-    hidden_faults = len(report.faults) - len(faults)
+    labels = dict.fromkeys(pharmacy_label(pharmacy.dea, pharmacy.ncpdp, pharmacy.npi) for pharmacy in pharmacies)
+    own = [fault for fault in report.faults if fault.pharmacy in labels or not (fault.pharmacy or fault.prescription)]
+    unlisted = {label: report.unlisted[label] for label in labels if label in report.unlisted}
+    fault_list = FaultList(len(report.faults), own)
+    for own_unlisted in unlisted.values():
+        for fault in own_unlisted.kept:
+            fault_list.add(fault)
+    faults = fault_list.faults
+    if report.unlisted:
+        unlisted_total = sum(sum(own_unlisted.counts.values()) for own_unlisted in unlisted.values())
+    else:  # A stored report does not say whose the unlisted faults are.
+        unlisted_total = report.faults_total - len(report.faults)
     has_records = any(pharmacy.total for pharmacy in pharmacies)
     has_errors = any(fault.severity == "error" for fault in faults)
     # If there are no records, an error must belong to a zero report.
@@ -241,7 +250,8 @@ def _restrict_report(report: FileReport, indexes: Sequence[int], *, zero_reports
         report,
         pharmacies=pharmacies,
         faults=faults,
-        faults_total=report.faults_total - hidden_faults,
+        faults_total=len(own) + unlisted_total,
+        unlisted=unlisted,
         zero_reports=zero_reports + rejected_zero_reports,
         zero_reports_in_error=rejected_zero_reports,
     )
@@ -296,12 +306,9 @@ def _choose_fill_outcome(report: FileReport, counts: Counts) -> str:
     return "unchanged"
 
 
-def _list_flags(report: FileReport, checked: CheckedSubmission, indexes: Sequence[int]) -> dict[str, JsonValue]:
-    """Return the template variables that choose the first sentence for the recipient of these pharmacies' report."""
-    flags = {
-        "needs_review": report.needs_review or not checked.pharmacies_to_review.isdisjoint(indexes),
-        "was_rejected": checked.is_void_of_failed_file,
-    }
+def _list_flags(report: FileReport, checked: CheckedSubmission) -> dict[str, JsonValue]:
+    """Return the template variables that choose the email's first sentence."""
+    flags = {"needs_review": report.needs_review, "was_rejected": checked.is_void_of_failed_file}
     return {name: 1 for name, is_set in flags.items() if is_set}
 
 

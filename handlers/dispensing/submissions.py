@@ -203,12 +203,12 @@ async def _answer_again(
     contact: str,
 ) -> Done:
     """Answer a submission that was sent again and stores nothing. Only a new warning is emailed."""
-    if resent.has_same_warnings(checked.report):
-        return build_outcome(resent.earlier_report)
     counts = [resent.settled.counts(index) for index in range(len(sources))]
     if newly_warned := await resent.record_new_warnings(context, read, checked.report):
         sources = resent.restore_sources(sources, newly_warned)
         await mail_reports(context, read, checked, counts, sources=sources, file_name=file_name, contact=contact)
+    if resent.has_same_warnings(checked.report):
+        return build_outcome(resent.earlier_report)
     return build_outcome(build_result(checked.report, counts))
 
 

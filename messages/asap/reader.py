@@ -108,6 +108,7 @@ class FileReader:
             pharmacies=tuple(tally.build_counts(pharmacy) for pharmacy, tally in counts),
             faults=self._ledger.listed,
             faults_total=self._ledger.total,
+            unlisted=self._ledger.unlisted,
             zero_reports=len(self.zero_reports),
             zero_reports_in_error=sum(not zero_report.is_valid for zero_report in self.zero_reports),
         )

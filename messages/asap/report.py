@@ -6,14 +6,14 @@ Senders parse the report's JSON form, so it must stay stable.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import Literal, cast
 
 from pydantic import JsonValue
 
 from messages.answer import Status, status_of
-from messages.asap.validation_errors import Fault
+from messages.asap.validation_errors import Fault, UnlistedFaults
 
 Form = Literal["records", "zero_report", "test", "void", "failed"]
 """The kind of submission: records, only zero reports, a test, a void of an entire earlier file, or a file that failed."""
@@ -63,6 +63,8 @@ class FileReport:
     """For a void of an entire file, the number of records that it voided, plus the errors that prevented others."""
     voids_in_error: int = 0
     """The number of voids that matched no record, if the program counts them as errors (check R29)."""
+    unlisted: Mapping[str | None, UnlistedFaults] = field(default_factory=dict, compare=False)
+    """What ``faults`` has no room for, by the label of the pharmacy. The JSON form does not have it."""
 
     @property
     def status(self) -> Status:
@@ -117,8 +119,9 @@ class FileReport:
 
     @property
     def needs_review(self) -> bool:
-        """Return whether a listed warning says that a fill is not in effect as it was sent."""
-        return any(fault.check in RESULT_CHECKS for fault in self.faults)
+        """Return whether a warning, listed or not, says that a fill is not in effect as it was sent."""
+        checks = {fault.check for fault in self.faults}.union(*(own.counts for own in self.unlisted.values()))
+        return not RESULT_CHECKS.isdisjoint(checks)
 
     @property
     def _record_count(self) -> int:

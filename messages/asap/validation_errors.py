@@ -7,8 +7,8 @@ and ``warning`` nothing.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
 
@@ -28,6 +28,10 @@ _ENDINGS: Final = {
 }
 _NEED_NO_CORRECTION: Final = frozenset({"R28", "R30", "R31"})
 """These checks only say that a record was not reportable, a duplicate, or late."""
+_UNLISTED_KEPT_MAX: Final = 20
+"""So many of a pharmacy's unlisted faults are kept for its own email."""
+_UNLISTED_PHARMACIES_MAX: Final = 1000
+"""No chain has more stores in one state. The unlisted faults of further pharmacies are only counted."""
 
 
 class Finding(NamedTuple):
@@ -82,34 +86,114 @@ class Fault:
         }
 
 
+class UnlistedFaults(NamedTuple):
+    """The faults of one pharmacy for which its submission's report has no room."""
+
+    kept: tuple[Fault, ...]
+    """The most important ones."""
+    counts: Mapping[str, int]
+    """The number of all of them, by check."""
+
+
+class FaultList:
+    """A list of at most ``limit`` faults.
+
+    Once it is full, a fault displaces a less important warning. Warnings that need no correction go first, and then those
+    of the most frequent check, so that a hundred warnings of one check hide no other.
+    """
+
+    __slots__ = ("_faults", "_limit", "_warnings")
+
+    def __init__(self, limit: int, faults: Iterable[Fault] = ()) -> None:
+        self._limit = limit
+        self._faults = list(faults)
+        self._warnings = Counter(fault.check for fault in self._faults if fault.severity == "warning")
+
+    @property
+    def faults(self) -> tuple[Fault, ...]:
+        """Return the faults in their order, but with those that need no correction last."""
+        return tuple(
+            sorted(self._faults, key=lambda fault: fault.severity == "warning" and fault.check in _NEED_NO_CORRECTION)
+        )
+
+    def has_room_for(self, check: str, setting: Setting) -> bool:
+        """Return whether such a fault would be listed."""
+        if len(self._faults) < self._limit:
+            return True
+        if not self._warnings or setting != "warning":
+            return bool(self._warnings)
+        return max(map(self._rank_to_drop, self._warnings)) > (check in _NEED_NO_CORRECTION, self._warnings[check] + 1)
+
+    def add(self, fault: Fault) -> Fault | None:
+        """Offer a fault. Return the one that is left out as a result, which may be this one."""
+        if not self.has_room_for(fault.check, fault.severity):
+            return fault
+        dropped = self._drop_warning() if len(self._faults) >= self._limit else None
+        self._faults.append(fault)
+        if fault.severity == "warning":
+            self._warnings[fault.check] += 1
+        return dropped
+
+    def _rank_to_drop(self, check: str) -> tuple[bool, int]:
+        return check in _NEED_NO_CORRECTION, self._warnings[check]
+
+    def _drop_warning(self) -> Fault:
+        check = max(self._warnings, key=self._rank_to_drop)
+        self._warnings -= Counter([check])
+        kinds = [(entry.check, entry.severity) for entry in self._faults]
+        return self._faults.pop(max(index for index, kind in enumerate(kinds) if kind == (check, "warning")))
+
+
 class ErrorCollector:
     """Collect and count the validation errors of one submission.
 
-    Once the list is full, a fault displaces a less important warning. Warnings that need no correction go first, and then
-    those of the most frequent check, so that a hundred warnings of one check hide no other.
+    Its pharmacies share one ``FaultList``. What does not fit is kept by pharmacy, so that one store's mistakes do not
+    leave another's email empty.
 
-    Pass ``listed`` and ``total`` to continue an earlier list. ``failed`` says whether the whole file is rejected.
+    Pass ``listed``, ``total`` and ``unlisted`` to continue an earlier list. ``failed`` says whether the whole file is rejected.
     """
 
-    __slots__ = ("_listed", "_rules", "_warnings", "failed", "total")
+    __slots__ = ("_listed", "_rules", "_unlisted", "_unlisted_counts", "failed", "total")
 
-    def __init__(self, rules: CheckRules, listed: Sequence[Fault] = (), total: int = 0) -> None:
+    def __init__(
+        self,
+        rules: CheckRules,
+        listed: Sequence[Fault] = (),
+        total: int = 0,
+        unlisted: Mapping[str | None, UnlistedFaults] | None = None,
+    ) -> None:
         self._rules = rules
-        self._listed = list(listed)
-        self._warnings = Counter(fault.check for fault in listed if fault.severity == "warning")
+        self._listed = FaultList(rules.faults_listed, listed)
+        self._unlisted: dict[str | None, FaultList] = {}
+        self._unlisted_counts: defaultdict[str | None, Counter[str]] = defaultdict(Counter)
+        for pharmacy, (kept, counts) in (unlisted or {}).items():
+            self._unlisted_counts[pharmacy].update(counts)
+            for fault in kept:
+                self._keep_unlisted(fault)
         self.total = total
         self.failed = False
 
     @property
     def listed(self) -> tuple[Fault, ...]:
         """Return as many faults as the rules allow, in their order, but with those that need no correction last."""
-        return tuple(
-            sorted(self._listed, key=lambda fault: fault.severity == "warning" and fault.check in _NEED_NO_CORRECTION)
-        )
+        return self._listed.faults
 
-    def lists(self, finding: Finding) -> bool:
-        """Return whether there is room to list the finding."""
-        return self._has_room_for(finding.check.partition(".")[0], self._rules.severity(finding.check))
+    @property
+    def unlisted(self) -> dict[str | None, UnlistedFaults]:
+        """Return the other faults, by the label of their pharmacy."""
+        kept = {pharmacy: own.faults for pharmacy, own in self._unlisted.items()}
+        return {
+            pharmacy: UnlistedFaults(kept.get(pharmacy, ()), dict(counts))
+            for pharmacy, counts in self._unlisted_counts.items()
+        }
+
+    def lists(self, finding: Finding, pharmacy: str | None = None) -> bool:
+        """Return whether there is room to list the finding, if only in the email of the given pharmacy."""
+        check, setting = finding.check.partition(".")[0], self._rules.severity(finding.check)
+        if self._listed.has_room_for(check, setting):
+            return True
+        own = self._unlisted.get(pharmacy)
+        return pharmacy is not None and (own is None or own.has_room_for(check, setting))
 
     def note(
         self,
@@ -151,34 +235,23 @@ class ErrorCollector:
             for_vendor=for_vendor,
             ingredient=finding.ingredient,
         )
-        if self._has_room_for(fault.check, setting):
-            self._append(fault)
+        if left_out := self._listed.add(fault):
+            self._unlisted_counts[left_out.pharmacy][left_out.check] += 1
+            self._keep_unlisted(left_out)
         return fault
 
-    def count(self, finding: Finding) -> None:
+    def count(self, finding: Finding, pharmacy: str | None = None) -> None:
         """Count a warning that there is no room to list."""
         if self._rules.severity(finding.check) != "off":
             self.total += 1
+            self._unlisted_counts[pharmacy][finding.check.partition(".")[0]] += 1
 
-    def _has_room_for(self, check: str, setting: Setting) -> bool:
-        if len(self._listed) < self._rules.faults_listed:
-            return True
-        if not self._warnings or setting != "warning":
-            return bool(self._warnings)
-        return max(map(self._rank_to_drop, self._warnings)) > (check in _NEED_NO_CORRECTION, self._warnings[check] + 1)
-
-    def _rank_to_drop(self, check: str) -> tuple[bool, int]:
-        return check in _NEED_NO_CORRECTION, self._warnings[check]
-
-    def _append(self, fault: Fault) -> None:
-        if len(self._listed) >= self._rules.faults_listed:
-            dropped = max(self._warnings, key=self._rank_to_drop)
-            kinds = [(entry.check, entry.severity) for entry in self._listed]
-            del self._listed[max(index for index, kind in enumerate(kinds) if kind == (dropped, "warning"))]
-            self._warnings -= Counter([dropped])
-        self._listed.append(fault)
-        if fault.severity == "warning":
-            self._warnings[fault.check] += 1
+    def _keep_unlisted(self, fault: Fault) -> None:
+        if fault.pharmacy not in self._unlisted:
+            if len(self._unlisted) >= _UNLISTED_PHARMACIES_MAX:
+                return
+            self._unlisted[fault.pharmacy] = FaultList(_UNLISTED_KEPT_MAX)
+        self._unlisted[fault.pharmacy].add(fault)
 
 
 def _build_messages(
