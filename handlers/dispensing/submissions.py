@@ -53,6 +53,7 @@ from store.dispensing import (
     dispensations,
     other_numbers,
     registrants,
+    stored_fills,
     submissions,
     unauthorized_submissions,
     unprojected_patients,
@@ -309,9 +310,13 @@ async def _store_records(
     checked.runs = await order_replacements(context.tx, checked.runs)
     doubtful, outdated = await _store_runs(context, read.rules, checked, counts)
     earlier_void = await apply_earlier_void(context, read, contact)
+    # Even a revision that was simply applied may leave another record of its fill active. Most fills have no other.
+    ambiguous = await stored_fills.select_with_other_records(context.tx, checked.revised_identities)
+    if ambiguous:
+        doubtful += (content for run in checked.runs for content in run.contents if content.identity in ambiguous)
     # Look for fills that were reported twice only now, because a void may follow the record that replaces it.
     if any(pharmacy_counts.stored or pharmacy_counts.revised for pharmacy_counts in counts):
-        checked.note_duplicates(await find_duplicates(context.tx, [context.seq], checked.revised_identities))
+        checked.note_duplicates(await find_duplicates(context.tx, [context.seq], ambiguous))
     if doubtful or earlier_void:
         fills = None if earlier_void else set(map(identify_fill, doubtful))
         records = list_records(checked.runs, only_fills=fills)

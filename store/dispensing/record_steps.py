@@ -41,7 +41,7 @@ class StepResult(NamedTuple):
     is_outdated: bool = False
     """Whether a newer message overrides this revision or void."""
     is_as_sent: bool = False
-    """Whether this is a new record that was simply inserted, or that repeats the text of the active record."""
+    """Whether the step was simply inserted, repeats the text of the active record, or has revised it."""
 
 
 async def apply_steps(
@@ -168,7 +168,7 @@ class _Round:
         else:
             result = await batch.place(record, version, by_seq=self._seq, only_if_active=not self._stores_unknown)
         if result.was_active:
-            return StepResult("revised", result.is_outdated)
+            return StepResult("revised", result.is_outdated, is_as_sent=is_in_order)
         return StepResult("stored" if self._stores_unknown else None, result.is_outdated)
 
     async def _void(self, step: Step) -> StepResult:

@@ -9,11 +9,13 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
+from itertools import islice
 from typing import Final, NamedTuple
 
 from store.contract import Row, Transaction
 from store.dispensing.dispensation_history import Status
 from store.dispensing.dispensations import Content
+from store.dispensing.record_batch import BATCH_RECORDS
 from store.fill_rows import RecordKey
 
 _RECORDS_PER_NUMBER_MAX: Final = 20
@@ -56,6 +58,19 @@ async def load_fills(tx: Transaction, keys: Collection[RecordKey]) -> dict[Recor
     }
     await _add_records_beyond_limit(tx, fills)
     return fills
+
+
+async def select_with_other_records(tx: Transaction, keys: Iterable[RecordKey]) -> set[RecordKey]:
+    """Return the keys whose fill has more than one record, active or voided. This costs much less than ``load_fills``."""
+    selected: set[RecordKey] = set()
+    remaining = iter(keys)
+    while page := list(islice(remaining, BATCH_RECORDS)):
+        spellings_by_key = await _list_spellings(tx, page)
+        asked = list({spelling: None for spellings in spellings_by_key.values() for spelling in spellings})
+        rows = await tx.rows("stored_fills.count_records", fills=json.dumps(asked))
+        counts = {spelling: row["records"] for spelling, row in zip(asked, rows, strict=True)}
+        selected.update(key for key in page if sum(counts[spelling] for spelling in spellings_by_key[key]) > 1)
+    return selected
 
 
 async def _add_records_beyond_limit(tx: Transaction, fills: Mapping[RecordKey, list[StoredVersion]]) -> None:

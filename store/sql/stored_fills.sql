@@ -14,6 +14,22 @@ CROSS JOIN jsonb_array_elements_text(CAST(:paddings AS jsonb)) AS padding(value)
       AND prescription_number BETWEEN padding.value || '1' AND padding.value || '9999999999999999999999999'
     ORDER BY prescription_number LIMIT 1) AS used
 
+-- name: count_records sqlite
+-- Whether each fill in a JSON list like that of ``of_fills`` has no, one or several records, in the order of that list.
+SELECT (SELECT count(*) FROM (
+    SELECT 1 FROM dispensations
+    WHERE dispenser = asked.value ->> 0 AND prescription_number = asked.value ->> 1 AND fill_number = asked.value ->> 2
+    LIMIT 2)) AS records
+FROM json_each(:fills) AS asked ORDER BY asked.key
+
+-- name: count_records postgres
+SELECT (SELECT count(*) FROM (
+    SELECT 1 FROM dispensations
+    WHERE dispenser = asked.value ->> 0 AND prescription_number = asked.value ->> 1
+      AND fill_number = CAST(asked.value ->> 2 AS BIGINT)
+    LIMIT 2) AS found) AS records
+FROM jsonb_array_elements(CAST(:fills AS jsonb)) WITH ORDINALITY AS asked(value, place) ORDER BY asked.place
+
 -- name: of_fills sqlite
 -- The newest records of some fills. Each item of the JSON list has the dispenser, the prescription number and the fill number.
 -- This statement and the following ones return the columns of ``Content``, the status and the message.
