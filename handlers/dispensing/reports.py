@@ -230,31 +230,33 @@ def _restrict_report(report: FileReport, indexes: Sequence[int], *, zero_reports
     if len(indexes) == len(report.pharmacies):
         return report
     pharmacies = tuple(report.pharmacies[index] for index in indexes)
-    labels = dict.fromkeys(pharmacy_label(pharmacy.dea, pharmacy.ncpdp, pharmacy.npi) for pharmacy in pharmacies)
-    own = [fault for fault in report.faults if fault.pharmacy in labels or not (fault.pharmacy or fault.prescription)]
-    unlisted = {label: report.unlisted[label] for label in labels if label in report.unlisted}
-    fault_list = FaultList(len(report.faults), own)
-    for own_unlisted in unlisted.values():
-        for fault in own_unlisted.kept:
-            fault_list.add(fault)
-    faults = fault_list.faults
-    if report.unlisted:
-        unlisted_total = sum(sum(own_unlisted.counts.values()) for own_unlisted in unlisted.values())
-    else:  # A stored report does not say whose the unlisted faults are.
-        unlisted_total = report.faults_total - len(report.faults)
+    labels = [pharmacy_label(pharmacy.dea, pharmacy.ncpdp, pharmacy.npi) for pharmacy in pharmacies]
+    report = _restrict_faults(report, dict.fromkeys(labels))
     has_records = any(pharmacy.total for pharmacy in pharmacies)
-    has_errors = any(fault.severity == "error" for fault in faults)
+    has_errors = any(fault.severity == "error" for fault in report.faults)
     # If there are no records, an error must belong to a zero report.
     rejected_zero_reports = 1 if has_errors and not has_records else 0
     return replace(
         report,
         pharmacies=pharmacies,
-        faults=faults,
-        faults_total=len(own) + unlisted_total,
-        unlisted=unlisted,
         zero_reports=zero_reports + rejected_zero_reports,
         zero_reports_in_error=rejected_zero_reports,
     )
+
+
+def _restrict_faults(report: FileReport, labels: Collection[str | None]) -> FileReport:
+    """Keep the faults of these pharmacies and of the whole file, and give the room of the others to their unlisted ones."""
+    own = [fault for fault in report.faults if fault.pharmacy in labels or not (fault.pharmacy or fault.prescription)]
+    unlisted = {label: report.unlisted[label] for label in labels if label in report.unlisted}
+    fault_list = FaultList(len(report.faults), own)
+    total = len(own)
+    for kept, counts in unlisted.values():
+        total += sum(counts.values())
+        for fault in kept:
+            fault_list.add(fault)
+    if not report.unlisted:  # A stored report does not say whose the unlisted faults are.
+        total += report.faults_total - len(report.faults)
+    return replace(report, faults=fault_list.faults, faults_total=total, unlisted=unlisted)
 
 
 def _describe_file(context: HandlerContext[Any, Any], file_name: str, transaction: str | None) -> dict[str, JsonValue]:
