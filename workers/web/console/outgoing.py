@@ -51,9 +51,8 @@ async def outgoing_page(context: ConsoleContext) -> Response:
     # ``status.outbox`` has a count for each channel and state, and ``seen_at`` is the time of the snapshot.
     due = [_describe_due(group, status.seen_at) for group in status.outbox if group.state == "due"]
     has_due_email = any(row["channel"] == "mail" for row in next_due)
-    mail_server_reply = (
-        status.last_reply if has_due_email else ""
-    )  # Its reply to an email that it has not accepted yet.
+    # This is the mail server's reply to an email that it has not accepted yet.
+    mail_server_reply = status.last_reply if has_due_email else ""
     if status.recheck_replies:
         due.append(_describe_rechecks(len(status.recheck_replies)))
         mail_server_reply = mail_server_reply or status.recheck_replies[0]
