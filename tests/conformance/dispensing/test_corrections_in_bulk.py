@@ -46,7 +46,8 @@ def statements(monkeypatch):
 
 @pytest.mark.parametrize("pharmacies", [[PHARMACY], [PHARMACY, OTHER_PHARMACY]], ids=["one pharmacy", "a chain"])
 async def test_ten_times_the_records_take_no_more_statements(store, statements, pharmacies):
-    bench = HandlerBench(store, example_programme())
+    # Both sizes must have more warnings than a report lists, because that takes one more statement.
+    bench = HandlerBench(store, example_programme(faults_listed_max=10))
     counts = {}
     for records in (12, 120):
         for case in write_cases(str(records), pharmacies, records, NOW.astimezone(bench.programme.policy.zone)):
