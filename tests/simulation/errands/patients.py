@@ -8,6 +8,7 @@ from datetime import date
 from handlers.history.sealing import make_key, public_part
 from messages import history as h
 from messages import patient as p
+from messages.account import AccountCaseClosed, AccountReinstated, AccountSuspended
 from messages.approval import ApprovalAgencyListReceived, ListedPerson
 from messages.history_report import Proposal
 from messages.review import ReviewCaseOpened, ReviewRequested
@@ -51,6 +52,7 @@ async def search_for_a_patient(office: ErrandOffice) -> None:
 async def investigate(office: ErrandOffice) -> None:
     """A new officer forgets the case number once. Of two requests, one is approved and one is left for the next day."""
     officer = await _replace_an_officer(office)
+    await _close_a_case_during_a_suspension(office, officer)
     patient = office.cast.patients[2]
     await office.send(ReviewCaseOpened(account_id=officer, case_number="CASE-9"))
     await office.send(ReviewRequested(requester=officer, patient=patient.named), refused_with="no_active_case")
@@ -115,6 +117,14 @@ async def _find_proposal(office: ErrandOffice, last_name: str) -> Proposal:
         if proposal.persons[0].last_name == last_name:
             return proposal
     raise StepFailed("a possible match or mix-up is not listed")
+
+
+async def _close_a_case_during_a_suspension(office: ErrandOffice, officer: str) -> None:
+    decision = {"account_id": officer, "administrator": CHIEF, "reason": "I asked the agency."}
+    await office.send(ReviewCaseOpened(account_id=officer, case_number="CASE-10"))
+    await office.send(AccountSuspended(**decision, ground="policy_breach"))
+    await office.send(AccountCaseClosed(**decision, case_number="CASE-10"))
+    await office.send(AccountReinstated(**decision))
 
 
 async def _replace_an_officer(office: ErrandOffice) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import date, datetime, timedelta
 
 from tests.simulation.model.book import ENDED
-from tests.simulation.model.calendar import DAY, NEW_YORK
+from tests.simulation.model.calendar import DAY, NEW_YORK, is_business_day
 from tests.simulation.model.effects import Parts
 from tests.simulation.model.joining import OURS
 
@@ -67,11 +67,15 @@ def _records(of: Parts, today: date) -> dict[str, int]:
     recent = [line for line in reporting.current_records() if today - timedelta(days=30) <= line.written_on <= today]
     overdue = [name for name in reporting.dispensers if reporting.days_overdue(name, today) > 5]
     small = [name for name in overdue if reporting.has_low_volume(name, today)]
+    last_business_day = today - DAY
+    while not is_business_day(last_business_day):
+        last_business_day -= DAY
+    denied = {(who, why) for day, who, why in reviewing.refusals if last_business_day <= day < today}
     return {
         "Overdue submissions": len(overdue) - len(small),
         "Overdue submissions from low-volume dispensers": len(small),
         "Submissions with uncorrected errors": len(late) + len(unreported),
         "Patient alerts to review": sum(1 <= (today - reviewing.posted_on[one]).days <= 30 for one in reviewing.alerts),
-        "Denied patient searches": len({(who, why) for day, who, why in reviewing.refusals if day == today - DAY}),
+        "Denied patient searches": len(denied),
         "Prescribers with no matching PMP search": len(reviewing.listed(recent)),
     }
