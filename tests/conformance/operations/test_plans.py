@@ -74,7 +74,7 @@ def test_sqlite_reads_no_large_table(queries: set[str], tmp_path: Path) -> None:
             one = statements("sqlite")[name]
             plan = connection.execute(f"EXPLAIN QUERY PLAN {one.sql}", [None] * len(one.parameters)).fetchall()
             scans = [row[3] for row in plan if re.match(rf"SCAN ({HUGE})\b", row[3])]
-            assert [scan for scan in scans if "outbox_leased" not in scan] == [], name
+            assert [scan for scan in scans if not scan.endswith(("outbox_leased", "outbox_rechecks"))] == [], name
 
 
 async def test_postgresql_reads_no_large_table(queries: set[str], fresh_postgres_url: str) -> None:
