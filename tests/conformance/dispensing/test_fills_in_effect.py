@@ -123,6 +123,12 @@ async def test_a_warning_says_that_a_fill_is_different_or_still_active(bench, fi
     assert email(bench).subject.startswith("Review needed") == any(check >= "R32" for check in expected)
 
 
+async def test_an_email_does_not_call_an_unsaved_record_accepted(bench):
+    assert await submit(bench, [new()], [new(**AVERY)]) == ["R34"]
+    assert "This record was not saved" in " ".join(email(bench).text.split())
+    assert "accepted" not in (email(bench).text + email(bench).html).lower()
+
+
 async def test_a_warning_names_the_record_to_void_and_no_patient(bench):
     await hand_in(bench, file("T0", new(), PHA03=""))
     await submit(bench, [new()], [void()])
