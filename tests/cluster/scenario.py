@@ -180,6 +180,8 @@ class Scenario:
             "PostgreSQL: the old primary came back as the standby": self.database_back,
             "PostgreSQL: the standby cut off for 90 s, then the primary lost its power": self.standby_away,
         }
+        if unknown := [word for word in words if not any(word in name for name in faults)]:
+            raise SystemExit("\n".join([f"No fault has {unknown[0]!r} in its name. The faults are:", *faults]))
         say(
             "pause: the longest time without a stored message. After: from the end of the fault until everything was done"
         )
