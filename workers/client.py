@@ -251,7 +251,8 @@ class Publisher:
             channel = await self._channel.open()
             with cancellation_as_broker_away(), _translate_size_refusal(len(body)):
                 exchange = await channel.get_exchange(INBOUND, ensure=False)
-                await exchange.publish(message, kind, mandatory=True, timeout=_CONFIRM_SECONDS)
+                with self._channel.expect_confirm(_CONFIRM_SECONDS):
+                    await exchange.publish(message, kind, mandatory=True, timeout=_CONFIRM_SECONDS)
 
         permanent_errors = (PublishError, ChannelAccessRefused)
         # The errors in ``never_after`` are not retried, although they are subclasses of errors that are.

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+import time
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
 
 from aio_pika.abc import AbstractChannel, AbstractConnection
-from aio_pika.exceptions import AMQPError
+from aio_pika.exceptions import AMQPError, DeliveryError
 
 from messages.errors import BrokerAway
 from workers.broker.connection import cancellation_as_broker_away, open_connection
@@ -40,6 +41,8 @@ class PublishingChannel:
         self._opening = asyncio.Lock()
         self._connection: AbstractConnection | None = None
         self._channel: AbstractChannel | None = None
+        self._confirm_due_at: float | None = None
+        """When the channel counts as stuck, unless RabbitMQ confirms or rejects any message by then."""
 
     async def open(self) -> AbstractChannel:
         """Return the open channel.
@@ -50,7 +53,7 @@ class PublishingChannel:
         """
         async with self._opening:
             is_connected = self._connection is not None and not self._connection.is_closed
-            if self._channel is not None and is_connected and not self._channel.is_closed:
+            if self._channel is not None and is_connected and not (self._channel.is_closed or await self._is_stuck()):
                 return self._channel
             await self.close()
             self._connection = await open_connection(self._url, name=self._name)
@@ -60,6 +63,33 @@ class PublishingChannel:
                 await self.close()  # A caller that got no channel does not expect an open connection.
                 raise
             return self._channel
+
+    @contextmanager
+    def expect_confirm(self, seconds: float) -> Iterator[None]:
+        """Wrap a publish. If RabbitMQ answers none in this time, ``open`` connects anew, even if the caller gave up earlier.
+
+        After a partition of the cluster, a channel can stay open and confirm nothing.
+        """
+        if self._confirm_due_at is None:
+            self._confirm_due_at = time.monotonic() + seconds
+        try:
+            yield
+        except DeliveryError:  # A rejection is an answer, too.
+            self._confirm_due_at = None
+            raise
+        self._confirm_due_at = None
+
+    async def _is_stuck(self) -> bool:
+        """Return whether a confirm is overdue without an alarm. During one, each new connection would be blocked and stay."""
+        if self._confirm_due_at is None or time.monotonic() < self._confirm_due_at:
+            return False
+        if self._connection is not None and self._connection.transport is not None:
+            try:
+                async with asyncio.timeout(0):
+                    await self._connection.transport.ready()  # This waits only while RabbitMQ blocks the connection.
+            except TimeoutError:
+                return False
+        return True
 
     async def _open_channel(self, connection: AbstractConnection) -> AbstractChannel:
         try:
@@ -76,6 +106,7 @@ class PublishingChannel:
         connection = self._connection
         self._connection = None
         self._channel = None
+        self._confirm_due_at = None
         if connection is not None:
             with suppress(AMQPError, OSError, TimeoutError, RuntimeError):
                 await asyncio.wait_for(connection.close(), _CLOSE_SECONDS)
