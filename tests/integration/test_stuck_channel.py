@@ -13,13 +13,15 @@ from workers import client
 from workers.broker import channel
 from workers.broker.channel import PublishingChannel
 from workers.broker.declare import declare
+from workers.broker.management import Management, parse_vhost
 from workers.broker.topology import plan_topology
 
 
-async def test_a_message_gets_through_on_a_new_connection(amqp_url, monkeypatch):
+async def test_a_message_gets_through_on_a_new_connection(rabbitmq, amqp_url, monkeypatch):
     monkeypatch.setattr(client, "_CONFIRM_SECONDS", 2.0)
     monkeypatch.setattr(channel, "_CLOSE_SECONDS", 0.1)
-    await declare(amqp_url, None, plan_topology())
+    management = Management(rabbitmq.management_url, parse_vhost(amqp_url))
+    await declare(amqp_url, management, plan_topology())
     async with proxy_to(amqp_url) as proxy, client.Publisher(through(proxy, amqp_url), app_id="portal") as publisher:
         proxy.deaden_all()
         await publisher.publish_body("ticket.opened", b"{}", content_type="application/json", message_id="m1")
