@@ -7,7 +7,7 @@ active. Files, JSON records, the portal's form and the void of a whole file all 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 from typing import Final, NamedTuple
@@ -55,35 +55,64 @@ def identify_part(content: Content) -> tuple[str, str, int]:
     return content.filled_on, content.quantity, content.partial_fill
 
 
-async def compare_with_stored(tx: Transaction, records: Iterable[SentRecord]) -> Differences:
-    """Return the differences. Pass the records in the order in which they took effect, and all of each fill."""
+async def compare_with_stored(
+    tx: Transaction, records: Iterable[SentRecord], outdated: Container[SentRecord] = ()
+) -> Differences:
+    """Return the differences. Pass the records in the order in which they took effect, and all of each fill.
+
+    ``outdated`` has the revisions and voids that a newer message overrides. For them, any difference counts, even the address.
+    """
     records_by_fill = defaultdict(list)
     for record in records:
         records_by_fill[identify_fill(record.content)].append(record)
     sent_fills = list(records_by_fill.values())
     differences: Differences = {}
     for start in range(0, len(sent_fills), BATCH_RECORDS):
-        differences |= await _compare_page(tx, sent_fills[start : start + BATCH_RECORDS])
+        differences |= await _compare_page(tx, sent_fills[start : start + BATCH_RECORDS], outdated)
     return differences
 
 
-async def _compare_page(tx: Transaction, sent_fills: Sequence[Sequence[SentRecord]]) -> Differences:
+async def find_remaining_records(tx: Transaction, voided: Sequence[Content]) -> Differences:
+    """Return the differences after the void of a whole file, including the records that have since replaced one of its own."""
+    voids = [SentRecord(content, "void") for content in voided]
+    differences = await compare_with_stored(tx, voids)
+    ambiguous = await stored_fills.select_with_other_records(tx, (content.identity for content in voided))
+    unexplained = [void for void in voids if void.content.identity in ambiguous and void not in differences]
+    for start in range(0, len(unexplained), BATCH_RECORDS):
+        page = unexplained[start : start + BATCH_RECORDS]
+        stored = await stored_fills.load_fills(tx, {void.content.identity for void in page})
+        for void in page:
+            for record in stored[void.content.identity]:
+                if record.is_active and _may_be_correction(void.content, record.content):
+                    differences[void] = _name_record("R32.active", record, void.content)
+    return differences
+
+
+async def _compare_page(
+    tx: Transaction, sent_fills: Sequence[Sequence[SentRecord]], outdated: Container[SentRecord]
+) -> Differences:
     stored = await stored_fills.load_fills(tx, {record.content.identity for sent in sent_fills for record in sent})
     doubtful = [sent for sent in sent_fills if not _is_plainly_in_effect(sent, stored[sent[0].content.identity])]
     histories = await stored_fills.load_histories(tx, _select_for_history(doubtful, stored))
     differences: Differences = {}
     for sent in doubtful:
+        last_steps = {record.content.identity: record for record in sent}
+        for record in filter(outdated.__contains__, sent):
+            if not _is_stored_exactly(last_steps[record.content.identity], stored[record.content.identity]):
+                differences[record] = OUTDATED
         differences.update(_compare_fill(sent, stored, histories))
     return differences
 
 
 def _is_plainly_in_effect(sent: Sequence[SentRecord], stored: Sequence[StoredVersion]) -> bool:
     """Return True for the usual fill, which has one record and one change. False proves nothing."""
-    if len(sent) > 1 or len(stored) != 1:
-        return False
-    if sent[0].status == "void":
-        return not stored[0].is_active
-    return stored[0].is_active and stored[0].content.original == sent[0].content.original
+    return len(sent) == len(stored) == 1 and _is_stored_exactly(sent[0], stored)
+
+
+def _is_stored_exactly(sent: SentRecord, stored: Sequence[StoredVersion]) -> bool:
+    if sent.status == "void":
+        return not any(record.is_active for record in stored)
+    return any(record.is_active and record.content.original == sent.content.original for record in stored)
 
 
 def _select_for_history(
@@ -246,12 +275,17 @@ def _differ_materially(one: Content, other: Content) -> bool:
 
 def _may_be_one_fill(one: Content, other: Content) -> bool:
     """Return whether two records may differ only by a corrected quantity or date filled."""
+    return _may_be_correction(one, other) and not list_differing_patient_fields(one, other)
+
+
+def _may_be_correction(one: Content, other: Content) -> bool:
+    """Return whether two records may differ by a corrected quantity or date filled, and perhaps by their patient."""
     days_apart = abs(date.fromisoformat(one.filled_on) - date.fromisoformat(other.filled_on)).days
     # Some software gives all partial fills the same number.
     days_max = 0 if one.partial_fill else _CORRECTED_DAYS_MAX
     if one.partial_fill != other.partial_fill or days_apart > days_max:
         return False
-    return "DSP08" not in list_differing_fields(one, other) and not list_differing_patient_fields(one, other)
+    return "DSP08" not in list_differing_fields(one, other)
 
 
 def _may_be_revised_key(revision: Content, other: Content) -> bool:

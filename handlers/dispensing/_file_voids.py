@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from handlers.context import AnyContext
-from handlers.dispensing._comparison import Differences, SentRecord, compare_with_stored
+from handlers.dispensing._comparison import Differences, find_remaining_records
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import (
     FAILED_TRANSACTION,
@@ -137,11 +137,11 @@ async def _find_remaining(
     contents = {version.content.identity: version.content for version in versions if version.is_active}
     unauthorized = await _check_submitter(context, {content.dispenser for content in contents.values()})
     barred = _select_barred(read, unauthorized)  # The sender learns nothing about their records.
-    voids = (SentRecord(content, "void") for _, content in sorted(contents.items()) if content.dispenser not in barred)
+    voided = [content for _, content in sorted(contents.items()) if content.dispenser not in barred]
     pharmacies = json.loads(earlier.report)["pharmacies"]
     has_duplicates = any(pharmacy["duplicates"] for pharmacy in pharmacies)
     has_unnamed_records = has_duplicates and sum(pharmacy["valid"] for pharmacy in pharmacies) > len(versions)
-    return await compare_with_stored(context.tx, voids), has_unnamed_records
+    return await find_remaining_records(context.tx, voided), has_unnamed_records
 
 
 def _select_barred(read: ParsedSubmission, unauthorized: Collection[str]) -> set[str]:

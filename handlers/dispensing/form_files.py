@@ -100,3 +100,5 @@ async def _note_conflicts(
                     fill_date=content.filled_on,
                     fails=True,
                 )
+            elif run.status == "void":  # Its replacement may have the same key.
+                active.remove(to_store.identity)

@@ -31,7 +31,6 @@ from handlers.dispensing.former_numbers import locate_runs
 from handlers.dispensing.json_records import parse_record_list
 from handlers.dispensing.parsing import ParsedSubmission, read_file
 from handlers.dispensing.register_checks import (
-    OUTDATED,
     UNKNOWN_VOIDED,
     PharmacyRegistration,
     get_unknown_revision_finding,
@@ -321,8 +320,7 @@ async def _store_records(
         fills = None if earlier_void else set(map(identify_fill, doubtful))
         records = list_records(checked.runs, only_fills=fills)
         accepted = (record for record in records if record.line not in checked.rejected_lines)
-        differences = await compare_with_stored(context.tx, accepted)
-        checked.note_differences(dict.fromkeys(outdated, OUTDATED) | differences)
+        checked.note_differences(await compare_with_stored(context.tx, accepted, set(outdated)))
     return earlier_void
 
 

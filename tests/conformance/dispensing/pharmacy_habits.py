@@ -66,6 +66,7 @@ class Pharmacy:
         self._told = set()
         """The prescriptions that are wrong in patient reports, and about which the pharmacy was warned."""
         self._unclear = set()
+        self._sold, self._shown_sold = {}, {}
         self._numbers, self._transactions = count(7001), count(1)
 
     async def play(self):
@@ -120,6 +121,7 @@ class Pharmacy:
 
     async def _pick_up(self):
         fill = self._any_fill()
+        self._sold[fill.number] = self.bench.today
         await self._report([("revise", fill)], {fill.number: fill}, DSP17=f"{self.bench.today:%Y%m%d}")
 
     async def _return_to_stock(self):
@@ -233,7 +235,7 @@ class Pharmacy:
             if not isinstance(message, DispensationRecordSubmitted) and result["verdict"] != "failed":
                 self._check_email(last_warned, is_repeat=is_repeat)
         shown = await self._read_reports()
-        self.diary.append(f"{self.bench.now:%d %H:%M} {title} -> warned of {sorted(warned)}")
+        self.diary.append(f"{self.bench.now:%d %H:%M} {title} -> warned of {sorted(warned, key=str)}")
         for number, fill in meant.items():
             self._judge(
                 number, fill, shown.get(number, []), bool(warned & {number, _WHOLE_FILE}), number in last_warned
@@ -246,7 +248,8 @@ class Pharmacy:
         counted = [entry for entry, is_counted in shown if is_counted]
         if {entry for entry, _ in shown} == {fill} - {None} and len(counted) <= 1:
             self._told.discard(number)
-            if is_warned_now:
+            lacks_date_sold = number in self._sold and self._shown_sold.get(number) != self._sold[number]
+            if is_warned_now and not lacks_date_sold:
                 self._complain(f"a needless warning about {number}")
         elif was_warned or number in self._told:
             self._told.add(number)
@@ -280,6 +283,7 @@ class Pharmacy:
                 fill = Fill(
                     int(entry.prescription_number), index, entry.filled_on, int(entry.quantity), entry.days_supply
                 )
+                self._shown_sold[fill.number] = entry.sold_on
                 shown.setdefault(fill.number, []).append((fill, "repeat" not in entry.marks))
         return shown
 

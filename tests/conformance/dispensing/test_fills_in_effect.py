@@ -157,6 +157,14 @@ async def test_the_void_of_a_rejected_file_spares_its_repaired_version(bench, is
     assert (await hand_in(bench, write_void("4.2B", "A", at(20))))["voided"] == 1
 
 
+@pytest.mark.parametrize("change", [lambda **fields: [revise(**fields)], lambda **fields: [void(), new(**fields)]])
+@pytest.mark.parametrize(("address", "expected"), [({}, []), ({"PAT12": "2 OTHER ST"}, ["R33"])])
+async def test_an_overridden_change_gets_a_warning_unless_it_is_stored_exactly(bench, change, address, expected):
+    await hand_in(bench, file("A", new()))
+    await hand_in(bench, file("C", *change(**SOLD), created_at=at(20)))
+    assert warnings(await hand_in(bench, file("B", *change(**SOLD, **address), created_at=at(10)))) == expected
+
+
 async def test_a_file_that_its_void_has_overtaken_is_reported_as_missing(bench):
     await hand_in(bench, write_void("4.2B", "A", at(5)))
     report = await hand_in(bench, file("A", new(), new("7002")))
@@ -166,7 +174,15 @@ async def test_a_file_that_its_void_has_overtaken_is_reported_as_missing(bench):
 
 @pytest.mark.parametrize(
     ("later", "expected"),
-    [([revise(**SOLD)], ["R33.active"]), ([void()], []), ([new()], []), ([revise("7002")], [])],
+    [
+        ([revise(**SOLD)], ["R33.active"]),
+        ([void(), new(DSP09="20")], ["R32.active"]),
+        ([void(), new(DSP05="20260611", **AVERY)], ["R32.active"]),
+        ([new(DSP03="20260501", DSP05="20260501")], []),
+        ([void()], []),
+        ([new()], []),
+        ([revise("7002")], []),
+    ],
 )
 async def test_the_void_of_a_file_names_the_fills_that_stay(bench, later, expected):
     await hand_in(bench, file("A", new()))
@@ -241,6 +257,15 @@ async def test_json_records_are_compared_too(bench, way):
     assert await send(status="void", quantity="20") == ["R32.active"]
     assert await send(status="void") == []
     assert await submit(bench, [new()]) == ["R33.voided"]  # The file is dated before the void.
+
+
+async def test_a_form_may_void_a_record_and_replace_it_under_the_same_key(bench):
+    await submit(bench, [new()])
+    content = file("F", void(), new(**AVERY), created_at=at(20))
+    upload = DispensationFileUploaded(contact="pharmacy@example.org", content=content, is_from_form=True)
+    result = (await bench.send(upload)).result
+    assert (result["status"], result["faults"]) == ("accepted", [])
+    assert [(pharmacy["voided"], pharmacy["stored"]) for pharmacy in result["pharmacies"]] == [(1, 1)]
 
 
 async def test_the_form_is_compared_too(bench):
