@@ -266,7 +266,7 @@ def progress_bar(description: str, total: int | None = None, *, quiet: bool = Fa
         console=Console(stderr=True),
         transient=True,
         redirect_stdout=False,
-        redirect_stderr=False,
+        redirect_stderr=True,  # A notice then gets its own line above the bar.
     )
     with progress:
         yield ProgressBar((progress, progress.add_task(description, total=total)))

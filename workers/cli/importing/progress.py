@@ -28,24 +28,34 @@ class ReadingProgress:
     description: str
     total_bytes: int
     bar: ProgressBar
-    _started_at: float = field(default_factory=lambda: time.monotonic())  # noqa: PLW0108 - tests replace the clock
-    _next_line_seconds: float = _FIRST_LINE_SECONDS
+    _interval_began_at: float = field(default_factory=lambda: time.monotonic())  # noqa: PLW0108 - tests replace the clock
+    _interval_seconds: float = _FIRST_LINE_SECONDS
+    _bytes_before_interval: int = 0
     _bytes_read: int = 0
 
     def update(self, bytes_read: int, rows_read: int) -> None:
-        """Show that so many bytes and rows of all files are done."""
+        """Show that so many bytes and rows of all files are done.
+
+        The remaining time follows the speed since the last line, because a resumed import passes its first rows faster.
+        """
         self.bar.move_to(bytes_read)
+        now = time.monotonic()
         if bytes_read < self._bytes_read:  # The files are being read a second time.
-            self._started_at = time.monotonic()
-            self._next_line_seconds = _FIRST_LINE_SECONDS
+            self._begin_interval(now, bytes_read, _FIRST_LINE_SECONDS)
         self._bytes_read = bytes_read
-        seconds = time.monotonic() - self._started_at
-        if sys.stderr.isatty() or seconds < self._next_line_seconds or not 0 < bytes_read < self.total_bytes:
+        seconds = now - self._interval_began_at
+        new_bytes = bytes_read - self._bytes_before_interval
+        if sys.stderr.isatty() or seconds < self._interval_seconds or not new_bytes or bytes_read >= self.total_bytes:
             return
-        self._next_line_seconds = seconds + _LINE_SECONDS
+        self._begin_interval(now, bytes_read, _LINE_SECONDS)
         share = bytes_read / self.total_bytes
-        remaining = format_duration(timedelta(seconds=seconds / share - seconds))
+        remaining = format_duration(timedelta(seconds=seconds * (self.total_bytes - bytes_read) / new_bytes))
         print_notice(f"{self.description}, {share:.0%}: {rows_read:,} rows read, about {remaining} remaining")
+
+    def _begin_interval(self, now: float, bytes_read: int, seconds: float) -> None:
+        self._interval_began_at = now
+        self._bytes_before_interval = bytes_read
+        self._interval_seconds = seconds
 
 
 def watch_survey(file: Path, stream: IO[bytes], rows: Iterable[_T], *, quiet: bool) -> Iterator[_T]:
