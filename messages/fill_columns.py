@@ -73,8 +73,8 @@ _INDEX: Final = {column: index for index, column in enumerate(COLUMNS)}
 _CONTROLS_TO_SPACES: Final = dict.fromkeys((*range(32), 127), " ")
 _ROUNDED: Final = re.compile(r"[0-9][.,][0-9]+E\+[0-9]{2}")
 _LONG_NUMBERS: Final = ("prescription_number", "product_id", "dispenser.npi", "prescriber.npi")
-_TRAILING_POINT_ZERO: Final = re.compile(r"[0-9]+\.0")
-"""How pandas and some databases write a column of whole numbers that has an empty cell."""
+_FORMATTED_NUMBER: Final = re.compile(r"[0-9]+\.0|[1-9][0-9]{0,2}(,[0-9]{3})+")
+"""How pandas writes a column of whole numbers that has an empty cell, and how a spreadsheet groups thousands."""
 _DIGIT_COLUMN_INDEXES: Final = tuple(
     _INDEX[column]
     for column in (
@@ -135,8 +135,8 @@ class FillRows:
             cells = [cell.translate(_CONTROLS_TO_SPACES) for cell in cells]
         is_as_is = cells[_INDEX[AS_IS]].lower() == "true"
         if not is_as_is:
-            for index in _find_trailing_point_zero(cells):
-                cells[index] = cells[index].removesuffix(".0")
+            for index in _find_formatted_numbers(cells):
+                cells[index] = cells[index].removesuffix(".0").replace(",", "")
         status, ingredients = cells[_INDEX["status"]], cells[_INDEX[INGREDIENTS]]
         cells[_INDEX["status"]] = STATUSES.get(status.lower() or "new") or status.zfill(2)
         # The qualifier is the type of the product ID. COMPOUND and NDC are its ASAP codes.
@@ -170,7 +170,7 @@ class FillRows:
             self.text_of(row)
         except WrongCell:
             return True
-        return bool(_find_trailing_point_zero(row))
+        return bool(_find_formatted_numbers(row))
 
     def _check_numbers(self, cells: Sequence[str]) -> None:
         """Reject a number that a spreadsheet has rounded or stripped of its leading zeros."""
@@ -239,9 +239,11 @@ def _build_cell_picker(segment: str) -> Callable[[Sequence[str]], Sequence[str]]
     )
 
 
-def _find_trailing_point_zero(cells: Sequence[str]) -> list[int]:
+def _find_formatted_numbers(cells: Sequence[str]) -> list[int]:
     return [
-        index for index in _DIGIT_COLUMN_INDEXES if "." in cells[index] and _TRAILING_POINT_ZERO.fullmatch(cells[index])
+        index
+        for index in _DIGIT_COLUMN_INDEXES
+        if ("." in cells[index] or "," in cells[index]) and _FORMATTED_NUMBER.fullmatch(cells[index])
     ]
 
 

@@ -283,6 +283,14 @@ async def test_numbers_that_pandas_wrote_with_a_point_give_the_same_fill(on_sqli
     assert await on_sqlite.fills("prescription_number, prescriber_npi") == [("1001", "1234567893"), ("7.0", "")]
 
 
+async def test_numbers_that_a_spreadsheet_wrote_with_thousands_commas_give_the_same_fill(on_sqlite):
+    table = f"{HEADER},as_is\n"
+    for number, as_is in (('"102,569"', ""), ('"3,45"', ""), ('"7,000"', "true")):
+        table += f"{ROW.replace('RX1', number)},{as_is}\n"
+    assert await on_sqlite.imports(table) == (3, 0, [])
+    assert sorted(await on_sqlite.fills("prescription_number")) == [("102569",), ("3,45",), ("7,000",)]
+
+
 async def test_one_date_with_the_day_first_stops_a_table_before_any_row_is_misread(on_sqlite):
     ambiguous = ROW.replace("5/1/2026,5/2/2026", "04/03/2021,04/03/2021").replace("2/14/1980", "02/01/1980")
     last = ambiguous.replace("RX1,04/03/2021,04/03/2021", "RX2,04/03/2021,25/03/2021 14:30")
