@@ -19,6 +19,9 @@ DECLARATION_CHECKS = (
     "tests/house/test_notices_fit.py",
     "tests/house/test_tree.py",
     "tests/conformance/rights/test_every_kind.py::test_every_kind_list_and_person_has_its_row",
+    "tests/conformance/rights/test_own_matters.py::test_every_decision_on_a_person_is_tried_with_ones_own",
+    "tests/access/test_access_stories.py::test_each_message_type_has_either_a_step_or_a_reason",
+    "tests/unit/simulation/test_story.py::test_the_full_month_has_every_e_mail_that_is_not_listed_as_rare",
     "tests/unit/workers/consumer/test_decision_lock.py",
     "tests/unit/workers/web/test_guide.py::test_each_field_and_result_is_described",
     "tests/unit/workers/web/test_guide.py::test_the_specifications_describe_every_field_as_the_guide_does",
@@ -80,6 +83,7 @@ def follow_tutorial(project: Path) -> None:
     test.append("tests/unit/handlers/help_desk/test_rating.py", test.blocks[0])
     rights.insert("tests/conformance/rights/expected.py", rights.blocks[0], before='    "ticket.opened":')
     month.append("tests/simulation/errands/tickets.py", month.blocks[0])
+    month.insert("tests/simulation/judge.py", '"ticket.rated", ', before='"ticket.awaiting",')
 
 
 def run(project: Path, *command: str) -> str:
