@@ -15,7 +15,7 @@ Words with a special meaning:
 * A *wave* is a set of failures that are the site's fault. They are *excused*, so that they are not strikes. An *onset* is the
   first failure of an address that was not failing already, and a *block* is a recipient's refusal of our emails.
 * The *digest* is the daily email. A *follow-up* is one of its tasks that is done outside the system, such as a phone call.
-* An alert's ``text`` says what is wrong, its ``detail`` gives the figures, and its ``command`` is what to run next.
+* An alert's ``text`` says what is wrong, its ``detail`` explains or advises, and its ``command`` is what to run next.
 * A failure's ``status`` is an enhanced SMTP code, such as 5.1.1. A snapshot's ``status`` is the state of the database.
 * A license list's row is ``pending`` while the list is incomplete, and ``held`` if the list is implausible. Such a row neither
   suspends nor reinstates an account.

@@ -4,8 +4,8 @@ These derived tables are the *projection*. ``workers.scheduler.projection`` upda
 
 For example, a physician reviews a patient's report on March 1, and prescribes 30 days of alprazolam, which is filled that day.
 The fill begins a course of treatment, and her review was timely. Refills on March 30 and April 29 continue the course, so the
-next review is due 90 days after the last one, on May 30. On the Mondays of the two weeks before the due date, and on that day,
-the job ``review_due`` emails her the number of her due reviews. It names no patient.
+next review is due on May 30, 90 days after her review. On the Mondays of the two weeks before the due date, and on that day, the
+job ``review_due`` emails her the number of her due reviews. It names no patient.
 
 Words with a special meaning:
 

@@ -23,7 +23,8 @@ Words with a special meaning:
   ``is_last``.
 * An ``offset`` is a position in the journal, and ``coverage`` is what the database knows about how complete the journal is.
 * ``classify`` says how a lost message is treated. A "decision" is repeated unless later work concerns its record. A "momentary"
-  one, such as a sign-in, is not repeated, and a "numbered" one, which may name row numbers, becomes a dead letter.
+  one, such as a sign-in, is not repeated, and a "numbered" one, which may name row numbers, becomes a dead letter. An "addition"
+  or a "submission" is repeated regardless of later work.
 
 Read the main modules in this order:
 
