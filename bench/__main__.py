@@ -20,7 +20,7 @@ from bench.backlog import backlog
 from bench.catch_up import wait_during_catch_up
 from bench.corrections import corrections
 from bench.entrance import entrance
-from bench.figures import Row, Size
+from bench.figures import Row, Size, print_rows
 from bench.files import files
 from bench.growth import growth, reports_under_load
 from bench.integrity import integrity
@@ -149,8 +149,7 @@ async def _measured(stage: Stage, names: list[str], size: Size) -> None:
         for queue in (RECORD_QUEUE, FILE_QUEUE):  # an earlier figure may have left messages
             await stage.purge(queue)
         began = time.monotonic()
-        for what, figure, comparison in await FIGURES[name](stage, size):
-            print(f"{what:<62} {figure:>14}  {comparison}", flush=True)
+        print_rows(await FIGURES[name](stage, size))
         print(f"The benchmark {name} took {time.monotonic() - began:.0f} s.", flush=True)
 
 

@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
 Row = tuple[str, str, str]
 """The figure, its value, and the comparison with the first one of its kind."""
+
+
+def print_rows(rows: Iterable[Row]) -> None:
+    """Print some rows of the table at once, also if the output goes to a file."""
+    for what, figure, comparison in rows:
+        print(f"{what:<62} {figure:>14}  {comparison}", flush=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import AsyncIterator, Awaitable
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -21,7 +22,7 @@ from aio_pika.abc import AbstractIncomingMessage
 from bench import usage
 from bench.catch_up import time_alert
 from bench.extracts import OldSystem, describe_fill, describe_review, write_table
-from bench.figures import Row, Size
+from bench.figures import Row, Size, print_rows
 from bench.installation import Installation, Template, build_site_settings, templates
 from bench.load import user
 from bench.stage import Stage
@@ -35,6 +36,8 @@ _POLL_SECONDS: Final = 0.25
 _LEASE_SECONDS: Final = 8
 """The projection notices within this time that it has lost its lease."""
 _WAITS: Final = 12
+_WAIT_FILLS_MAX: Final = 20_000
+"""The waits need an import of their own. A new fill waits for one step of it, however many steps remain."""
 _SETTINGS: Final = {"PMP_PROGRAMME__BEGINS_ON": str(now().date() - timedelta(days=1))}
 _IS_STARTED: Final = "SELECT numbers <> '' AND numbers NOT LIKE 'flagging %' FROM projections WHERE name = 'treatments'"
 _HAS_PASSED = """(SELECT passed_seq FROM projections WHERE name = '{}')
@@ -62,16 +65,18 @@ _Costs = dict[str, _Cost]
 
 
 async def switching(stage: Stage, size: Size) -> list[Row]:
-    """Migrate the full size and a tenth of it. Another version migrates only the tenth."""
+    """Migrate the full size and a tenth of it. Another version migrates only the tenth.
+
+    This can take hours, so each stage's figures are printed as soon as they are known.
+    """
     small_size, full_size = size.switching_fills // 10, size.switching_fills
     async with templates(stage.as_installed(), "postgres", drugs=size.drugs) as (template, *others):
-        small = await _migrate(template, size, small_size)
-        found = _describe(small, small_size)
+        small = await _migrate(template, size, small_size, tenth={})
         for other in others:
-            found += _compare_versions(small, await _migrate(other, size, small_size), small_size)
-        found.append(await _compare_waits(template, size, small_size))
-        full = await _migrate(template, size, full_size)
-    return found + _describe(full, full_size) + _compare_sizes(full, small)
+            print_rows(_compare_versions(small, await _migrate_other(other, size, small_size), small_size))
+        print_rows([await _compare_waits(template, size, min(small_size, _WAIT_FILLS_MAX))])
+        await _migrate(template, size, full_size, tenth=small)
+    return []
 
 
 @dataclass(slots=True)
@@ -177,24 +182,44 @@ async def _choose_ndcs(site: Installation) -> list[str]:
     return [ndc.ljust(11, "0") for (ndc,) in scheduled]
 
 
-async def _migrate(template: Template, size: Size, fills: int) -> _Costs:
+async def _migrate(template: Template, size: Size, fills: int, *, tenth: _Costs) -> _Costs:
+    """Run and print every stage. A stage is compared with its cost in ``tenth``, if it has one."""
     async with _start_migration(template, size, fills) as migration:
-        site = migration.site
-        fills_file, reviews_file = migration.write_extracts()
-        first, last = (f"--extracted-at={now() - timedelta(days=days):%Y-%m-%dT%H:%M}" for days in (3, 2))
-        await migration.measure("fills", migration.run("import", "fills", fills_file, first))
-        await migration.measure("reviews", migration.run("import", "reviews", reviews_file))
-        await migration.release_projection()
-        deadline_seconds = 900 + fills / 100
-        for name, condition in _PROJECTION.items():
-            await migration.measure(
-                name, site.until(condition, poll_seconds=_POLL_SECONDS, deadline_seconds=deadline_seconds)
-            )
-        if template.stage.checkout == Path(__file__).resolve().parents[1]:
-            period = f"--complete-for=2000-01-01..{migration.old_system.last_on}"
-            await migration.measure("complete extract", migration.run("import", "fills", fills_file, last, period))
-            await migration.run("prove")
+
+        async def report(name: str, work: Awaitable[None]) -> None:
+            await migration.measure(name, work)
+            print_rows(_describe(name, migration.costs[name], fills, tenth.get(name)))
+
+        fills_file = await _run_first_import(migration, report)
+        period = f"--complete-for=2000-01-01..{migration.old_system.last_on}"
+        await report("complete extract", migration.run("import", "fills", fills_file, _extracted(days_ago=2), period))
+        began = time.monotonic()
+        await migration.run("prove")
+        print_rows([(f"{fills:,} fills: pmp prove", "passed", f"in {time.monotonic() - began:.0f} s")])
         return migration.costs
+
+
+async def _migrate_other(template: Template, size: Size, fills: int) -> _Costs:
+    async with _start_migration(template, size, fills) as migration:
+        await _run_first_import(migration, migration.measure)
+        return migration.costs
+
+
+async def _run_first_import(migration: _Migration, measure: Callable[[str, Awaitable[None]], Awaitable[None]]) -> Path:
+    """Import and project the fills and reviews. Return the file of fills."""
+    # The broker would close a connection that is silent for as long as a large state's files take.
+    fills_file, reviews_file = await asyncio.to_thread(migration.write_extracts)
+    await measure("fills", migration.run("import", "fills", fills_file, _extracted(days_ago=3)))
+    await measure("reviews", migration.run("import", "reviews", reviews_file))
+    await migration.release_projection()
+    seconds_max = 900 + migration.old_system.fills / 100
+    for name, condition in _PROJECTION.items():
+        await measure(name, migration.site.until(condition, poll_seconds=_POLL_SECONDS, deadline_seconds=seconds_max))
+    return fills_file
+
+
+def _extracted(*, days_ago: int) -> str:
+    return f"--extracted-at={now() - timedelta(days=days_ago):%Y-%m-%dT%H:%M}"
 
 
 async def _compare_waits(template: Template, size: Size, fills: int) -> Row:
@@ -221,15 +246,12 @@ async def _compare_waits(template: Template, size: Size, fills: int) -> Row:
     return f"{fills:,} fills: wait for an alert, behind the import ÷ idle", f"{busy_ms / idle_ms:.2f}", details
 
 
-def _describe(costs: _Costs, fills: int) -> list[Row]:
-    return [
-        (
-            f"{fills:,} fills: CPU ms per fill, {name}",
-            f"{cost.cpu_ms:.3f}",
-            f"{cost.peak_mb:.0f} MB, {cost.journal_bytes:.0f} journal bytes per fill",
-        )
-        for name, cost in costs.items()
-    ]
+def _describe(name: str, cost: _Cost, fills: int, tenth: _Cost | None) -> Iterator[Row]:
+    details = f"{cost.peak_mb:.0f} MB, {cost.journal_bytes:.0f} journal bytes per fill"
+    yield f"{fills:,} fills: CPU ms per fill, {name}", f"{cost.cpu_ms:.3f}", details
+    if tenth:
+        memory = f"memory {cost.peak_mb / tenth.peak_mb:.2f}x"
+        yield f"CPU time per fill ÷ that of a tenth, {name}", f"{cost.cpu_ms / tenth.cpu_ms:.2f}", memory
 
 
 def _compare_versions(costs: _Costs, other: _Costs, fills: int) -> list[Row]:
@@ -240,14 +262,3 @@ def _compare_versions(costs: _Costs, other: _Costs, fills: int) -> list[Row]:
         name = f"{fills:,} fills: CPU time ÷ other version, {label}"
         found.append((name, f"{own_ms / other_ms:.2f}", f"{own_ms:.3f} ms ÷ {other_ms:.3f} ms"))
     return found
-
-
-def _compare_sizes(full: _Costs, small: _Costs) -> list[Row]:
-    return [
-        (
-            f"CPU time per fill ÷ that of a tenth, {name}",
-            f"{cost.cpu_ms / small[name].cpu_ms:.2f}",
-            f"memory {cost.peak_mb / small[name].peak_mb:.2f}x",
-        )
-        for name, cost in full.items()
-    ]
