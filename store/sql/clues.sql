@@ -10,4 +10,5 @@ INSERT INTO patient_clues (clue, holder, zip) VALUES (:clue, :holder, :zip) ON C
 SELECT clue, holder, zip FROM patient_clues WHERE clue IN (SELECT value FROM json_each(:clues))
 
 -- name: holders postgres
-SELECT clue, holder, zip FROM patient_clues WHERE clue = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:clues AS jsonb))))
+SELECT c.clue, c.holder, c.zip FROM jsonb_array_elements_text(CAST(:clues AS jsonb)) AS k(value)
+CROSS JOIN LATERAL (SELECT * FROM patient_clues WHERE clue = k.value OFFSET 0) AS c
