@@ -274,8 +274,8 @@ async def _store_batch(context: HandlerContext[ImportFills, ParsedFills]) -> Out
     tally.superseded = len(rows) - len(applicable_rows)
     tally.repeated += tally.superseded
     await protect_records(context.tx, contents_by_source)
-    # Searches can then find the patients at once, before the background projection has indexed their records.
-    await unprojected_patients.add(context.tx, batch.patients, seq=context.seq)
+    if tally.stored:  # Searches can then find the patients before the background projection has indexed their records.
+        await unprojected_patients.add(context.tx, batch.patients, seq=context.seq)
 
     contact_details = [
         _build_registrant(pharmacies[index], numbers[index][0], registrations[index]) for index in sorted(pharmacies)

@@ -28,6 +28,15 @@ async def test_right_file_wrong_file_right_file_ends_right(operator, flags):
     assert (await count_versions(operator), len(await operator.active())) == (versions, 25)
 
 
+async def test_only_a_batch_that_changes_a_fill_adds_patients_to_the_temporary_index(operator):
+    await operator.imports(RIGHT, extracted_at=FIRST)
+    await operator.portal.catch_up()
+    await operator.imports(WRONG, extracted_at=LAST)
+    changed = await operator.rows("SELECT DISTINCT seq FROM dispensations WHERE days_supply = 90")
+    assert len(changed) == 1
+    assert await operator.rows("SELECT DISTINCT seq FROM unread_persons") == changed
+
+
 async def test_a_later_extract_keeps_its_precedence_and_the_command_says_so(operator):
     await operator.imports(RIGHT, extracted_at=FIRST)
     await operator.imports(WRONG[20:], extracted_at=LAST)

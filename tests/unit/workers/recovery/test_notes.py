@@ -117,6 +117,19 @@ async def test_notes_restore_a_backlog_in_the_middle_of_a_turn_also_if_a_number_
     ]  # fmt: skip
 
 
+async def test_a_deleted_row_of_unread_patients_is_restored_from_its_key_alone(any_site):
+    site = any_site
+    await change(site.store, "INSERT INTO unread_persons VALUES (1, 5, 'Alder'), (1, 6, 'Birch'), (2, 5, 'Cedar')")
+    await site.process(ticket("a"))
+    await change(site.store, "DELETE FROM unread_persons WHERE persons = 'Alder'")
+    [(deletion,)] = await rows(site.store, "SELECT change FROM journal_changes WHERE change LIKE '-unread_persons %'")
+    assert "Alder" not in deletion
+    await site.process(ticket("b"))
+
+    assert await site.recover() == []
+    assert await rows(site.backup, "SELECT persons FROM unread_persons ORDER BY persons") == [("Birch",), ("Cedar",)]
+
+
 async def test_notes_restore_every_row(any_site, bench):  # noqa: F811
     site = any_site
     await site.process(registration(bench, "r1"), ticket("a"), withdrawal("unknown"), replace(ticket("b"), body=b"\0{"))
