@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import tomllib
 from collections.abc import Iterator, Mapping
-from functools import cache
+from functools import cache, lru_cache
 from importlib import resources
 from pathlib import Path
 from typing import Any, Final, Literal, get_args
@@ -145,6 +145,7 @@ class Roles:
         )
 
 
+@lru_cache(maxsize=256)  # An import asks for the role of each row's account.
 def _normalize_name(name: str) -> str:
     """Return a role's name in lowercase, with single spaces and with every dash written as a hyphen."""
     return _DASHES.sub("-", " ".join(name.split())).casefold()

@@ -87,9 +87,9 @@ class Backlog:
         for batch in _sort_into_batches(self._written, _VARIANTS_MAX):
             yield [marshal.loads(packed) for packed in batch]  # noqa: S302 - packed by ``add``
 
-    def new(self) -> Iterator[tuple[list[PatientRecord], list[Review]]]:
-        """Yield the new records and reviews, for one transaction at a time."""
-        for batch in _sort_into_batches(self._new, _SLICE_MAX):
+    def new(self, *, is_import: bool = False) -> Iterator[tuple[list[PatientRecord], list[Review]]]:
+        """Yield the new records and reviews, for one transaction at a time. An import is a large backlog that comes in parts."""
+        for batch in _sort_into_batches(self._new, _SLICE_MAX, size_min=_SLICE_MAX if is_import else _SLICE_MIN):
             records = [
                 PatientRecord._make(marshal.loads(item))  # noqa: S302 - packed by ``add``
                 for item in batch
@@ -105,9 +105,9 @@ class Backlog:
             yield {key: self._changed[key] for key in keys[start : start + _SLICE_MIN]}
 
 
-def _sort_into_batches(items: list[tuple[str, T]], size_max: int) -> Iterator[list[T]]:
+def _sort_into_batches(items: list[tuple[str, T]], size_max: int, *, size_min: int = _SLICE_MIN) -> Iterator[list[T]]:
     """Sort pairs of a key and a value in place, and yield the values in batches."""
     items.sort(key=itemgetter(0))
-    size = min(max(len(items) // _SLICES, _SLICE_MIN), size_max)
+    size = min(max(len(items) // _SLICES, size_min), size_max)
     for start in range(0, len(items), size):
         yield [value for _, value in items[start : start + size]]

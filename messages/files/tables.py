@@ -95,7 +95,7 @@ class Table:
         for column, name in zip(self.layout.columns, layout_names, strict=True):
             if names.count(name) > 1:
                 raise build_cell_error(header.line, "header", f"has the column {column} twice")
-        # An absent column points just past the row's end, where iteration adds an empty cell.
+        # An absent column points just past the row's end.
         self._column_indexes = [names.index(name) if name in names else self.width for name in layout_names]
         required_indexes = self._column_indexes[: len(self.layout.required)]
         self._shape = RowShapeChecker(header.cells, width_min=max(required_indexes) + 1)  # Detects damaged rows.
@@ -105,7 +105,10 @@ class Table:
 
     def __iter__(self) -> Iterator[Row]:
         """Yield the rows that have any text."""
-        indexes, width, rows = self._column_indexes, self.width, self._read_data_rows()
+        width, rows = self.width, self._read_data_rows()
+        # Most columns of a large layout are absent, so only the others are copied for each row.
+        present = [(position, index) for position, index in enumerate(self._column_indexes) if index < width]
+        empty_row = [""] * len(self._column_indexes)
         if self._is_sheet:
             # A row of a sheet is damaged only if it has text after the last named column.
             checked_rows: Iterator[tuple[int, list[str], bool]] = (
@@ -115,8 +118,11 @@ class Table:
             # This compares each row with its neighbors, and adds whether the row is intact.
             checked_rows = self._shape.judged(rows)
         for line, cells, is_whole in checked_rows:
-            padded = cells[:width] + [""] * (width + 1 - min(len(cells), width))  # the last stands for absent columns
-            yield Row(line, [padded[index].strip() for index in indexes], is_whole)
+            padded = cells + [""] * (width - len(cells))
+            ordered = empty_row.copy()
+            for position, index in present:
+                ordered[position] = padded[index].strip()
+            yield Row(line, ordered, is_whole)
 
     def _read_data_rows(self) -> Iterator[RawRow]:
         rows = self._read_single_line_rows() if self.layout.is_row_a_line else self._read_csv_rows()
