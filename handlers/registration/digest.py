@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
 from functools import partial
 
 from handlers.accounts.numbers import load_account_numbers
@@ -15,6 +16,8 @@ from handlers.digest import (
     filter_open_tasks,
     first_rows,
     follow_up_section,
+    load_section_rows,
+    sections_by_key,
 )
 from handlers.registration.access_conflicts import ACCESS_TO_VERIFY, ConflictFinder
 from handlers.registration.change_requests import list_requirements_for_user, may_approve
@@ -215,7 +218,17 @@ async def _recheck_access(context: DigestContext, entries: Sequence[DigestEntry]
         stale_ids = {entry.reference for entry in entries}
     current = await (await ConflictFinder.load(context)).list_conflicts(stale_ids) if stale_ids else []
     unchanged = [entry for entry in entries if entry.reference not in stale_ids]
-    return await filter_open_tasks(context, ACCESS_TO_VERIFY, [*current, *unchanged], stays_done=True)
+    conflicts = [*_keep_ages(current, entries), *unchanged]
+    return await filter_open_tasks(context, ACCESS_TO_VERIFY, conflicts, stays_done=True)
+
+
+def _keep_ages(conflicts: Sequence[DigestEntry], last_listed: Sequence[DigestEntry]) -> list[DigestEntry]:
+    """Give a task that is still open the age that it had in the last email, because a repeated sanction has a later date."""
+    since_by_task = {entry.task: entry.since for entry in last_listed if entry.since}
+    return [
+        replace(entry, since=entry.since and min(entry.since, since_by_task.get(entry.task, entry.since)))
+        for entry in conflicts
+    ]
 
 
 @digest_section(
@@ -232,5 +245,7 @@ async def _recheck_access(context: DigestContext, entries: Sequence[DigestEntry]
 async def access_to_verify(context: DigestContext) -> SectionRows:
     """Return the accounts that a ban may have missed, and those that may be suspended for the wrong number (rule 21)."""
     finder = await ConflictFinder.load(context)
-    conflicts = await finder.list_conflicts(await finder.list_suspects())
+    current = await finder.list_conflicts(await finder.list_suspects())
+    _, last_listed = await load_section_rows(context, sections_by_key()[ACCESS_TO_VERIFY]) or (None, SectionRows())
+    conflicts = _keep_ages(current, last_listed.entries)
     return await filter_open_tasks(context, ACCESS_TO_VERIFY, conflicts, stays_done=True)
