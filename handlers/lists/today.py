@@ -224,6 +224,9 @@ async def _load_summary(digest: DigestContext, section: Section) -> tuple[Sectio
     if current.left_out and len(current.entries) < TOP_ROWS:
         return None
     freshness = f"This summary is updated daily, most recently on {format_long_date(checked_on)}."
+    if section.leads_when_urgent and not current.row_count:
+        # Without the section, a reader would conclude that nothing is urgent now.
+        return _placeholder("No items from the last check are open."), _Explanation(freshness, checked_on=checked_on)
     return current, _Explanation(section.to_do, freshness, checked_on)
 
 

@@ -6,12 +6,14 @@ from datetime import date, timedelta
 import pytest
 
 from handlers.digest import sections
+from handlers.sweeps import sweeps
 from messages.approval import ApprovalFollowedUp
 from messages.conduct import ConductOutcomeRecorded, ConductReported
 from messages.credential import CredentialChanged
 from messages.history import HistoryRequested
 from messages.list import ListRequested
 from messages.mail import MailBounced
+from messages.values.date_display import format_date
 from notifier.pages import PAGES
 from store.operations import failures
 from store.reviews import reviews
@@ -19,6 +21,7 @@ from tests.portal.patients import BORN_ON
 from tests.portal.people import ADMIN, ADMINISTRATOR
 from workers.portal.routing import all_pages
 from workers.portal.sending import Refused
+from workers.scheduler.scheduler import Scheduler
 
 pytestmark = pytest.mark.long
 
@@ -154,3 +157,20 @@ async def test_a_barred_pharmacist_leads_the_dashboard_and_her_page_says_why(por
     assert f"It has the same name and license number as the suspended account of {first.name}" in admin.text
     assert "Date of birth March 1, 1980" in admin.text
     assert "State license 12345 Revoked" in admin.text and "Unknown" not in admin.text
+
+
+async def test_a_large_sites_dashboard_dates_its_check_for_bans_and_offers_another(portal, monkeypatch):
+    first = await portal.person("Pharmacist", license_number="PCT.0012345")
+    second = await portal.person("Pharmacist", license_number="12345", last_name=first.form["last_name"])
+    scheduler = Scheduler(portal.store, portal.processor.programme, portal.clock, "test")
+    await scheduler.run_sweep(sweeps()["administrators_digest"], portal.today)
+    admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
+    assert "Nothing is urgent" in admin.text and "Check now" not in admin.text
+
+    monkeypatch.setattr("handlers.lists.today._QUICK_ACCOUNTS_MAX", 0)
+    await admin.open("/admin/today")
+    assert "Nothing is urgent" not in admin.text and "Access to verify" not in admin.text
+    assert f"last checked for bans on the morning of {format_date(portal.today)}" in admin.text
+    assert "All accounts were just checked" in (await admin.follow("Check now")).text
+    await portal.does(CredentialChanged, credential="license", status="revoked", account_id=first.id)
+    assert f"{second.name}: Pharmacist account is still active" in (await admin.follow("Check now")).text

@@ -1,23 +1,30 @@
 """One ranking and one meaning of "new" serve the daily email, its subject and the Dashboard (rules 11, 21, 74)."""
 
+import json
 import re
 from datetime import date
 
 import pytest
 
+from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done
 from messages.account import AccountProfileChanged
 from messages.approval import ApprovalFollowedUp
 from messages.conduct import ConductOutcomeRecorded, ConductReported
 from messages.credential import CredentialChanged, CredentialRosterReceived
+from messages.list import ListRequested
 from messages.mail import MailBounced
+from notifier.transport import Refused
+from store.patients import proposals
 from store.reviews import reviews
 from tests.helpers.account_life import suspension
 from tests.helpers.databases import change
 from tests.helpers.help_desk import opened, ticket_acts
+from tests.helpers.histories import SearchOffice
 from tests.helpers.inboxes import ADMINISTRATOR, Inboxes
 from tests.helpers.license_lists import EXPIRES, add_accounts, day, licenses, load_list
 from tests.helpers.people import open_account
+from tests.helpers.pharmacy_files import dispensing, file, hand_in
 from tests.helpers.vendor import account
 
 ACCESS, TICKETS = "access-to-verify", "tickets-awaiting-the-help-desk"
@@ -53,7 +60,12 @@ async def read_next_email(site, *, days=1):
 
 
 async def read_cards(site):
-    return {card.key: card for card in await site.read_dashboard()}
+    return {card.key: card for card in await site.read_dashboard() if card.number}
+
+
+async def mark_access_as_done(site):
+    (row,) = (await read_cards(site))[ACCESS].rows
+    await send(site, ApprovalFollowedUp(section=ACCESS, tasks=(row.task.model_dump(),), administrator=ADMINISTRATOR))
 
 
 async def add_two_accounts(site):
@@ -79,6 +91,33 @@ async def test_a_barred_persons_access_is_urgent_every_morning_until_it_is_settl
     assert "urgent" not in (await read_next_email(site, days=6)).subject
 
 
+async def test_a_large_sites_dashboard_says_as_of_when_nothing_is_urgent(site, monkeypatch):
+    await add_two_accounts(site)
+    await site.next_morning()
+    assert await site.read_dashboard() == []
+    monkeypatch.setattr("handlers.lists.today._QUICK_ACCOUNTS_MAX", 0)
+    await send(site, REVOKED)
+    (card,) = [card for card in await site.read_dashboard() if card.key == ACCESS]
+    assert (card.checked_on, card.number, card.needs_you) == (date(2026, 6, 16), 0, False)
+    site.practice.set_clock(date(2026, 6, 18), 12)  # The daily job has not run, so its result is too old.
+    card = (await read_cards(site))[ACCESS]
+    assert (card.checked_on, card.counts.urgent) == (None, 1)
+
+
+@pytest.mark.parametrize(("is_done", "expected_age"), [(False, 11), (True, 1)])
+async def test_a_repeated_sanction_keeps_the_age_of_a_task_that_is_still_open(site, any_size, is_done, expected_age):
+    await add_two_accounts(site)
+    await send(site, REVOKED)
+    await site.next_morning(days=9)
+    if is_done:
+        await mark_access_as_done(site)
+    await site.next_morning()
+    await send(site, REVOKED)
+    await site.next_morning()
+    await send(site, AccountProfileChanged(account_id="NEW", job="Manager"))  # A large site checks this row again.
+    assert [row.age_days for row in (await read_cards(site))[ACCESS].rows] == [expected_age]
+
+
 async def test_a_barred_persons_access_precedes_an_urgent_ticket(site):
     await add_two_accounts(site)
     await send(site, opened(category="high"), REVOKED)
@@ -101,8 +140,7 @@ async def test_a_task_that_is_marked_as_done_is_no_longer_urgent(site, any_size)
     await add_two_accounts(site)
     await send(site, REVOKED)
     await site.next_morning()
-    (row,) = (await read_cards(site))[ACCESS].rows
-    await send(site, ApprovalFollowedUp(section=ACCESS, tasks=(row.task.model_dump(),), administrator=ADMINISTRATOR))
+    await mark_access_as_done(site)
     assert ACCESS not in await read_cards(site)
     assert "urgent" not in (await read_next_email(site, days=6)).subject
 
@@ -177,7 +215,20 @@ NEWS = {
     "profile-changes-made-by-users": "updated their job title",
     "closed-complaints": "closed as unfounded",
     "addresses-marked": "1 address belonging to",
+    "file-status-reports-with-no-recipient": "1 file status report not sent",
+    "prescriptions-with-unrecognized-drug-codes": "1 prescription with 1 unrecognized drug code",
+    "possible-patient-matches": "Review 1 possible patient match (1 new)",
+    "mails-not-left": "1 email rejected",
 }
+LASTING_TASKS = {"addresses-marked", "possible-patient-matches"}
+
+
+async def count_new_tickets(site):
+    """Read the retired section, which only a request for its key shows."""
+    bench, key = site.bench, make_key()
+    request = ListRequested(list="today", only="new-tickets", administrator=ADMINISTRATOR, answer_key=public_part(key))
+    reply = await SearchOffice(bench.store, bench.programme, bench.now).send(request)
+    return sum(section["number"] for section in json.loads(open_sealed(reply.result["sealed"], key)).get("items", ()))
 
 
 async def cause_news(site):
@@ -193,6 +244,11 @@ async def cause_news(site):
         ConductOutcomeRecorded(case_id="1", actor=ADMINISTRATOR, outcome="unfounded"),
         MailBounced(address="somebody@example.org", permanence="permanent"),
     )
+    match = ("a" * 32, "b" * 32, ["same street"])
+    await site.bench.store.write(lambda tx: proposals.propose_match(tx, *match, now=site.bench.now))
+    await hand_in(site.bench, file("T1", dispensing("1")), sender="without-address")
+    site.practice.server.results.append(Refused(554, "5.7.1 The message looks like spam"))
+    await site.do(opened("T-1", "low"))
 
 
 @pytest.mark.parametrize(
@@ -210,7 +266,8 @@ async def test_the_next_business_day_has_all_news_and_the_day_after_none(site, h
     for days in days_between_emails:
         mail = await read_next_email(site, days=days)
     assert [key for key, row in NEWS.items() if row not in mail.text] == []
-    assert NEWS.keys() <= (await read_cards(site)).keys()
+    assert "low priority, opened" in mail.text
+    assert (NEWS.keys() - (await read_cards(site)).keys(), await count_new_tickets(site)) == (set(), 1)
     mail = await read_next_email(site)
     assert [key for key, row in NEWS.items() if mail and row in mail.text] == []
-    assert NEWS.keys() & (await read_cards(site)).keys() == {"addresses-marked"}
+    assert (NEWS.keys() & (await read_cards(site)).keys(), await count_new_tickets(site)) == (LASTING_TASKS, 0)

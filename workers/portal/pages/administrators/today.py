@@ -28,6 +28,7 @@ from workers.portal.rendering import templates
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
+_ACCESS_KEY: Final = "access-to-verify"
 _PAGE_NUMBER: Final = re.compile(r"[1-9][0-9]{0,5}")
 _SEARCH_SECTION_TEXTS: Final = {"queries-refused": REFUSAL_DESCRIPTIONS, "unusual-use": UNUSUAL_USE_DESCRIPTIONS}
 """The sections about searches, each with plain words for the codes in its rows."""
@@ -56,10 +57,13 @@ class _ShownRow:
 async def show_tasks(context: RequestContext) -> Response:
     """Show the counts of tasks, the urgent rows, and the first rows of each section."""
     sections = await context.read_list("today", limit=TOP_ROWS)
+    access = next((item for item in sections.items if isinstance(item, TodaySection) and item.key == _ACCESS_KEY), None)
     return context.render(
         "dashboard/overview.html",
         "Dashboard",
-        sections=sections.items,
+        # Without tasks, that section has only the date of its check, which is shown below the counts.
+        sections=[item for item in sections.items if item is not access or access.number],
+        access_checked_on=access.checked_on if access else None,
         totals=_count_tasks(sections.items),
         present_row=_present_row,
         for_operator=_OPERATOR_SECTION_TEXTS,
@@ -75,6 +79,8 @@ async def follow_up(context: RequestContext) -> Response:
     section = await _read_section(context, offset)
     if section is None and page_number > 1:  # The list has become shorter.
         return context.redirect(context.request.url.path)
+    if section is None and context.path["section"] == _ACCESS_KEY:
+        return context.redirect("/admin/today", "All accounts were just checked, and none has access to verify.")
     if section is None:
         return context.redirect("/admin/today", "The list you tried to open has no remaining items.")
     row_count = offset + len(section.rows) + section.left_out
@@ -126,7 +132,7 @@ def _build_done_form(context: RequestContext, section: TodaySection, rows_by_val
     """Return a form with a checkbox for each row."""
     render_row = templates().get_template("dashboard/row.html").render
     is_for_operator = section.follow_up in _OPERATOR_SECTION_TEXTS
-    if section.key == "access-to-verify":
+    if section.key == _ACCESS_KEY:
         outlook = "They will reappear only after a new sanction, suspension or revocation."
     else:
         outlook = (
