@@ -30,7 +30,7 @@ class ProjectionStatus:
                 f"Patient data is being rebuilt: {self.rebuild_percent}% of the records have been processed."
             )
         if stages := _list_new_work(self.new_work, self.limit):
-            sentences.append(f"New records and reviews are being processed: {'; '.join(stages)}.")
+            sentences.append(f"Remaining work on new records and reviews: {'; '.join(stages)}.")
         if stages := _list_catch_up(self.history, self.limit):
             sentences.append(f"Catching up on the history, after today's work: {'; '.join(stages)}.")
         return sentences or ["All stored records and reviews have been processed."]

@@ -97,6 +97,6 @@ async def test_every_scheduled_job_has_a_description(bench):
 async def test_the_overview_says_what_the_projection_must_still_do(bench, monkeypatch):
     assert "All stored records and reviews have been processed." in await open_page(bench, "/")
     await bench.store.write(lambda tx: imported_history.queue_patients(tx, dict.fromkeys("ab", "2026-01-01")))
-    assert "being processed: 2 patients to compute." in await open_page(bench, "/")
+    assert "new records and reviews: 2 patients to compute." in await open_page(bench, "/")
     monkeypatch.setattr("workers.web.console.now._COUNTED_WORK_MAX", 1)
-    assert "being processed: at least 1 patient to compute." in await open_page(bench, "/")
+    assert "new records and reviews: at least 1 patient to compute." in await open_page(bench, "/")
