@@ -91,9 +91,10 @@ async def launch_from_an_ehr(office: ErrandOffice) -> None:
     doctor = await office.join(PHYSICIAN)
     version = await _launch(office, doctor, "LAUNCH-1")
     expect_equal("the terms that a launch shows", version, "2025-11" if office.day >= NEW_TERMS_DAY else None)
-    await office.send(
-        a.AccountTermsAccepted(account_id=doctor.registration_id, version="2025-11", accepted_at=office.now)
-    )
+    if version:
+        await office.send(
+            a.AccountTermsAccepted(account_id=doctor.registration_id, version=version, accepted_at=office.now)
+        )
     expect_equal("the terms that the next launch shows", await _launch(office, doctor, "LAUNCH-2"), None)
 
 
