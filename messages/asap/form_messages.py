@@ -22,7 +22,7 @@ _ERROR_MESSAGES: Final = {
     ),
     "R29": (
         "No record was found with this prescription number, date filled, fill number and quantity. "
-        "It may have been voided already."
+        "It may have been voided already, or reported with different leading zeros."
     ),
     "R30": "A record with this prescription number, date filled, fill number and quantity is already on file.",
 }
