@@ -101,4 +101,4 @@ async def _note_conflicts(
                     fails=True,
                 )
             elif run.status == "void":  # Its replacement may have the same key.
-                active.remove(to_store.identity)
+                active -= {to_store.identity}
