@@ -22,6 +22,7 @@ from handlers.dispensing.register_checks import (
     load_register_checks,
 )
 from handlers.dispensing.voided_files import take_back_days
+from messages.asap.report import RESULT_CHECKS, REVIEW_TEXT
 from messages.asap.validation_errors import Finding, sanitize_identifier
 from store.dispensing import dispensations, repeats, stored_fills, submissions
 from store.dispensing.dispensations import Counts
@@ -56,9 +57,21 @@ async def load_finished_void_report(
         return report
     seqs = await _load_attempt_seqs(context, read, earlier, contact)
     differences, _ = await _find_remaining(context, read, earlier, seqs)
-    told = {fault["prescription"] for fault in report["faults"]}
-    has_told_all = all(sanitize_identifier(record.content.prescription_number) in told for record in differences)
-    return report if has_told_all else None
+    remaining = {sanitize_identifier(record.content.prescription_number) for record in differences}
+    has_told_all = remaining <= {fault["prescription"] for fault in report["faults"]}
+    return _drop_settled_warnings(report, remaining) if has_told_all else None
+
+
+def _drop_settled_warnings(report: dict[str, Any], remaining: Collection[str]) -> dict[str, Any]:
+    """Return a void's report without the warnings about prescriptions that have left the patient reports since."""
+    faults = [
+        fault
+        for fault in report["faults"]
+        if fault["check"] not in RESULT_CHECKS or not fault["prescription"] or fault["prescription"] in remaining
+    ]
+    needs_review = any(fault["check"] in RESULT_CHECKS for fault in faults)
+    text = report["text"] if needs_review else report["text"].removeprefix(REVIEW_TEXT).lstrip()
+    return report | {"faults": faults, "faults_total": len(faults), "text": text}
 
 
 async def void_transaction(
@@ -140,7 +153,8 @@ async def _find_remaining(
     voided = [content for _, content in sorted(contents.items()) if content.dispenser not in barred]
     pharmacies = json.loads(earlier.report)["pharmacies"]
     has_duplicates = any(pharmacy["duplicates"] for pharmacy in pharmacies)
-    has_unnamed_records = has_duplicates and sum(pharmacy["valid"] for pharmacy in pharmacies) > len(versions)
+    named = {(version.content.identity, version.status) for version in versions}  # One record can have two versions.
+    has_unnamed_records = has_duplicates and sum(pharmacy["valid"] for pharmacy in pharmacies) > len(named)
     return await find_remaining_records(context.tx, voided), has_unnamed_records
 
 

@@ -23,7 +23,7 @@ Verdict = Literal["accepted", "partly_accepted", "refused", "failed", "zero_repo
 
 RESULT_CHECKS = frozenset({"R32", "R33", "R34"})
 """The warnings that an accepted fill is missing from patient reports, different there, or there more often than intended."""
-_REVIEW_TEXT = "Patient reports may not show every fill as you intended, so please review the warnings."
+REVIEW_TEXT = "Patient reports may not show every fill as you intended, so please review the warnings."
 _CONTROL_NUMBER_REUSED = "F11"
 """The check that fails if a different file already had this transaction control number."""
 
@@ -110,7 +110,7 @@ class FileReport:
         if self.form == "test":
             return "This is a test file. It was validated, but no records were saved."
         sentences = (
-            _REVIEW_TEXT if self.needs_review else "",
+            REVIEW_TEXT if self.needs_review else "",
             _VOID_TEXTS[self.status] if self.form == "void" else "",
             _summarize_counts("record", self._record_count, self._rejected_record_count),
             _summarize_counts("zero report", self.zero_reports, self.zero_reports_in_error),

@@ -232,7 +232,9 @@ class Pharmacy:
             result = (await self.bench.send(message, sender="portal" if is_form else self.sender)).result
             last_warned = _list_warned(result, meant)
             warned |= last_warned
-            if not isinstance(message, DispensationRecordSubmitted) and result["verdict"] != "failed":
+            if result["verdict"] == "failed":  # A form is rejected if its new record is stored already.
+                last_warned = set()
+            elif not isinstance(message, DispensationRecordSubmitted):
                 self._check_email(last_warned, is_repeat=is_repeat)
         shown = await self._read_reports()
         self.diary.append(f"{self.bench.now:%d %H:%M} {title} -> warned of {sorted(warned, key=str)}")

@@ -193,6 +193,25 @@ async def test_the_void_of_a_file_names_the_fills_that_stay(bench, later, expect
     assert (await hand_in(bench, write_void("4.2B", "A", at(20))), bench.sent) == (report, [])
 
 
+async def test_the_repeated_void_of_a_file_names_only_the_fills_that_still_stay(bench):
+    await hand_in(bench, file("A", new(), new("7002")))
+    await hand_in(bench, file("B", revise(**SOLD), revise("7002", **SOLD), created_at=at(5)))
+    void_file = write_void("4.2B", "A", at(10))
+    assert warnings(await hand_in(bench, void_file)) == ["R33.active"] * 2
+    for number, remaining in (("7001", ["7002"]), ("7002", [])):
+        await hand_in(bench, file(f"V{number}", void(number), created_at=at(20)))
+        report = await hand_in(bench, void_file)
+        assert ([fault["prescription"] for fault in report["faults"]], bench.sent) == (remaining, [])
+        assert ("review" in report["text"]) == bool(remaining)
+
+
+async def test_one_voided_duplicate_does_not_hide_that_another_stays(bench):
+    await submit(bench, [new(), new("7002")], [revise("7002", **AVERY)])
+    await hand_in(bench, file("B", new(), new("7002", **AVERY), created_at=at(20)))
+    await hand_in(bench, file("C", void("7002"), created_at=at(25)))
+    assert warnings(await hand_in(bench, write_void("4.2B", "B", at(30)))) == ["R33.file"]
+
+
 @pytest.mark.parametrize(("is_first_voided", "expected"), [(False, ["R33.file"]), (True, [])])
 async def test_the_void_of_a_file_of_duplicates_says_whether_they_stay(bench, is_first_voided, expected):
     await hand_in(bench, file("A", new()))
