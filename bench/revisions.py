@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 import statistics
 import time
 from contextlib import suppress
@@ -39,8 +40,10 @@ async def revisions(stage: Stage, size: Size) -> list[Row]:
 
 async def _measure(records: int, template: Template, _round: int) -> list[Reading]:
     cases = write_cases("1", list_pharmacies(1), records, made_at(now()))
-    originals = next(cases)
-    revised = next(case for case in cases if case.name == "revisions")
+    # The largest file, with about 249,000 records, is only accepted if it is compressed.
+    compressed = (case._replace(body=gzip.compress(case.body, 1)) for case in cases)
+    originals = next(compressed)
+    revised = next(case for case in compressed if case.name == "revisions")
     # A scheduler would spend most of the run on the projection of the original records.
     async with template.running("worker", "relay") as site, Publisher(site.stage.amqp_url, app_id="bench") as portal:
         async with site.processing(1):
