@@ -62,7 +62,7 @@ async def load_finished_void_report(
     return _drop_settled_warnings(report, remaining) if has_told_all else None
 
 
-def _drop_settled_warnings(report: dict[str, Any], remaining: Collection[str]) -> dict[str, Any]:
+def _drop_settled_warnings(report: dict[str, Any], remaining: Collection[str | None]) -> dict[str, Any]:
     """Return a void's report without the warnings about prescriptions that have left the patient reports since."""
     faults = [
         fault
