@@ -8,6 +8,7 @@ The machines are network namespaces. All of them, their files and their processe
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -17,6 +18,8 @@ UNPACK = Path(__file__).parents[2] / "deploy" / "unpack-debian"
 
 def main() -> None:
     """Unpack RabbitMQ 4. Then go on as the first process of new namespaces, which have no way out."""
+    if os.geteuid() or not all(map(shutil.which, ("ip", "vde_switch", "wirefilter"))):
+        raise SystemExit("Run this as root, after `apt-get install iproute2 postgresql vde-switch vde-wirefilter`.")
     suite = os.environ.get("PMP_PRIVATE_RABBITMQ", "sid")
     unpacked = subprocess.run(
         [UNPACK, f"rabbitmq-{suite}", "rabbitmq-server", "", suite], check=True, stdout=subprocess.PIPE, text=True
