@@ -77,12 +77,8 @@ async def follow_up(context: RequestContext) -> Response:
     page_number = int(page_text) if _PAGE_NUMBER.fullmatch(page_text) else 1
     offset = (page_number - 1) * PAGE_ROWS
     section = await _read_section(context, offset)
-    if section is None and page_number > 1:  # The list has become shorter.
-        return context.redirect(context.request.url.path)
-    if section is None and context.path["section"] == _ACCESS_KEY:
-        return context.redirect("/admin/today", "All accounts were just checked, and none has access to verify.")
     if section is None:
-        return context.redirect("/admin/today", "The list you tried to open has no remaining items.")
+        return _leave_empty_page(context, page_number)
     row_count = offset + len(section.rows) + section.left_out
 
     # If a task has had a new event since the page was shown, its option value differs, so it is not marked as done.
@@ -126,6 +122,14 @@ async def _read_section(context: RequestContext, offset: int) -> TodaySection | 
     except Invalid:  # The path cannot be the key of a section.
         return None
     return next((item for item in sections.items if isinstance(item, TodaySection)), None)
+
+
+def _leave_empty_page(context: RequestContext, page_number: int) -> Response:
+    if page_number > 1:  # The list has become shorter.
+        return context.redirect(context.request.url.path)
+    if context.path["section"] == _ACCESS_KEY:
+        return context.redirect("/admin/today", "All accounts were just checked, and none has access to verify.")
+    return context.redirect("/admin/today", "The list you tried to open has no remaining items.")
 
 
 def _build_done_form(context: RequestContext, section: TodaySection, rows_by_value: Mapping[str, TodayRow]) -> Form:
