@@ -116,7 +116,7 @@ class CheckedRecord:
         """Return the outcome. If a revised or voided record is unknown, check R29 decides."""
         findings: list[Finding] = []
         if is_outdated:  # A newer message has already changed the record (check R33).
-            findings = [] if self.difference else [OUTDATED]
+            findings = [OUTDATED]
             verdict = "duplicate"
         elif verdict == "void_not_found":
             findings = [UNKNOWN_VOIDED]
@@ -467,9 +467,10 @@ async def _store_record(record: CheckedRecord) -> Outcome:
             )
         case "void":
             is_outdated = await dispensations.void(context.tx, content, now=context.now, seq=context.seq, counts=counts)
-    differences = await compare_with_stored(context.tx, [ComparedRecord(content, context.message.status)])
+    sent = [ComparedRecord(content, context.message.status)]
+    differences = await compare_with_stored(context.tx, sent, outdated=sent if is_outdated else ())
     record.difference = next(iter(differences.values()), None)
-    return record.outcome(_choose_verdict(counts), is_outdated=is_outdated)
+    return record.outcome("duplicate" if is_outdated else _choose_verdict(counts))
 
 
 def _choose_verdict(counts: Counts) -> str:

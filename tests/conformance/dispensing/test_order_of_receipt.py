@@ -200,6 +200,13 @@ async def test_an_older_correction_loses_and_says_so(site, wrong_by):
         assert not any(counts["voids_not_found"] for counts in result.get("pharmacies", ()))
 
 
+async def test_an_older_single_revision_gets_no_warning_if_it_is_stored_exactly(site):
+    await site.receive(site.message("single", "new", made_at=NOON - 3 * HOUR))
+    await site.receive(site.message("single", "revise", made_at=NOON - HOUR))
+    await site.receive(older := site.message("single", "revise", made_at=NOON - 2 * HOUR))
+    assert await site.result(older) == {"verdict": "duplicate"}
+
+
 async def test_a_late_file_does_not_undo_a_void_that_came_while_our_clock_was_behind(site):
     await site.receive(site.message("file", "new", made_at=NOON - HOUR))
     site.wrong_by = -5 * HOUR
