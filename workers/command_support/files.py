@@ -155,7 +155,7 @@ def warn_if_no_reply(name: str, timeout_seconds: float) -> Iterator[None]:
     """Tell the user if the block still waits for an answer after a few seconds. A sender may not look at the queues."""
     text = (
         f"No reply for {name} yet; waiting up to {timeout_seconds:g} seconds. Run `pmp "
-        "status` to check whether a worker is running."
+        "status` to check whether a worker and a relay are running."
     )
     timer = asyncio.get_running_loop().call_later(_SILENT_SECONDS, print_notice, text)
     try:

@@ -265,4 +265,4 @@ def test_a_late_answer_is_announced(site, pmp, monkeypatch, command, silent_seco
         monkeypatch.setattr(f"workers.cli.{module}.Publisher", EndsAfter)
     code, out, err = pmp(*command, str(SAMPLE), "--json")
     assert (code, "worker" in out) == (0, False)
-    assert ("whether a worker is running" in err) == (silent_seconds == 0)
+    assert ("whether a worker and a relay are running" in err) == (silent_seconds == 0)
