@@ -22,9 +22,10 @@ FROM journal_head FOR UPDATE SKIP LOCKED
 UPDATE journal_head SET note_no = :note_no, note_id = :note_id, noted_at = :noted_at, format = :format
 
 -- name: has_work
--- Returns a row if the journal may lack something.
+-- Returns a row if the journal may lack something. With EXISTS, PostgreSQL would read the deleted changes instead of the index.
 SELECT 1 AS found
-WHERE EXISTS (SELECT 1 FROM journal_changes WHERE no > :after) OR EXISTS (SELECT 1 FROM journal_notes WHERE no > :confirmed)
+WHERE (SELECT no FROM journal_changes WHERE no > :after ORDER BY no LIMIT 1) IS NOT NULL
+    OR EXISTS (SELECT 1 FROM journal_notes WHERE no > :confirmed)
 
 -- name: take_changes
 -- With IN, PostgreSQL repeats the subquery for each row if the statistics say that the table is empty.

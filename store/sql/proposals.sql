@@ -62,7 +62,11 @@ SELECT patient_id, other_id FROM ids CROSS JOIN patient_proposals WHERE other_id
 WITH asked AS (SELECT ARRAY(SELECT jsonb_array_elements_text(CAST(:patient_ids AS jsonb))) AS ids)
 SELECT p.patient_id, p.other_id
 FROM asked, unnest(ids || ARRAY(SELECT patient_key FROM patient_aliases WHERE patient_id = ANY (ids))) AS one(id)
-CROSS JOIN LATERAL (SELECT * FROM patient_proposals WHERE patient_id = one.id OR (other_id = one.id AND other_id <> '') OFFSET 0) AS p
+CROSS JOIN LATERAL (
+    SELECT * FROM patient_proposals WHERE patient_id = one.id
+    UNION ALL
+    SELECT * FROM patient_proposals WHERE other_id = one.id AND other_id <> ''
+    OFFSET 0) AS p
 WHERE p.state = 'open' AND p.other_id <> ''
 
 -- name: matches_with sqlite
@@ -79,7 +83,11 @@ FROM ids CROSS JOIN patient_proposals WHERE other_id = id AND other_id <> '' AND
 WITH asked AS (SELECT ARRAY(SELECT jsonb_array_elements_text(CAST(:patient_ids AS jsonb))) AS ids)
 SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
 FROM asked, unnest(ids || ARRAY(SELECT patient_key FROM patient_aliases WHERE patient_id = ANY (ids))) AS one(id)
-CROSS JOIN LATERAL (SELECT * FROM patient_proposals WHERE patient_id = one.id OR (other_id = one.id AND other_id <> '') OFFSET 0) AS p
+CROSS JOIN LATERAL (
+    SELECT * FROM patient_proposals WHERE patient_id = one.id
+    UNION ALL
+    SELECT * FROM patient_proposals WHERE other_id = one.id AND other_id <> ''
+    OFFSET 0) AS p
 WHERE p.state = :state AND p.other_id <> ''
 
 -- name: reopen_ended
