@@ -20,7 +20,8 @@ def test_every_table_has_one_period():
         for _, script in migrations("sqlite"):
             connection.executescript(script)
         tables = [name for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'")]
-    assert sorted(named(LIMITED) + named(INDEFINITE)) == sorted(set(tables) - {"sqlite_sequence"})
+    listed = sorted(named(LIMITED) + named(INDEFINITE))
+    assert listed == sorted(set(tables) - {"sqlite_sequence"}), "docs/operations/data.md must list each table once."
 
 
 def test_statements_delete_from_the_tables_with_a_limited_time_and_no_others():
