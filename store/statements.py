@@ -11,6 +11,7 @@ alias. A list of columns can have an alias too, as in ``{d.fill}``.
 * ``{fill_key = parameters}``: each column of the key equals the parameter of the same name.
 * ``{d.fill_key = r.fill_key}``: two rows have the same key.
 * ``{d.fill_key = k.value}``: a row has the key that the JSON array ``k.value`` holds.
+* ``{seq in span}``, ``{v.superseded_by_seq in span}``: by this column, a row lies in the span (``store/reviews/spans.py``).
 """
 
 from __future__ import annotations
@@ -44,6 +45,7 @@ _COLUMN_LIST_PLACEHOLDER = re.compile(r"\{(?P<prefix>\w+\.|)(?P<group>fill|fill_
 _KEY_CONDITION_PLACEHOLDER = re.compile(
     r"\{(?P<prefix>\w+\.|)fill_key = (?:parameters|(?P<other_table>\w+)\.fill_key|(?P<json_array>\w+\.value))\}"
 )
+_SPAN_PLACEHOLDER = re.compile(r"\{(?P<prefix>\w+\.|)(?P<column>\w+) in span\}")
 _COLUMN_GROUPS = {"fill": FILL_COLUMN_NAMES, "fill_key": FillKey._fields, "fill_patient": PATIENT_COLUMN_NAMES}
 _INTEGER_KEY_COLUMNS = frozenset(name for name, field_type in get_type_hints(FillKey).items() if field_type is int)
 
@@ -123,7 +125,8 @@ def _read_sql_files(folder: str) -> list[tuple[str, str]]:
 
 
 def _expand_placeholders(sql: str, engine: Engine) -> str:
-    """Replace the placeholders for a fill's columns and key, which the module's docstring lists."""
+    """Replace the placeholders for a fill's columns, key and span, which the module's docstring lists."""
+    sql = _SPAN_PLACEHOLDER.sub(lambda placeholder: _format_span_condition(placeholder, engine), sql)
     sql = _COLUMN_LIST_PLACEHOLDER.sub(_format_column_list, sql)
     return _KEY_CONDITION_PLACEHOLDER.sub(lambda placeholder: _format_key_condition(placeholder, engine), sql)
 
@@ -146,6 +149,18 @@ def _format_key_condition(placeholder: re.Match[str], engine: Engine) -> str:
             value = f":{column}"
         comparisons.append(f"{placeholder['prefix']}{column} = {value}")
     return " AND ".join(comparisons)
+
+
+def _format_span_condition(placeholder: re.Match[str], engine: Engine) -> str:
+    prefix, column = placeholder.groups()
+    position = f"({prefix}{column}, {prefix}patient_born_on, {prefix}prescription_number)"
+    condition = (
+        f"{position} >= (:from_seq, :from_born_on, :from_number) AND {position} < (:to_seq, :to_born_on, :to_number)"
+    )
+    if engine == "sqlite":
+        return condition
+    # PostgreSQL greatly overestimates the rows between two row values, and would read the whole table for each span.
+    return f"{condition} AND {prefix}{column} BETWEEN :from_seq AND :to_seq"
 
 
 @cache

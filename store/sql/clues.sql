@@ -1,7 +1,6 @@
 -- name: records
 SELECT {fill_key}, {fill_patient}, original
-FROM dispensations WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number) AND state = 'active'
+FROM dispensations WHERE {seq in span} AND state = 'active'
 
 -- name: add
 INSERT INTO patient_clues (clue, holder, zip) VALUES (:clue, :holder, :zip) ON CONFLICT DO NOTHING

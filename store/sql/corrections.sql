@@ -2,12 +2,10 @@
 -- The prescriptions of which a span revised or voided a record, or added a record after an earlier correction.
 -- Duplicates are stored with the revision 0. Unlike EXISTS, LIMIT forces one index search for each record.
 SELECT dispenser, prescription_number FROM dispensation_versions
-WHERE (superseded_by_seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (superseded_by_seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number) AND revision > 0
+WHERE {superseded_by_seq in span} AND revision > 0
 UNION
 SELECT dispenser, prescription_number FROM dispensations AS d
-WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
+WHERE {seq in span}
     AND (SELECT 1 FROM dispensation_versions AS v
         WHERE v.dispenser = d.dispenser AND v.prescription_number = d.prescription_number AND v.revision > 0 LIMIT 1) = 1
 

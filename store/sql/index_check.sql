@@ -2,8 +2,7 @@
 -- The active records of a span that are not plainly in the index. SQL cannot compute a patient key, so it takes the key from the
 -- name variant. That fails for a few unusual spellings, and the caller looks at those itself.
 SELECT {d.fill} FROM dispensations AS d
-WHERE (d.seq, d.patient_born_on, d.prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (d.seq, d.patient_born_on, d.prescription_number) < (:to_seq, :to_born_on, :to_number)
+WHERE {d.seq in span}
     AND d.state = 'active'
     AND (CAST(substr(d.filled_on, 1, 4) || substr(d.filled_on, 6, 2) AS BIGINT) NOT IN (SELECT month FROM record_months)
     OR (SELECT 1 FROM patient_records AS r
@@ -19,8 +18,7 @@ WHERE (d.seq, d.patient_born_on, d.prescription_number) >= (:from_seq, :from_bor
 
 -- name: active_fills
 SELECT count(*) AS number FROM dispensations
-WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number) AND state = 'active'
+WHERE {seq in span} AND state = 'active'
 
 -- name: entry
 -- One entry of the index, if searches read its month.

@@ -103,8 +103,7 @@ SELECT no FROM patient_proposals WHERE no = :no AND was_declined = 1
 -- name: replaced_patients
 -- The patients of the versions that a span revised or voided. Duplicates are stored with the revision 0.
 SELECT DISTINCT {fill_patient} FROM dispensation_versions
-WHERE (superseded_by_seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (superseded_by_seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number) AND revision > 0
+WHERE {superseded_by_seq in span} AND revision > 0
 
 -- name: one
 SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
@@ -188,24 +187,20 @@ SELECT d.dispenser, d.prescription_number, d.patient_last_name, d.patient_first_
     d.patient_zip, e.patient_last_name, e.patient_first_name, e.patient_born_on, e.patient_gender, e.patient_zip
 FROM dispensations AS d JOIN dispensations AS e
     ON e.dispenser = d.dispenser AND e.prescription_number = d.prescription_number AND e.written_on = d.written_on
-WHERE (d.seq, d.patient_born_on, d.prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (d.seq, d.patient_born_on, d.prescription_number) < (:to_seq, :to_born_on, :to_number)
+WHERE {d.seq in span}
     AND d.state = 'active' AND e.state = 'active' AND d.species <> '02' AND e.species <> '02'
     AND (e.patient_last_name <> d.patient_last_name OR e.patient_first_name <> d.patient_first_name
         OR e.patient_born_on <> d.patient_born_on)
 
 -- name: shared_prescriptions postgres
--- PostgreSQL greatly overestimates the rows between two row values, and would join them by reading the whole table.
--- The plain bounds on seq correct its estimate, and LATERAL with OFFSET 0 forces one index search for each record.
+-- LATERAL with OFFSET 0 forces one index search for each record.
 SELECT d.dispenser, d.prescription_number, d.patient_last_name, d.patient_first_name, d.patient_born_on, d.patient_gender,
     d.patient_zip, e.patient_last_name, e.patient_first_name, e.patient_born_on, e.patient_gender, e.patient_zip
 FROM dispensations AS d CROSS JOIN LATERAL (
     SELECT * FROM dispensations
     WHERE dispenser = d.dispenser AND prescription_number = d.prescription_number AND written_on = d.written_on OFFSET 0
 ) AS e
-WHERE (d.seq, d.patient_born_on, d.prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (d.seq, d.patient_born_on, d.prescription_number) < (:to_seq, :to_born_on, :to_number)
-    AND d.seq >= :from_seq AND d.seq <= :to_seq
+WHERE {d.seq in span}
     AND d.state = 'active' AND e.state = 'active' AND d.species <> '02' AND e.species <> '02'
     AND (e.patient_last_name <> d.patient_last_name OR e.patient_first_name <> d.patient_first_name
         OR e.patient_born_on <> d.patient_born_on)

@@ -16,13 +16,11 @@ UPDATE projections SET rebuild_to = NULL WHERE name = 'patient_keys'
 -- The records that a span brought, and those that it replaced. The projection may still have the replaced ones.
 -- If only the species is read again, replaced records and those that are plainly a person's are left out.
 SELECT {fill_key}, {fill_patient}, original, seq, CASE state WHEN 'active' THEN 1 ELSE 0 END AS is_present, marks
-FROM dispensations WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
+FROM dispensations WHERE {seq in span}
     AND (species NOT IN ('', '01') OR (SELECT numbers FROM projections WHERE name = 'patient_keys') = '')
 UNION ALL
 SELECT {fill_key}, {fill_patient}, original, superseded_by_seq, 0, marks
-FROM dispensation_versions WHERE (superseded_by_seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (superseded_by_seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
+FROM dispensation_versions WHERE {superseded_by_seq in span}
     AND (SELECT numbers FROM projections WHERE name = 'patient_keys') = ''
 
 -- name: note_animal

@@ -33,14 +33,12 @@ SELECT {fill}, state, revision, (SELECT i.patient_key FROM patient_identities AS
     WHERE i.born_on = patient_born_on AND i.is_animal = 0 AND i.last_name = upper(patient_last_name)
         AND i.first_name = upper(patient_first_name) AND i.gender = patient_gender AND i.zip = substr(patient_zip, 1, 5)
     LIMIT 1) AS known_as
-FROM dispensations WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
+FROM dispensations WHERE {seq in span}
 UNION ALL
 SELECT {d.fill}, d.state, d.revision, NULL
 FROM dispensation_versions AS v JOIN dispensations AS d
     ON {d.fill_key = v.fill_key}
-WHERE (v.superseded_by_seq, v.patient_born_on, v.prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (v.superseded_by_seq, v.patient_born_on, v.prescription_number) < (:to_seq, :to_born_on, :to_number)
+WHERE {v.superseded_by_seq in span}
 
 -- name: changed postgres
 -- The planner overestimates a span. With a plain join, it could scan all records to find the revised ones.
@@ -48,14 +46,12 @@ SELECT {fill}, state, revision, (SELECT i.patient_key FROM patient_identities AS
     WHERE i.born_on = patient_born_on AND i.is_animal = 0 AND i.last_name = upper(patient_last_name)
         AND i.first_name = upper(patient_first_name) AND i.gender = patient_gender AND i.zip = substr(patient_zip, 1, 5)
     LIMIT 1) AS known_as
-FROM dispensations WHERE (seq, patient_born_on, prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (seq, patient_born_on, prescription_number) < (:to_seq, :to_born_on, :to_number)
+FROM dispensations WHERE {seq in span}
 UNION ALL
 SELECT {d.fill}, d.state, d.revision, NULL
 FROM dispensation_versions AS v
 CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = v.fill_key} OFFSET 0) AS d
-WHERE (v.superseded_by_seq, v.patient_born_on, v.prescription_number) >= (:from_seq, :from_born_on, :from_number)
-    AND (v.superseded_by_seq, v.patient_born_on, v.prescription_number) < (:to_seq, :to_born_on, :to_number)
+WHERE {v.superseded_by_seq in span}
 
 -- name: versions sqlite
 -- The earlier versions of some records.

@@ -165,6 +165,12 @@ def count_rows_read(step):
     return own_rows + sum(count_rows_read(child) for child in step.get("Plans", ()))
 
 
+def count_rows_expected(step):
+    """Return the most rows that the planner expects from one read of records, in this step or below it."""
+    own_rows = step["Plan Rows"] if step.get("Relation Name", "").startswith("dispensation") else 0
+    return max([own_rows, *map(count_rows_expected, step.get("Plans", ()))])
+
+
 @pytest.mark.parametrize("plan_mode", ["force_custom_plan", "force_generic_plan"])
 async def test_postgres_reads_only_the_span_in_a_step_of_a_background_job(fresh_postgres_url, plan_mode):
     """A plan does not show how much of a range is read, so this test runs the statements and counts."""
@@ -172,7 +178,7 @@ async def test_postgres_reads_only_the_span_in_a_step_of_a_background_job(fresh_
     span_statements = [
         statement for statement in statements("postgres").values() if "to_born_on" in statement.parameters
     ]
-    rows_read = {}
+    rows_read, rows_expected = {}, {}
     connection = await asyncpg.connect(fresh_postgres_url, statement_cache_size=0)
     try:
         await connection.execute(f"{MANY_RECORDS}; {EARLIER_VERSIONS}; ANALYZE dispensations, dispensation_versions")
@@ -181,8 +187,12 @@ async def test_postgres_reads_only_the_span_in_a_step_of_a_background_job(fresh_
             arguments = ", ".join(repr(one_message.parameters[name]) for name in statement.parameters)
             await connection.execute(f"PREPARE step{number} AS {statement.sql}")
             plan = await connection.fetchval(f"EXPLAIN (ANALYZE, FORMAT JSON) EXECUTE step{number}({arguments})")
-            rows_read[statement.name] = count_rows_read(json.loads(plan)[0]["Plan"])
+            top_step = json.loads(plan)[0]["Plan"]
+            rows_read[statement.name] = count_rows_read(top_step)
+            rows_expected[statement.name] = count_rows_expected(top_step)
     finally:
         await connection.close()
     assert "proposals.shared_prescriptions" in rows_read
     assert {name: count for name, count in rows_read.items() if not 100 <= count <= 300} == {}
+    # An estimate that is a share of the whole table leads to a scan, but only once the table is large.
+    assert {name: count for name, count in rows_expected.items() if count > 300} == {}
