@@ -56,6 +56,10 @@ _DECIDING_JOBS = frozenset(
 class _DryRunEnded(Exception):
     """Ends a dry run, so that the store rolls back."""
 
+    def __init__(self, notifications: Sequence[outbox.OutgoingMessage]) -> None:
+        super().__init__()
+        self.notifications = notifications
+
 
 @dataclass(slots=True)
 class Scheduler:
@@ -158,25 +162,29 @@ class Scheduler:
         return count
 
     async def rehearse_sweep(self, sweep: AnySweep, on: date) -> Counter[str]:
-        """Make a dry run, and count the notifications by name. Each step is really executed, and then rolled back."""
-        counts: Counter[str] = Counter()
-        if isinstance(sweep, ChoreSweep):
-            return counts
+        """Make a dry run, and count the notifications by name."""
+        return Counter([notification.name async for notification in self.rehearse_notifications(sweep, on)])
 
-        async def count_and_roll_back(tx: Transaction, step: Step) -> None:
+    async def rehearse_notifications(self, sweep: AnySweep, on: date) -> AsyncIterator[outbox.OutgoingMessage]:
+        """Make a dry run, and yield its notifications. Each step is really executed, and then rolled back."""
+        if isinstance(sweep, ChoreSweep):
+            return
+
+        async def run_and_roll_back(tx: Transaction, step: Step) -> None:
             context = Context(tx=tx, programme=self.programme, now=step.now)
-            async for notifications in run_in_pages(replace(sweep, notices=step.apply), context):
-                counts.update(notification.name for notification in notifications)
-            raise _DryRunEnded
+            pages = run_in_pages(replace(sweep, notices=step.apply), context)
+            raise _DryRunEnded([notification async for page in pages for notification in page])
 
         with long_reads():
             async for step in self._plan_steps(self.store, sweep, on, self._end_of_day_or_now(on)):
                 run_transaction = self.store.write if step.changes else self.store.read
-                with suppress(_DryRunEnded):
-                    await run_transaction(partial(count_and_roll_back, step=step))
+                try:
+                    await run_transaction(partial(run_and_roll_back, step=step))
+                except _DryRunEnded as ended:
+                    for notification in ended.notifications:
+                        yield notification
                 if step.error is not None:
                     raise step.error
-        return counts
 
     async def _must_wait_for_messages(self, sweep: Sweep | ChoreSweep, local_now: datetime) -> bool:
         """Return whether a daily sweep could blame someone whose message waits in our own queues (rule 42)."""
