@@ -53,6 +53,8 @@ _BODY_SECONDS = 120.0
 _CHECK_BYTES_MAX = 100_000
 """Validation (``?check``) needs no login, so it must be cheap."""
 _UNPACKED_CHECK_BYTES_MAX = 1_000_000
+_GUESSED_CHECK = re.compile(r"dry[-_]?run|check", re.IGNORECASE)
+_FALSE_WORDS = frozenset({"false", "f", "no", "n", "off", "0"})
 _DISPOSITION_CHARS_MAX = 2000
 """Python takes seconds to parse a 60 KB header with many semicolons, which would block all other requests."""
 _CONCURRENT_CHECKS_MAX = 2
@@ -118,7 +120,7 @@ class HttpApi:
             raise UnknownKind(f"There is no message type with this name. {advice}", field="kind")
         # ``posted`` holds the request with any plaintext passwords. Its methods return an envelope with them sealed
         # (encrypted).
-        if "check" in request.query_params:
+        if _is_validation_only(request):
             # Validation needs no login and publishes nothing, so the sender and the key are placeholders.
             posted = await self._read_request(request, model, sender="", key="check", bytes_max=_CHECK_BYTES_MAX)
             async with self._check_slots:
@@ -206,6 +208,20 @@ class HttpApi:
             bytes_max = min(rules.body_bytes_max, _UNPACKED_CHECK_BYTES_MAX)  # the content may be an archive, too
             return check_file(message.body, replace(rules, body_bytes_max=bytes_max)).as_json()
         return {"status": "accepted", "kind": envelope.kind, "text": "The fields are valid. The message was not sent."}
+
+
+def _is_validation_only(request: Request) -> bool:
+    """Return whether the request has ``?check``. Reject a guess at that parameter which would do the opposite of what it says."""
+    for name, value in request.query_params.multi_items():
+        is_false = value.strip().lower() in _FALSE_WORDS
+        is_guess = name != "check" and _GUESSED_CHECK.fullmatch(name)
+        if (name == "check" and is_false) or (is_guess and not is_false):
+            raise Malformed(
+                "The message was not sent. To validate it only, use ?check without a value. To send it, use no parameter.",
+                field=name,
+                code="bad_request",
+            )
+    return "check" in request.query_params
 
 
 def _authorization_and_ip(request: Request) -> tuple[str, str]:
