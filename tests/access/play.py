@@ -21,13 +21,14 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_sta
 from tests.access.cast import Account, Cast
 from tests.access.checks import run_checks
 from tests.access.opening import OPENING, open_story
-from tests.access.site import AccessSite, run_sqlite_inline
+from tests.access.site import AccessSite
 from tests.access.steps import STEPS
 from tests.access.steps.delays import finish_delivery
 from tests.access.steps.step import Step
 from tests.access.story import Story, Subjects
 from tests.correction.site import StepFailed, open_site
 from tests.helpers.databases import create_tables
+from tests.helpers.inline_sqlite import run_sqlite_inline
 from tests.helpers.postgres import Database
 from tests.helpers.servers import fresh_database
 

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import dataclass, field, fields, replace
 from datetime import date, timedelta
 from functools import partial
 from itertools import count
 from typing import Any
-from unittest.mock import patch
 
-import aiosqlite
 from structlog.testing import capture_logs
 
 from handlers.accounts.signed_in import describe_session_user
@@ -202,15 +199,3 @@ class AccessSite(InProcessSite):
             await self.store.write(process)
         except _RolledBack as outcome:
             return outcome.args[0]
-
-
-@contextmanager
-def run_sqlite_inline() -> Iterator[None]:
-    """Run SQLite's statements in the caller's thread. A story would spend a third of its time on changing threads."""
-
-    async def execute(_: aiosqlite.Connection, function: Callable[..., Any], *arguments: Any, **keywords: Any) -> Any:
-        return function(*arguments, **keywords)
-
-    connect = partial(aiosqlite.connect, check_same_thread=False, cached_statements=1000)
-    with patch.object(aiosqlite, "connect", connect), patch.object(aiosqlite.Connection, "_execute", execute):
-        yield

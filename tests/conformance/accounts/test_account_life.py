@@ -53,6 +53,8 @@ from tests.helpers.contexts import handler_context
 from tests.helpers.people import open_account
 from tests.unit.handlers.bench import NOW, PASSWORD, HandlerBench, example_programme
 
+pytestmark = pytest.mark.concurrent
+
 ADMIN = "a@example.org"
 
 

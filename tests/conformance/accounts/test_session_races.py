@@ -4,6 +4,8 @@ import asyncio
 from dataclasses import replace
 from datetime import timedelta
 
+import pytest
+
 from handlers.outcomes import Done
 from handlers.secrets import Vault, new_private_key
 from handlers.secrets.one_time_codes import generate_code
@@ -17,6 +19,8 @@ from tests.helpers.contexts import QUICK_HASHER
 from tests.helpers.databases import rows
 from tests.helpers.sessions import RECOVERY_CODES, SEED, factor_added, sign_in, who
 from tests.unit.handlers.bench import PASSWORD
+
+pytestmark = pytest.mark.concurrent
 
 
 async def two_processes(open_store, store):

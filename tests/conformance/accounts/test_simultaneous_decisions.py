@@ -37,6 +37,8 @@ from workers.consumer.attempt import Attempt
 from workers.consumer.deferred import DeferredProcessor
 from workers.scheduler.scheduler import Scheduler
 
+pytestmark = pytest.mark.concurrent
+
 BY_ADMINISTRATOR = {"account_id": "REG-1", "administrator": ADMINISTRATOR, "reason": "We called."}
 REVOCATION = account.AccountRevoked(**BY_ADMINISTRATOR, ground="other")
 TODAY = START.date()

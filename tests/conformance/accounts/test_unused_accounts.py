@@ -25,6 +25,8 @@ from tests.unit.handlers.bench import HandlerBench, example_programme
 from workers.factory import open_store
 from workers.settings import load_settings
 
+pytestmark = pytest.mark.concurrent
+
 TASKS, STANDING_LIST = 32, 47
 DUE_ON = OPENED.date() + timedelta(days=180)
 NPI = "1234567893"

@@ -23,6 +23,8 @@ from tests.helpers.contexts import handler_context
 from tests.helpers.help_desk import conduct_acts, opened, reported, ticket_acts
 from tests.unit.handlers.bench import example_programme
 
+pytestmark = pytest.mark.concurrent
+
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 _numbers = count(1)
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from datetime import UTC, date, datetime, timedelta
 
+import pytest
+
 from handlers.help_desk.targets import compute_target_times
 from handlers.program.policy import Policy
 from handlers.sweeps import sweeps
@@ -15,6 +17,8 @@ from tests.conformance.conftest import OpenStore
 from tests.helpers.help_desk import opened
 from tests.unit.handlers.bench import example_programme
 from workers.scheduler.scheduler import Scheduler
+
+pytestmark = pytest.mark.concurrent
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 

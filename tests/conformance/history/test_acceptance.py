@@ -28,6 +28,8 @@ from tests.helpers.histories import SearchOffice, a_key
 from tests.helpers.people import DELEGATE, OFFICER, PRESCRIBER, link, open_account
 from tests.helpers.records import OPIOID, drug, envelope, handle, know_drugs, receive, record
 
+pytestmark = pytest.mark.concurrent
+
 
 @pytest.fixture
 async def office(store: Store) -> SearchOffice:

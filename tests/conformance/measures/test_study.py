@@ -39,6 +39,8 @@ from workers.cli.program_staff.export import export
 from workers.command_support.sorting import LineSorter
 from workers.data_import.fills import FillReader
 
+pytestmark = pytest.mark.concurrent
+
 CODES = ("patient", "prescriber", "pharmacy")
 DECIDED = {"administrator": "a@example.org", "reason": "Checked."}
 

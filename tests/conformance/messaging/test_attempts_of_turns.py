@@ -1,7 +1,11 @@
 """The attempts of a file that waited for its turn are shown like those of any other message."""
 
+import pytest
+
 from store.operations import message_history
 from tests.conformance.messaging.backlog_workers import clock, many, start
+
+pytestmark = pytest.mark.concurrent
 
 __all__ = ["clock", "start"]  # fixtures
 

@@ -18,6 +18,8 @@ from tests.helpers.databases import change, rows
 from tests.helpers.people import example_renderer
 from workers.relay.mail import MailSender
 
+pytestmark = pytest.mark.concurrent
+
 SECOND, MINUTE, HOUR = timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1)
 KIM, BO = "kim@ward.example", "bo@ward.example"
 DEFERRED = Temporary(451, "4.2.0 Try again later")

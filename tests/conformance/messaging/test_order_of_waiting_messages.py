@@ -25,6 +25,8 @@ from workers.consumer.attempt import Attempt
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 
+pytestmark = pytest.mark.concurrent
+
 PROGRAMME = Programme(
     Policy(), Vault({}), ("a@example.org",), publishers=Publishers({"portal": ("*",)}, {"portal": GROUPS})
 )

@@ -17,6 +17,8 @@ from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 from workers.consumer import processor
 from workers.consumer.attempt import Attempt
 
+pytestmark = pytest.mark.concurrent
+
 KIND = "dispensation.record_submitted"
 
 

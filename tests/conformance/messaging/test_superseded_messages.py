@@ -26,6 +26,8 @@ from tests.helpers.late_messages import ADMINISTRATOR, START, LateMessageOffice
 from tests.unit.handlers.bench import agency_list, document_judged, document_received
 from workers.operator_tools.rehearsal import rehearse
 
+pytestmark = pytest.mark.concurrent
+
 DEA, NPI, OTHER_DEA = "AB1234563", "1234567893", "FE1234563"
 SOON, LATER = date(2026, 6, 20), date(2026, 7, 20)
 ABOUT_DOCTOR = {"account_id": "doctor", "administrator": ADMINISTRATOR}

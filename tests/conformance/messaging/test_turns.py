@@ -29,6 +29,8 @@ from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.infrastructure.service_loop import FailureTracker
 from workers.scheduler import scheduler
 
+pytestmark = pytest.mark.concurrent
+
 __all__ = ["clock", "start"]  # fixtures
 
 

@@ -19,6 +19,8 @@ from store.operations.audit import Operator
 from tests.helpers.mail_sink import MailSink, Say
 from tests.helpers.mail_site import UNKNOWN, MailSite, people
 
+pytestmark = pytest.mark.concurrent
+
 MICROSOFT = "550 5.4.1 Recipient address rejected: Access denied. AS(201806281)"
 TYPO = "robin@exmaple.example"
 DAY = timedelta(days=1)

@@ -12,6 +12,8 @@ from store.recovery import changes
 from tests.helpers.databases import rows
 from workers.recovery.change_records import ChangeRecord, ChangeRecordWriter, LineReader
 
+pytestmark = pytest.mark.concurrent
+
 KEYS = {"k1": bytes(32)}
 OWN = [f"own {number}" for number in range(7)]
 

@@ -14,6 +14,8 @@ from tests.helpers.site import until
 from workers.scheduler import nightly_integrity_check
 from workers.scheduler.nightly_integrity_check import NightlyIntegrityCheck
 
+pytestmark = pytest.mark.concurrent
+
 TONIGHT = datetime(2026, 11, 24, 7, 0, tzinfo=UTC)  # 2:00 AM in the program's time zone
 
 

@@ -20,6 +20,8 @@ from tests.unit.handlers.bench import example_programme
 from workers.scheduler import scheduler as scheduler_module
 from workers.scheduler.scheduler import Scheduler
 
+pytestmark = pytest.mark.concurrent
+
 START = datetime(2026, 11, 24, 12, 0, tzinfo=UTC)  # 7:00 AM in the program's time zone
 PROGRAMME = replace(example_programme(), operators_on_call=("operator@example.org",))
 DIGEST, STATISTICS, CLEANUP = "administrators_digest", "quarter_figures", "retention"

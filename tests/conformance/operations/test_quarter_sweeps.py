@@ -20,6 +20,8 @@ from tests.helpers.records import PROGRAMME, UNKNOWN, bring
 from workers.scheduler import steps
 from workers.scheduler.scheduler import Scheduler
 
+pytestmark = pytest.mark.concurrent
+
 MAILING, COMPUTING = "prescriber_figures", "quarter_figures"
 on_sqlite = pytest.mark.parametrize("store_url", ["sqlite"], indirect=True)
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
+import pytest
+
 from handlers.outcomes import Done, Outcome, Refuse
 from messages.message import Message
 from messages.registration import RegistrationSubmitted, RegistrationWithdrawn
@@ -14,6 +16,8 @@ from tests.conformance.conftest import OpenStore
 from tests.conformance.races import settled
 from tests.conformance.registration.walks import SAM, Walk, bench_on, supervisor_decided
 from tests.unit.handlers.bench import HandlerBench, decision, document_received
+
+pytestmark = pytest.mark.concurrent
 
 ROUNDS = 8
 

@@ -16,6 +16,8 @@ from tests.conformance.shared_keys import NAMES, ZIPS, StoreAndModel, key, one_o
 from tests.helpers.databases import rows
 from tests.unit.handlers.bench import NOW
 
+pytestmark = pytest.mark.concurrent
+
 HARTFORD, NEW_HAVEN, _ = ZIPS
 ROBIN = key("ROBIN")
 HERE, THERE = one_of("ROBIN", HARTFORD), one_of("ROBIN", NEW_HAVEN)

@@ -40,6 +40,8 @@ from tests.helpers.records import (
 from workers.scheduler import projection as module
 from workers.scheduler.projection import TreatmentsProjection
 
+pytestmark = pytest.mark.concurrent
+
 FIRST = date(2026, 6, 1)
 
 

@@ -22,6 +22,8 @@ from workers.factory import open_store
 from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import load_settings
 
+pytestmark = pytest.mark.concurrent
+
 FIRST_DAY, DAY = date(2026, 6, 23), timedelta(days=1)  # a Tuesday
 
 

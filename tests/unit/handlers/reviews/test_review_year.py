@@ -6,12 +6,15 @@ import asyncio
 import tempfile
 from pathlib import Path
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.helpers.databases import sqlite_with_tables
 from tests.simulation.year.story import Story
 from tests.simulation.year.year import Year
+
+pytestmark = pytest.mark.concurrent
 
 
 async def _live(story: Story, folder: Path) -> None:

@@ -21,6 +21,8 @@ from messages.envelope import Envelope
 from messages.errors import Misconfigured
 from tests.unit.handlers.bench import example_programme
 
+pytestmark = pytest.mark.concurrent
+
 SECRET = "Right-Horse-Battery"
 NOON = datetime(2026, 6, 15, 12, tzinfo=UTC)
 OLD, NEW = new_private_key(), new_private_key()
