@@ -33,9 +33,9 @@ FEW_PER_OWNER = {
 SMALL_TABLES = {
     "a fixed number of rows, or one for each process, part or release": "alarms audit_heads drug_changes earlier_messages "
     "interval_runs journal_comparison journal_coverage journal_head migrations oldest_release paused processes "
-    "projection_late sweep_progress troubles",
+    "postponements projection_late sweep_progress troubles",
     "a few rows a day, month or year": "agency_lists inbox_tally record_months recovery_findings sweep_runs terms",
-    "one row for each sender or queue": "backlog_turns queue_marks",
+    "one row for each sender or queue": "backlog_turns queue_marks queue_samples",
     "one row for each of the few dispensers that may be a program": "program_numbers treatment_statuses",
     "at most 50,000 rows a queue, and mostly none": "backlog",
     "catalogs, which do not grow with use": "covered_drugs drugs other_products publishers unmonitored_products",
