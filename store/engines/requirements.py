@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote_plus, urlsplit
 
 from messages.errors import Misconfigured
+from store.engines.standby import ConnectedToStandby
 from store.statements import statements
 
 if TYPE_CHECKING:
@@ -161,11 +162,13 @@ async def check_postgres(connection: asyncpg.Connection[Any], server: str) -> bo
 
 async def refuse_unwritable(connection: asyncpg.Connection[Any], server: str) -> None:
     """Refuse a database that this user cannot write to. Commands that only read do not ask."""
-    if await connection.fetchval("SELECT current_setting('transaction_read_only')::bool"):
-        raise Misconfigured(
-            f"{server} is not accepting writes: it is a standby, or default_transaction_read_only is on. Specify the primary in "
-            "PMP_STORE. If the address changes during a failover, add target_session_attrs=read-write."
+    if await connection.fetchval("SELECT pg_is_in_recovery()"):
+        raise ConnectedToStandby(
+            f"{server} is not accepting writes: it is a standby. Unless a failover is in progress, specify the primary in "
+            "PMP_STORE. If that lists several hosts, add target_session_attrs=read-write."
         )
+    if await connection.fetchval("SELECT current_setting('transaction_read_only')::bool"):
+        raise Misconfigured(f"{server} is not accepting writes, because default_transaction_read_only is on.")
     # Each of our tables has a statement named "count.TABLE".
     tables = [name.removeprefix("count.") for name in statements("postgres") if name.startswith("count.")]
     inaccessible = [row["name"] for row in await connection.fetch(_INACCESSIBLE_TABLES, tables)]

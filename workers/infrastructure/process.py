@@ -18,6 +18,7 @@ from tenacity import RetryCallState, stop_after_delay
 from messages.errors import StoreAway
 from store.contract import Store
 from store.engines import age
+from store.engines.standby import ConnectedToStandby
 from store.recovery import identity
 from workers.infrastructure.priority import seconds_without_cpu
 from workers.infrastructure.retry import retrying
@@ -64,11 +65,12 @@ async def open_migrated_store(
     prepare: Callable[[Store], Awaitable[None]] | None = None,
     *,
     warn_if_new: bool = False,
+    waits_for_primary: bool = True,
 ) -> AsyncIterator[Store]:
     """Open the database, migrate it and call ``prepare``. Retry while it is locked or unavailable. Close it at the end.
 
     A database that had no tables is flagged as newly created, because it may stand in for one whose disk is missing.
-    With ``warn_if_new``, that is also logged.
+    With ``warn_if_new``, that is also logged. Without ``waits_for_primary``, a standby is an error at once.
 
     Raises:
         StoreAway: it was locked or unavailable for too long.
@@ -90,10 +92,11 @@ async def open_migrated_store(
                 await final_cleanup.enter_async_context(attempt_cleanup.pop_all())  # Success: keep the database open.
             return store
 
+        temporary_errors = (StoreAway, ConnectedToStandby) if waits_for_primary else (StoreAway,)
         try:
-            retry = retrying(StoreAway, stop=stop_after_delay(patience_seconds), on_failure=_log_wait)
+            retry = retrying(*temporary_errors, stop=stop_after_delay(patience_seconds), on_failure=_log_wait)
             store: Store = await retry(attempt)
-        except StoreAway as error:
+        except temporary_errors as error:
             waited = f"Could not connect to the database within {patience_seconds:g} s (PMP_STORE_PATIENCE_SECONDS)."
             raise StoreAway(f"{waited} {error}") from error
         if is_new and warn_if_new:

@@ -15,9 +15,11 @@ from typing import Final
 from handlers.operations import status_snapshot
 from handlers.operations.operator_alerts import OperatorAlert
 from handlers.operations.status_snapshot import Snapshot
+from handlers.program.dates import format_duration
 from messages.errors import StoreAway, StoreFull
 from store.contract import Store, Transaction
 from store.engines.sqlite import SqliteStore
+from store.engines.standby import StandbyLost
 from store.operations import failures
 from workers.infrastructure.disks import describe_full
 
@@ -49,6 +51,13 @@ class WriteProbe:
         # then been able to record their own disk-full errors there.
         return await self.store.read(lambda tx: status_snapshot.find_disk_full_error(tx, now))
 
+    async def require_writable(self, now: datetime) -> None:
+        """Raise ``StoreAway`` if the disk of the database is full, or if the trial fails for any other reason."""
+        if disk_problem := await self.describe_full_disk(now):
+            raise StoreFull(disk_problem)
+        if self._last_error is not None:
+            raise StoreAway(str(self._last_error))
+
     async def complete(self, snapshot: Snapshot) -> Snapshot:
         """If the database accepts no writes, return the snapshot with an alert for that in place of its symptoms."""
         now = snapshot.status.seen_at  # The time at which the snapshot was taken.
@@ -60,6 +69,16 @@ class WriteProbe:
                 text=disk_problem,
                 detail="No data can be saved until space is freed up.",
                 command="df -h",
+            )
+            return status_snapshot.put_root_cause_first(alert, snapshot)
+        if isinstance(self._last_error, StandbyLost):
+            waited = format_duration(timedelta(seconds=self._last_error.waited_seconds))
+            alert = OperatorAlert(
+                "standby_lost",
+                urgency="now",
+                text=f"Nothing has been saved for {waited}, because PostgreSQL's synchronous standby is not responding",
+                detail="Messages will stay in RabbitMQ. Start the standby, or let the primary continue without it.",
+                command="pmp status",
             )
             return status_snapshot.put_root_cause_first(alert, snapshot)
         # Each process writes a heartbeat to the database, so a recent one shows that writes work.

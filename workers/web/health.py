@@ -13,7 +13,7 @@ from starlette.routing import Route
 
 from handlers.operations.alert_help import HELP
 from handlers.operations.status_snapshot import Snapshot
-from messages.errors import PmpError, StoreFull
+from messages.errors import PmpError
 from store.contract import Store
 from store.operations import overview
 from workers import factory
@@ -60,9 +60,7 @@ def health_app(
 
     async def check_database() -> None:
         await store.read(overview.is_ready)  # This raises an error if the database cannot be read.
-        disk_full_reason = await probe.describe_full_disk(factory.now())  # The probe attempts a small write.
-        if disk_full_reason is not None:
-            raise StoreFull(disk_full_reason)
+        await probe.require_writable(factory.now())
 
     async def live(_: Request) -> Response:
         return PlainTextResponse("The process is running.\n")

@@ -52,7 +52,9 @@ async def _assign_virtual_host(settings: Settings, operator_decision: Decision, 
         return EXIT_FAILURE
     waiting_count = sum(queue.depth or 0 for queue in queues)
     # ``store_patience_seconds`` is how long to wait for an unavailable database.
-    async with open_migrated_store(partial(open_store, settings), settings.store_patience_seconds) as store:
+    async with open_migrated_store(
+        partial(open_store, settings), settings.store_patience_seconds, waits_for_primary=False
+    ) as store:
         store_id = await move_host(
             store, url, operator=operator_decision.operator, reason=operator_decision.why, now=operator_decision.now()
         )

@@ -1,0 +1,123 @@
+"""PostgreSQL loses its synchronous standby, or a process reaches a standby instead of the primary."""
+
+import asyncio
+from contextlib import AsyncExitStack
+from functools import partial
+from pathlib import Path
+
+import asyncpg
+import pytest
+from structlog.testing import capture_logs
+
+from handlers.program.policy import Policy
+from messages.errors import Misconfigured, StoreAway
+from store.engines import postgres, standby
+from store.operations import failures
+from tests.helpers.site import Counted, until
+from tests.helpers.web import Browser
+from workers.factory import now, open_store
+from workers.infrastructure.process import open_migrated_store
+from workers.local.private import run_private_server
+from workers.settings import load_settings
+from workers.web.health import health_app
+from workers.web.snapshot import SnapshotCache
+
+pytestmark = pytest.mark.server
+
+
+@pytest.fixture(scope="module")
+def server(say):
+    with run_private_server("private-postgres", say) as node:
+        yield node
+
+
+@pytest.fixture
+def connect(server):
+    return partial(open_store, load_settings(store=server.facts["url"]))
+
+
+@pytest.fixture
+async def store(connect, monkeypatch):
+    monkeypatch.setattr(standby, "_CHECK_SECONDS", 0)
+    for name in ("snapshot.PROBE_SECONDS", "health.PROBE_SECONDS", "health._PATIENCE_SECONDS"):
+        monkeypatch.setattr(f"workers.web.{name}", 60)
+    async with open_migrated_store(connect, 0) as opened:
+        yield opened
+
+
+async def execute(server, *statements):
+    connection = await asyncpg.connect(server.facts["url"])
+    for statement in statements:
+        await connection.execute(statement)
+    await connection.close()
+
+
+async def require_standby(server, name):
+    # The checkpointer applies this setting, and has done so when it finishes a checkpoint.
+    await execute(server, f"ALTER SYSTEM SET synchronous_standby_names = '{name}'", "SELECT pg_reload_conf()")
+    await execute(server, "CHECKPOINT")
+
+
+def count_waiting(server):
+    return Counted(server.facts["url"]).number("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+
+
+def write(store, name):
+    return store.write(lambda tx: failures.record(tx, name, "", now()))
+
+
+async def list_alerts(store):
+    return [alert.name for alert in (await SnapshotCache(store, Policy(), now).latest()).needs]
+
+
+async def test_a_lost_standby_is_named_until_it_returns_and_no_commits_pile_up(server, store, monkeypatch):
+    monitor = Browser(health_app(store, dict, None))
+    monkeypatch.setattr(standby, "_LOST_SECONDS", 0)
+    await require_standby(server, "away")
+    with monkeypatch.context() as patch, pytest.raises(StoreAway):
+        patch.setattr(postgres, "_COMMIT_SECONDS", 0.5)
+        await write(store, "abandoned")
+    await until(lambda: count_waiting(server) == 1, "the commit waits")
+    with pytest.raises(StoreAway, match="synchronous standby"):
+        await write(store, "refused")
+    ready, alerts = await monitor.get("/ready"), await list_alerts(store)
+    assert (ready.status, "synchronous standby" in ready.text) == (503, True)
+    assert (alerts[0], "nobody_consumes" in alerts, count_waiting(server)) == ("standby_lost", False, 1)
+
+    await require_standby(server, "")
+    await until(lambda: not count_waiting(server), "the commit ends")
+    await write(store, "afterward")
+    assert (await monitor.get("/ready")).status == 200
+    assert "standby_lost" not in await list_alerts(store)
+
+
+async def test_a_slow_standby_stops_no_work(server, store):
+    await require_standby(server, "slow")
+    writes = []
+    for name in ("first", "second"):
+        writes.append(asyncio.create_task(write(store, name)))
+        await until(lambda: count_waiting(server) == len(writes), "the commit waits")
+    assert (await Browser(health_app(store, dict, None)).get("/ready")).status == 200
+    await require_standby(server, "")
+    await asyncio.gather(*writes)
+
+
+async def test_on_a_standby_a_process_waits_and_a_command_fails(server, store, connect):
+    [(folder,)] = Counted(server.facts["url"]).rows("SELECT current_setting('data_directory')")
+    await asyncio.to_thread(server.stop)
+    signal_file = Path(folder, "standby.signal")
+    signal_file.touch()
+    await asyncio.to_thread(server.start)
+
+    ready = await Browser(health_app(store, dict, None)).get("/ready")
+    assert (ready.status, "not accepting writes" in ready.text) == (503, True)
+    async with AsyncExitStack() as stack:
+        with pytest.raises(Misconfigured, match="it is a standby"):
+            await stack.enter_async_context(open_migrated_store(connect, 60, waits_for_primary=False))
+        with pytest.raises(StoreAway, match="it is a standby"):  # With this error's exit code, systemd tries again.
+            await stack.enter_async_context(open_migrated_store(connect, 0))
+        with capture_logs() as log:
+            starting = asyncio.create_task(stack.enter_async_context(open_migrated_store(connect, 60)))
+            await until(lambda: "it is a standby" in str(log), "the process says why it waits")
+        await execute(server, "SELECT pg_promote()")
+        await write(await starting, "promoted")
