@@ -23,7 +23,7 @@ Words with a special meaning:
 Read the main modules in this order:
 
 1. ``publish.py`` sends events and replies, and ``private_replies.py`` sends the private ones.
-2. ``mail.py`` sends emails, and ``handover_log.py`` stores their marks and results.
+2. ``mail.py`` sends emails, ``_retries.py`` decides when to try again, and ``handover_log.py`` stores marks and results.
 3. ``mail_queue.py``, ``mail_batch.py`` and ``address_lines.py`` decide the order, and ``reminders.py`` checks a reminder again.
 4. ``refusals.py``, ``rejections.py`` and ``throttling.py`` react to a mail server that does not accept an email, and
    ``unsent_log.py`` warns of it.

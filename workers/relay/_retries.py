@@ -1,0 +1,105 @@
+"""Decide what the result of an attempt means for an email: it is sent, due again later, or given up."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from itertools import accumulate
+from typing import assert_never
+
+from notifier.catalog import Template
+from notifier.transport import Accepted, Refused, SendResult, ServerMisconfigured, Temporary, Unknown
+from store.messaging import mail_failures, outbox
+from store.messaging.outbox import LeasedMessage, SendingOutcome
+from workers.relay.rejections import Rejection, Verdict, build_undeliverable_outcome
+from workers.relay.reminders import is_reminder
+from workers.relay.throttling import add_jitter
+
+_RETRY_DELAYS_MINUTES = (1, 5, 15, 30, 60, 120, 240)
+"""The delay after each failed attempt. RFC 5321 4.5.4.1 recommends at least 30 minutes, for four to five days."""
+_DEFAULT_DEADLINE_DAYS = 5
+
+
+@dataclass(frozen=True, slots=True)
+class RetryRules:
+    """Turns the mail server's answers into outcomes. Notices with the same ``jitter_seed`` are due again together."""
+
+    clock: Callable[[], datetime]
+    find_template: Callable[[str], Template | None]
+    priority_templates: frozenset[str]
+
+    def build_outcome(self, leased: LeasedMessage, sent: SendResult, jitter_seed: int) -> SendingOutcome:
+        """Convert the transport's result into the notice's new state, attempt count, due time and stored reply."""
+        now = self.clock()
+        attempts = leased.attempts + 1
+        match sent:
+            case Accepted(reply):
+                return SendingOutcome(leased.no, "sent", attempts, now, reply)
+            case Refused(code, reply):
+                return SendingOutcome(leased.no, "refused", attempts, now, f"{code} {reply}")
+            case Unknown(reason):
+                return SendingOutcome(leased.no, "unknown", leased.attempts, now, reason)
+            case ServerMisconfigured(reason):
+                due_at = now + add_jitter(timedelta(minutes=1), jitter_seed)
+                return SendingOutcome(leased.no, "due", leased.attempts, due_at, f"misconfigured: {reason}")
+            case Temporary(code, reply):
+                if code is None:  # The server did not respond, which does not count as an attempt.
+                    delay = add_jitter(timedelta(seconds=10), jitter_seed)
+                    return self._retry_or_give_up(leased, leased.attempts, reply, now, delay)
+                delay = add_jitter(_choose_retry_delay(attempts, age=now - leased.created_at), jitter_seed)
+                return self._retry_or_give_up(leased, attempts, f"{code} {reply}", now, delay)
+            case _:
+                assert_never(sent)
+
+    def build_rejection_outcome(self, notice: LeasedMessage, rejection: Rejection, verdict: Verdict) -> SendingOutcome:
+        """Return the result of a notice whose rejection may be the address's fault, once that has been judged."""
+        jitter_seed = rejection.notices[0].no
+        if verdict.needs_operator:
+            return self.build_outcome(notice, Refused(rejection.code, rejection.reply), jitter_seed)
+        if verdict.cause is None:
+            return build_undeliverable_outcome(notice, rejection, self.clock(), can_recheck=verdict.can_recheck)
+        retry = self.build_outcome(notice, Temporary(rejection.code, rejection.reply), jitter_seed)
+        if retry.state == "due" and verdict.cause != "nobody_accepted":
+            return replace(retry, reply=mail_failures.RETRYING_PREFIX + retry.reply)
+        return retry
+
+    def build_site_refusal_outcome(
+        self, leased: LeasedMessage, sent: Temporary | Refused, jitter_seed: int
+    ) -> SendingOutcome:
+        """Return the result of a notice that met a site-wide refusal. It is due again, and the attempt does not count."""
+        reply = f"{sent.code} {sent.reply}"
+        if isinstance(sent, Refused):
+            delay = timedelta(minutes=1)
+            reply += outbox.ALL_RECIPIENTS_SUFFIX
+        else:
+            delay = timedelta(seconds=0 if leased.name in self.priority_templates else 1)
+        if leased.is_released:  # The stored reply records that an operator released it.
+            reply = leased.reply
+        due_at = self.clock() + add_jitter(delay, jitter_seed)
+        return SendingOutcome(leased.no, "due", leased.attempts, due_at, reply)
+
+    def compute_deadline(self, leased: LeasedMessage) -> datetime:
+        """Return when an email is no longer worth sending."""
+        template = self.find_template(leased.name)
+        return leased.created_at + timedelta(days=template.deadline_days if template else _DEFAULT_DEADLINE_DAYS)
+
+    def _retry_or_give_up(
+        self, leased: LeasedMessage, attempts: int, reply: str, now: datetime, pause: timedelta
+    ) -> SendingOutcome:
+        """Try again after the pause. Give up if the email is not worth sending any more."""
+        if is_reminder(leased):
+            # A reminder outlasts any outage. It is given up only if the server still rejects it after its deadline.
+            was_rejected = attempts > leased.attempts
+            should_give_up = was_rejected and now > self.compute_deadline(leased)
+        else:
+            should_give_up = now + pause > self.compute_deadline(leased)
+        if should_give_up:
+            return SendingOutcome(leased.no, "refused", attempts, now, f"gave up after {attempts} attempts: {reply}")
+        return SendingOutcome(leased.no, "due", attempts, now + pause, reply)
+
+
+def _choose_retry_delay(attempts: int, *, age: timedelta) -> timedelta:
+    """Return the delay after an attempt. A newer email to the same address causes an early attempt, which does not count."""
+    scheduled_attempts = 1 + sum(timedelta(minutes=minutes) <= age for minutes in accumulate(_RETRY_DELAYS_MINUTES))
+    return timedelta(minutes=_RETRY_DELAYS_MINUTES[min(attempts, scheduled_attempts, len(_RETRY_DELAYS_MINUTES)) - 1])
