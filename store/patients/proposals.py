@@ -154,9 +154,9 @@ async def load_open_pairs(tx: Transaction, patient_ids: Collection[str]) -> set[
 
 async def _load_open_matches(tx: Transaction, patient_ids: Collection[str]) -> dict[tuple[str, str], tuple[str, str]]:
     """Map the two IDs in each open match of these patients to what those IDs are after all merges."""
-    rows = await tx.rows("proposals.open_with", patient_ids=json.dumps(sorted(patient_ids)))
-    current_ids = await patients.find_patient_ids(tx, (patient_id for row in rows for patient_id in row))
-    return {(first, second): (current_ids[first], current_ids[second]) for first, second in rows}
+    pairs = [(match.patient_id, match.other_id) for match in await load_matches(tx, patient_ids, "open")]
+    current_ids = await patients.find_patient_ids(tx, (patient_id for pair in pairs for patient_id in pair))
+    return {(first, second): (current_ids[first], current_ids[second]) for first, second in pairs}
 
 
 async def load_matches(tx: Transaction, patient_ids: Collection[str], state: State) -> Sequence[Proposal]:

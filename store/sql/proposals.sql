@@ -50,25 +50,6 @@ WHERE patient_id = :patient_key AND other_id = ''
 SELECT no, patient_id, other_id, evidence, text, state, found_at, decided_at, decided_by, reason, merge_seq
 FROM patient_proposals WHERE patient_id = :patient_key OR (other_id = :patient_key AND other_id <> '') ORDER BY no + 0
 
--- name: open_with sqlite
--- The open proposals to merge that name one of these patients, or an id that was merged into one.
-WITH asked AS (SELECT value FROM json_each(:patient_ids)),
-ids AS (SELECT value AS id FROM asked UNION SELECT patient_key FROM asked CROSS JOIN patient_aliases WHERE patient_id = value)
-SELECT patient_id, other_id FROM ids CROSS JOIN patient_proposals WHERE patient_id = id AND other_id <> '' AND +state = 'open'
-UNION ALL
-SELECT patient_id, other_id FROM ids CROSS JOIN patient_proposals WHERE other_id = id AND other_id <> '' AND +state = 'open'
-
--- name: open_with postgres
-WITH asked AS (SELECT ARRAY(SELECT jsonb_array_elements_text(CAST(:patient_ids AS jsonb))) AS ids)
-SELECT p.patient_id, p.other_id
-FROM asked, unnest(ids || ARRAY(SELECT patient_key FROM patient_aliases WHERE patient_id = ANY (ids))) AS one(id)
-CROSS JOIN LATERAL (
-    SELECT * FROM patient_proposals WHERE patient_id = one.id
-    UNION ALL
-    SELECT * FROM patient_proposals WHERE other_id = one.id AND other_id <> ''
-    OFFSET 0) AS p
-WHERE p.state = 'open' AND p.other_id <> ''
-
 -- name: matches_with sqlite
 -- The proposals to merge that have a state, and name one of these patients or an id that was merged into one.
 WITH asked AS (SELECT value FROM json_each(:patient_ids)),
