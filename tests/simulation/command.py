@@ -10,10 +10,12 @@ from cyclopts import App
 from messages.errors import PmpError
 from workers.cli.app import exit_code
 from workers.command_support.terminal import print_notice, sanitize_text
+from workers.local.site_file import forget_site_variables
 
 
 def run(command: Callable[..., Awaitable[int]], name: str) -> None:
     """Run a command with the options of the command line, and end with its exit code. An error is one sentence."""
+    forget_site_variables()
     app = App(name=name, help_format="plaintext", version_flags=())
     app.default(command)
     try:

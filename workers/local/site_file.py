@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -19,6 +20,8 @@ LOCAL = Path(".local")
 SITE_FILE = "env"
 TEST_ACCOUNT = "TEST-PRESCRIBER"
 """The account ID of the made-up prescriber that a local development site has."""
+_COPY_PREFIX = "LOCAL_SITE_"
+"""The file repeats each setting that the site chose under this prefix. That tells it from a user's own choice."""
 _HEADER = """\
 # Connection settings for `pmp up`. Only you can read this file, because it contains passwords.
 # In a shell: set -a; . .local/env; set +a     In Node.js: node --env-file=.local/env client.js
@@ -48,6 +51,13 @@ def with_running_site_settings(settings: Settings, local: Path = LOCAL, *, is_po
         updates["sealing_keys"] = {KEY_ID: SecretStr(read_sealing_key(local / SEALING_KEY))}
     # ``with_store_keys`` adds the folder's audit and report keys.
     return with_store_keys(settings, local).model_copy(update=updates)
+
+
+def forget_site_variables() -> None:
+    """Remove the settings that this shell has loaded from a site's file. A new site must not inherit them."""
+    for name, value in list(os.environ.items()):
+        if os.environ.get(_COPY_PREFIX + name) == value:
+            del os.environ[name]
 
 
 def _broker_settings(settings: Settings, variables: Mapping[str, str]) -> dict[str, object]:
@@ -99,6 +109,8 @@ def write_site_file(
         values["PORTAL_AMQP_URL"] = portal_login.get_secret_value()
         values["PORTAL_KINDS"] = ",".join(site.publishers[PORTAL_USER])
     values |= {f"SAMPLE_{name.upper()}_PASSWORD": password for name, password in (logins or {}).items()}
+    chosen_by_site = [name for name in values if name.startswith("PMP_") and os.environ.get(name) != values[name]]
+    values |= {_COPY_PREFIX + name: values[name] for name in chosen_by_site}
     file = local / SITE_FILE
     file.unlink(missing_ok=True)
     write_owner_only_file(file, _HEADER + "".join(f"{name}={value}\n" for name, value in values.items()))

@@ -41,6 +41,7 @@ from workers.factory import build_programme, now, open_store
 from workers.infrastructure.priority import lower_priority
 from workers.infrastructure.process import run as run_to_end
 from workers.infrastructure.process import tune_interpreter
+from workers.local.site_file import forget_site_variables
 from workers.operator_tools.operator_actions import run_sweep
 from workers.recovery.ownership import flag_new_database_if_host_in_use
 from workers.scheduler.projection import TreatmentsProjection
@@ -67,6 +68,7 @@ async def up(
     from workers.local.up import up as start  # noqa: PLC0415 - only this command needs a private RabbitMQ
     from workers.local.up import with_own_keys  # noqa: PLC0415
 
+    forget_site_variables()
     quiet = sys.stderr.isatty()  # Routine log lines would bury the addresses and passwords that the user needs.
     settings = await with_own_keys(load_environment_settings(level=logging.WARNING if quiet else logging.INFO))
     warn_about_settings(settings)
