@@ -41,6 +41,10 @@ class OldPaths:
 
     def find_spec(self, name: str, path: Sequence[str] | None, _target: ModuleType | None = None) -> ModuleSpec | None:
         """Return the spec for an old path, or for a module that must also provide old names. Otherwise return None."""
+        package = name.partition(".")[0]
+        # A program may have its own package named ``store``, for example. Only ours import this module.
+        if package not in self._parent_packages or not hasattr(sys.modules.get(package), "_import_hook"):
+            return None
         if new := self._new_path(name):
             return ModuleSpec(name, _MovedModule(new))  # type: ignore[arg-type]
         # ``path`` is None for a top-level package.

@@ -26,18 +26,18 @@ from aiormq.exceptions import ChannelAccessRefused, ChannelPreconditionFailed
 from tenacity import stop_after_attempt
 from uuid_utils import uuid7
 
-from handlers.secrets import SealingKey
 from messages.answer import Answer
 from messages.codec import encode
 from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import BrokerAway, Invalid, Malformed, Misconfigured, NotAuthorised, Unanswered
 from messages.message import Message, has_encrypted_reply
+from messages.sealing_key import SealingKey
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.topology import INBOUND, MESSAGE_PRIORITY
 from workers.infrastructure.retry import retrying
 
-__all__ = ["DIRECT_REPLY", "Publisher", "new_message_id"]
+__all__ = ["DIRECT_REPLY", "Publisher", "SealingKey", "new_message_id"]
 
 _CONFIRM_SECONDS = 15.0
 DIRECT_REPLY = "amq.rabbitmq.reply-to"

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from messages.answer import Answer
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.errors import Malformed, Permanent
 from messages.history import AnswerKey, Criteria, HistoryPersonChosen, HistoryReportReopened, HistoryRequested
 from messages.history_report import HistoryAnswer

@@ -26,93 +26,27 @@ from __future__ import annotations
 
 import base64
 import binascii
-import hmac
 import secrets
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
-from hashlib import blake2b
 from threading import BoundedSemaphore
 
 from argon2 import PasswordHasher
 from argon2.exceptions import InvalidHashError, VerificationError
 from nacl.exceptions import CryptoError
-from nacl.public import Box, PrivateKey, PublicKey, SealedBox
-from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationError, field_serializer
+from nacl.public import PrivateKey, SealedBox
+from pydantic import ValidationError
 
 from messages.envelope import Envelope
 from messages.errors import Misconfigured
+from messages.sealing_key import Contents, SealingKey
 
 __all__ = ["LINK_MARK", "Contents", "SealBroken", "SealingKey", "Vault", "new_private_key"]
 
 _CONCURRENT_HASHES_MAX = 2  # each hash needs 64 MiB, and many logins at once must not use up the memory
 LINK_MARK = "link\0"
 """Prefixed to a link's secret in the outbox, so that its box cannot be replayed as the secret of a message."""
-
-
-class Contents(BaseModel):
-    """The content of a sealed box: a secret, and the message in which it is valid."""
-
-    model_config = ConfigDict(frozen=True, hide_input_in_errors=True)
-
-    sender: str
-    kind: str
-    message_id: str
-    sealed_at: AwareDatetime
-    secret: str = Field(repr=False)
-
-    @field_serializer("sealed_at")
-    def _in_seconds(self, sealed_at: datetime) -> int:
-        return int(sealed_at.timestamp())
-
-
-@dataclass(frozen=True, slots=True)
-class SealingKey:
-    """The workers' public key. Everybody can seal with it, but only the workers can open."""
-
-    key_id: str
-    public_key: bytes = field(repr=False)
-
-    def seal(
-        self,
-        secret: str,
-        *,
-        sender: str | None = None,
-        kind: str | None = None,
-        message_id: str,
-        sealed_at: datetime | None = None,
-    ) -> str:
-        """Seal a secret for one message of one broker user.
-
-        With ``message_id`` alone, the result has the old sealing. Workers accept it only from ``PMP_LEGACY_PUBLISHERS``.
-        """
-        if sender is None and kind is None and sealed_at is None:
-            return self.encrypt(f"{message_id}\0{secret}")
-        if sender is None or kind is None or sealed_at is None:
-            raise TypeError("seal() needs sender, kind and sealed_at together")
-        contents = Contents(sender=sender, kind=kind, message_id=message_id, sealed_at=sealed_at, secret=secret)
-        return self.encrypt(contents.model_dump_json())
-
-    def seal_repeatably(self, contents: Contents, seed: bytes) -> str:
-        """Seal a secret so that the same contents and seed always give the same box.
-
-        It is libsodium's sealed box. Only its one-time key is not random, but an HMAC of the contents under the seed.
-        So without the seed, nobody can test a guessed password against the box or against a digest of it.
-        """
-        text = contents.model_dump_json().encode()
-        ephemeral_key = PrivateKey(hmac.digest(seed, b"repeatable box\0" + text, "sha256"))
-        nonce = blake2b(bytes(ephemeral_key.public_key) + self.public_key, digest_size=Box.NONCE_SIZE).digest()
-        box = Box(ephemeral_key, PublicKey(self.public_key)).encrypt(text, nonce).ciphertext
-        return _encode_box(self.key_id, bytes(ephemeral_key.public_key) + box)
-
-    def encrypt(self, text: str) -> str:
-        """Encrypt a text that only the workers can read."""
-        return _encode_box(self.key_id, self.seal_bytes(text.encode()))
-
-    def seal_bytes(self, content: bytes) -> bytes:
-        """Encrypt any content, such as the body of a message."""
-        return SealedBox(PublicKey(self.public_key)).encrypt(content)
 
 
 class SealBroken(ValueError):
@@ -235,11 +169,6 @@ class Vault:
     @cached_property
     def _dummy_hash(self) -> str:
         return self.hash(secrets.token_urlsafe(32))
-
-
-def _encode_box(key_id: str, box: bytes) -> str:
-    """Return a box as messages carry it: the key ID, a dot, and the box in URL-safe base64 without padding."""
-    return f"{key_id}.{base64.urlsafe_b64encode(box).decode().rstrip('=')}"
 
 
 def _parse_legacy_box(text: str, envelope: Envelope, sealed_at: datetime | None) -> Contents:

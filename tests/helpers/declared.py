@@ -14,9 +14,9 @@ from pydantic_core import to_json
 
 from handlers import registry
 from handlers.context import Context
-from handlers.history import sealing
 from handlers.outcomes import Done, Refuse
 from handlers.reminders import exempt_templates, reminder_types
+from messages import answer_sealing as sealing
 from messages._legacy import events_of
 from messages.errors import Permanent
 from messages.events import SWEEP_EVENTS, events

@@ -19,7 +19,7 @@ from messages._moved import MOVED
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("workers", "handlers", "store", "notifier", "messages")
 FILES = {
-    "__init__.py": "",
+    "__init__.py": "from messages import _import_hook",
     "_legacy.py": "def retired(): return 'retired'",
     "living.py": "STAYS = 1",
     "tool.py": "RAN_AS = __name__",
