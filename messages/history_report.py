@@ -348,6 +348,8 @@ class Access(Shown):
     name: str
     role: str
     on_behalf_of: str = ""
+    is_office_work: bool | None = None
+    """True if a staff member got no report. A patient's copy has only each person's last such view in a month."""
 
 
 class HistoryReport(Shown):
@@ -480,6 +482,8 @@ class ListedRequest(Shown):
     taken_back_at: Moment | None = None
     collect_until: Day | None = None
     is_case_closed: bool | None = None
+    delisted_by: str | None = None
+    """For the approver of a pending request, the agency whose list no longer has the requester (rule 8)."""
     decided_at: Moment | None = None
     possible_matches: tuple[int, ...] | None = None
     operator: str | None = None

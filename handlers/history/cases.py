@@ -63,15 +63,14 @@ async def find_withholding_cases(tx: Transaction, case: Case) -> list[Case]:
 async def _is_same_investigation(tx: Transaction, case: Case, other_id: str) -> bool:
     """Return whether the case's number means the same investigation in the other user's account. Each agency has its own numbers.
 
-    If an agency is unknown, it may be the same, unless the case's user has said that the case is over.
+    An unknown agency counts as the same one.
     """
     if case.account_id == other_id:
         return True
     own_agencies = await _load_agency_keys(tx, case.account_id)
     other_agencies = await _load_agency_keys(tx, other_id)
-    if own_agencies and other_agencies:
-        return not own_agencies.isdisjoint(other_agencies)
-    return not await cases.was_closed_by_user(tx, case)
+    are_both_known = bool(own_agencies and other_agencies)
+    return not (are_both_known and own_agencies.isdisjoint(other_agencies))
 
 
 async def _load_agency_keys(tx: Transaction, account_id: str) -> set[str]:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Sequence, Set
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, replace
 from functools import partial
 from operator import itemgetter
@@ -63,20 +63,26 @@ async def load_accesses(
     """Return who saw the records of these patient IDs, newest first. Patients do not learn of open investigations (rule 104)."""
     rows = await _load_access_rows(tx, people)
     withheld_cases = await _select_withheld_cases(tx, rows) if is_for_patient else set()
-    # A merged patient's report is logged under each of its keys, but is one access.
-    accesses = {
-        (row["released_at"], row["seq"], row["name"], row["is_report"]): _describe_access(row, policy)
-        for row in rows
-        if _read_case(row) not in withheld_cases
-    }
+    accesses: dict[Hashable, Access] = {}
+    for row in rows:
+        if _read_case(row) not in withheld_cases:
+            access = _describe_access(row, policy)
+            accesses.setdefault(_identify_access(row, access, is_for_patient=is_for_patient), access)
     # Reports and the staff's views each have the limit, so that repeated views cannot push a report off the list.
-    counts: Counter[int] = Counter()
+    counts: Counter[bool | None] = Counter()
     listed = []
-    for (*_, is_report), access in accesses.items():
-        counts[is_report] += 1
-        if counts[is_report] <= _ACCESS_MAX:
+    for access in accesses.values():
+        counts[access.is_office_work] += 1
+        if counts[access.is_office_work] <= _ACCESS_MAX:
             listed.append(access)
     return tuple(listed)
+
+
+def _identify_access(row: Row, access: Access, *, is_for_patient: bool) -> Hashable:
+    """Return what the rows share that are listed as one. A merged patient's report is logged under each of its keys."""
+    if is_for_patient and access.is_office_work:
+        return row["viewer_id"], access.name, access.at.year, access.at.month
+    return row["released_at"], row["seq"], row["name"], row["is_report"]
 
 
 async def find_withheld_cases(tx: Transaction, people: Collection[str]) -> set[Case]:
@@ -109,7 +115,13 @@ async def _select_withheld_cases(tx: Transaction, rows: Iterable[Row]) -> set[Ca
 def _describe_access(row: Row, policy: Policy) -> Access:
     name = f"System operator {row['operator']}, using the account of {row['name']}" if row["operator"] else row["name"]
     accessed_at = parse_timestamp(row["released_at"]).astimezone(policy.zone)
-    return Access(at=accessed_at, name=name, role=row["role"], on_behalf_of=row["on_behalf_of"])
+    return Access(
+        at=accessed_at,
+        name=name,
+        role=row["role"],
+        on_behalf_of=row["on_behalf_of"],
+        is_office_work=None if row["is_report"] else True,
+    )
 
 
 async def find_patient_searches(

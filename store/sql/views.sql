@@ -31,12 +31,12 @@ SELECT viewed_at AS asked_at, seq, 'query' AS act, kind AS view, viewer_id AS re
 FROM patient_views AS v WHERE born_on = :born_on AND born_on <> '' AND viewed_at BETWEEN :from_at AND :to_at
 
 -- name: by_staff
--- Rule 104: The views of one patient key for the access log, newest first. The columns are those of releases.of_keys.
+-- Rule 104: The views of one patient key for the access log, newest first. It has the columns of releases.of_keys.
 SELECT v.patient_key || v.part AS patient_id, v.seq, v.viewed_at AS released_at, v.role, '' AS on_behalf_of, v.case_number,
     coalesce((SELECT first_name || ' ' || last_name FROM accounts WHERE account_id = v.viewer_id), nullif(v.operator, ''),
         v.viewer_id) AS name,
     coalesce((SELECT requester_id FROM history_requests WHERE request_id = v.request_id), '') AS case_holder_id,
-    (SELECT operator FROM query_origins WHERE seq = v.seq) AS operator, 0 AS is_report
+    (SELECT operator FROM query_origins WHERE seq = v.seq) AS operator, 0 AS is_report, v.viewer_id
 FROM patient_views AS v WHERE v.patient_key = :key AND v.kind IN ('match', 'alert', 'request')
 ORDER BY v.viewed_at DESC LIMIT :most
 

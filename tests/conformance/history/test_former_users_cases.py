@@ -1,5 +1,7 @@
 """A patient's copy withholds the looks for an open case, and an administrator can close a former user's case (rule 104)."""
 
+from datetime import UTC, datetime
+
 import pytest
 from pydantic import ValidationError
 
@@ -8,7 +10,7 @@ from messages.account import AccountCaseClosed, AccountDeactivated, AccountReins
 from messages.approval import ApprovalAgencyListReceived
 from messages.history import HistoryReportReopened, HistoryRequestsListed
 from messages.review import ReviewCaseClosed, ReviewCaseOpened
-from tests.conformance.history.looks import JO, NORA, investigate, list_viewers, make_copy, open_office
+from tests.conformance.history.looks import JO, NORA, audit_patient, investigate, list_viewers, make_copy, open_office
 from tests.helpers.databases import change
 from tests.helpers.lists import read
 
@@ -116,3 +118,32 @@ async def test_only_administrators_see_the_reason_and_the_colleague(office):
     for name in ("account", "cases"):
         page = (await read(office, name, reader="KIM")).model_dump_json(exclude_none=True)
         assert (REASON in page, "is_continued" in page) == (False, False)
+
+
+@pytest.mark.parametrize("listed", [(), ("KIM",), ("LOU",)])
+async def test_closing_ones_own_case_reveals_no_look_while_an_unknown_agency_continues_it(office, listed):
+    await list_in_agency(office, "Troop A", *listed)
+    await investigate(office)
+    await office.send(ReviewCaseOpened(account_id="LOU", case_number="C-1"))
+    await office.send(ReviewCaseClosed(account_id="KIM", case_number="C-1"))
+    assert list_viewers(await make_copy(office)) == []
+    await office.send(ReviewCaseClosed(account_id="LOU", case_number="C-1"))
+    assert list_viewers(await make_copy(office)) == ["KIM"]
+
+
+async def test_a_copy_has_office_work_once_a_month_and_the_audit_has_all_of_it(office):
+    await office.ask("ADA", *NORA, request_id="R-1")
+    for month, day, hour in ((6, 20, 15), (7, 1, 2), (7, 1, 15), (7, 2, 15)):  # The second is on June 30, local time.
+        office.now = datetime(2026, month, day, hour, tzinfo=UTC)
+        await office.open(HistoryRequestsListed, requester="JO", only="R-1")
+    for _ in range(2):
+        own_report = (await office.ask("JO", *NORA, reason="A complaint.")).report
+    accesses = [access for access in (await make_copy(office)).report.access if access.name.endswith("JO")]
+    assert [(access.at.day, access.is_office_work) for access in accesses] == [
+        (2, None),
+        (2, None),
+        (2, True),
+        (30, True),
+    ]
+    assert sum(bool(access.is_office_work) for access in own_report.access) == 4
+    assert sum(entry.requester == "JO" for entry in await audit_patient(office)) == 6

@@ -88,7 +88,13 @@ def print_patient_report(report: HistoryReport, candidates: Sequence[ListedPerso
     if report.access is not None:  # Only the patient's own copy has the access log.
         print_line()
         access_rows = [
-            (format_inline_date(entry.at.date()), entry.name, entry.role, entry.on_behalf_of) for entry in report.access
+            (
+                format_inline_date(entry.at.date()),
+                entry.name,
+                f"{entry.role} (office work, no report)" if entry.is_office_work else entry.role,
+                entry.on_behalf_of,
+            )
+            for entry in report.access
         ]
         print_table("Who accessed these records", ("date", "name", "role", "on behalf of"), access_rows, empty="no one")
     _print_notices(report)
