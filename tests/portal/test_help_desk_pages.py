@@ -33,12 +33,12 @@ async def test_a_visitor_keeps_the_text_and_a_double_click_opens_one_ticket(port
     assert number in (await portal.mail("robin@example.org", "ticket.opened")).subject
 
 
-async def test_a_new_ticket_leads_to_the_register_and_leaves_today_with_its_answer(portal):
+async def test_an_ordinary_ticket_offers_no_registration_and_leaves_today_with_its_answer(portal):
     user = await (await portal.browser(await portal.person())).open("/help")
     await user.press("Submit ticket", PROBLEM | {"Priority": "Low"})
     staff = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
     await (await staff.follow(MARKUP)).press("Send response", {"Your response": "We will add you."})
-    assert (await staff.follow("Add a pharmacy or practice")).path == "/admin/pharmacies/new"
+    assert "Add a pharmacy or practice" not in staff.text
     assert "needs a response" not in (await staff.open("/admin/today")).text
 
 

@@ -35,6 +35,7 @@ async def test_10_a_locked_out_user_gets_an_answer(site):
     await staff.goto("/admin/tickets")
     await check(staff)
     await press(staff, subject)
+    await expect(staff.locator("main")).not_to_contain_text("pharmacy or practice")
     await late.goto(staff.url)
     await site.does(
         AccountRevoked, account_id=leaver.id, administrator=ADMINISTRATOR, ground="policy_breach", reason="Left"
@@ -69,8 +70,12 @@ async def test_10_a_locked_out_user_gets_an_answer(site):
     await fill(page, {"Your reply": "It works again."})
     await press(page, "Send reply")
 
-    await take_step(staff, "Resolve", {"Resolution": "The password was reset."}, "Resolve ticket")
+    await fill(staff, {"Resolution": "The password was reset."})
+    await press(staff, "Resolve ticket")
     await expect(staff.locator("main")).to_contain_text("It works again.")
     await press(staff, "Close ticket")
     await page.reload()
     await expect(page.locator("main")).to_contain_text("Closed by the help desk")
+    for reader in (page, staff):
+        await expect(reader.get_by_role("heading", level=1)).to_have_text(subject)
+        assert subject not in await reader.title()

@@ -24,6 +24,7 @@ from messages.ticket import (
 from workers.portal.fields import Choice, Text
 from workers.portal.forms import Form
 from workers.portal.pages.all_users.tickets import CATEGORIES, CATEGORY_HINTS
+from workers.portal.pages.dispensers.dispenser_request import read_registration_request
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.steps import Step, Steps
@@ -153,6 +154,16 @@ async def work_on_ticket(context: RequestContext) -> Response:
         f"Ticket {ticket.number}",
         ticket=ticket,
         steps=steps,
+        usual_step=_choose_usual_step(ticket),
+        asks_to_register=ticket.state == "open" and "name" in read_registration_request(ticket),
         targets=_ESCALATION_TARGETS,
         back=("Help desk", "/admin/tickets"),
     )
+
+
+def _choose_usual_step(ticket: ListedTicket) -> str:
+    """Return what staff most often do next. An open ticket needs a response, unless they had the last word."""
+    if ticket.state != "open":
+        return "closed" if ticket.state == "resolved" else "reopened"
+    turns = [step.act for step in ticket.steps if step.act in ("answered", "reply_received", "reopened")]
+    return "resolved" if turns[-1:] == ["answered"] else "answered"

@@ -17,8 +17,8 @@ from workers.portal.routing import page
 CATEGORIES: Final = {"critical": "Critical", "high": "High", "medium": "Medium", "low": "Low"}
 CATEGORY_HINTS: Final = {
     "critical": "The entire system is unavailable, or data has been lost or corrupted.",
-    "high": "A major feature, such as sign-in or patient search, is not working.",
-    "medium": "A minor feature is not working.",
+    "high": "An outage: a major feature, such as patient search, is down for many users.",
+    "medium": "A minor feature is not working, or you have a problem with your own account.",
     "low": "A question or a suggestion.",
 }
 _NO_PATIENTS: Final = "Do not include passwords or patient names."
