@@ -35,6 +35,7 @@ from store.accounts import accounts
 from store.contract import Transaction
 from store.history import approvals, query_origins, requests, searches
 from store.history.requests import Request
+from store.registration import agencies
 from store.reviews import reviews
 
 _PAGE: Final = 50
@@ -171,11 +172,21 @@ async def _describe_requests(context: AnyContext, page: Sequence[Request]) -> tu
         description = _describe_request(request, user_names, operators.get(request.request_id))
         if request.audience == "investigator" and await _is_case_closed(context, request):
             description = description.model_copy(update={"is_case_closed": True})
+        if request.state == "received" and context.message.requester != request.requester_id:
+            description = description.model_copy(update={"delisted_by": await _find_dropping_agency(context, request)})
         description = _redact_request(context.message, description)
         if description.patient and context.message.requester not in (request.requester_id, request.on_behalf_of):
             await _record_request_view(context, request)
         descriptions.append(description)
     return tuple(descriptions)
+
+
+async def _find_dropping_agency(context: AnyContext, request: Request) -> str | None:
+    account = await accounts.get(context.tx, request.requester_id)
+    if account is None or not account.is_open:
+        return None
+    listed_roles = context.programme.roles.needing_agency_list()
+    return await agencies.find_dropping_agency(context.tx, account.email, listed_roles=listed_roles)
 
 
 async def _record_request_view(context: AnyContext, request: Request) -> None:

@@ -156,6 +156,7 @@ async def untrained_users(context: DigestContext) -> list[DigestEntry]:
     "Check with the agency, and then decide whether to keep or deactivate each account.",
     key="users-no-longer-on-their-agencys-roster",
     page="admin_account",
+    leads_when_urgent=True,
 )
 async def delisted_accounts(context: DigestContext) -> SectionRows:
     """Return the accounts whose users are not on their agency's current list (rule 8)."""
@@ -164,6 +165,7 @@ async def delisted_accounts(context: DigestContext) -> SectionRows:
         lambda account: DigestEntry(
             f"not on the roster dated {format_date(account.dropped_on)} ({account.agency})",
             since=account.dropped_on,
+            is_urgent=account.is_active,
             reference=account.account_id,
             separator=":",
         ),

@@ -27,6 +27,7 @@ class DelistedAccount:
     account_id: str
     agency: str
     dropped_on: date
+    is_active: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +38,7 @@ class _AgencyUser:
     name: str
     agency_key: str
     needs_listing: bool
+    is_active: bool
     entries: Sequence[Row]
     """The person's entries on all agencies' lists, current or not."""
 
@@ -186,6 +188,7 @@ def _build_user(row: Row, agency_name: str, entries: Sequence[Row], listed_roles
         name=f"{row['first_name']} {row['last_name']}",
         agency_key=normalise_agency(agency_name),
         needs_listing=row["role"] in listed_roles,
+        is_active=row["state"] == "active",
         entries=entries,
     )
 
@@ -211,7 +214,7 @@ def _find_delisting(user: _AgencyUser, lists: Mapping[str, Row]) -> DelistedAcco
         dropped_on, agency_key = lists[user.agency_key]["sent_on"], user.agency_key
     else:
         return None
-    return DelistedAccount(user.account_id, lists[agency_key]["agency"], date.fromisoformat(dropped_on))
+    return DelistedAccount(user.account_id, lists[agency_key]["agency"], date.fromisoformat(dropped_on), user.is_active)
 
 
 def _list_unreviewed_drops(entries: Sequence[Row]) -> list[tuple[str, str]]:

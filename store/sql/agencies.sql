@@ -31,7 +31,7 @@ SELECT agency_key, agency, sent_on FROM agency_lists WHERE no IN (SELECT max(no)
 -- name: unlisted sqlite
 -- Rule 8: The open accounts that belong to an agency, and whose present address is on no list, page by page.
 -- An account that has no ``trace`` has never been on a list, so its entries need not be read.
-SELECT r.no, a.account_id, a.first_name, a.last_name, a.role, CAST(r.applicant AS TEXT) ->> 'agency_name' AS agency_name,
+SELECT r.no, a.account_id, a.first_name, a.last_name, a.role, a.state, CAST(r.applicant AS TEXT) ->> 'agency_name' AS agency_name,
     coalesce(
         (SELECT 1 FROM agency_persons WHERE email_key = a.email_key LIMIT 1),
         (SELECT 1 FROM address_changes WHERE account_id = a.account_id AND state = 'used' LIMIT 1)) AS trace
@@ -42,7 +42,7 @@ WHERE (CAST(r.applicant AS TEXT) ->> 'agency_name') IS NOT NULL AND r.no > :afte
 ORDER BY r.no LIMIT :most
 
 -- name: unlisted postgres
-SELECT r.no, a.account_id, a.first_name, a.last_name, a.role, CAST(r.applicant AS jsonb) ->> 'agency_name' AS agency_name,
+SELECT r.no, a.account_id, a.first_name, a.last_name, a.role, a.state, CAST(r.applicant AS jsonb) ->> 'agency_name' AS agency_name,
     coalesce(
         (SELECT 1 FROM agency_persons WHERE email_key = a.email_key LIMIT 1),
         (SELECT 1 FROM address_changes WHERE account_id = a.account_id AND state = 'used' LIMIT 1)) AS trace
@@ -53,7 +53,7 @@ WHERE (CAST(r.applicant AS jsonb) ->> 'agency_name') IS NOT NULL AND r.no > :aft
 ORDER BY r.no LIMIT :most
 
 -- name: user_by_address
-SELECT a.account_id, a.first_name, a.last_name, a.role, r.applicant
+SELECT a.account_id, a.first_name, a.last_name, a.role, a.state, r.applicant
 FROM accounts AS a JOIN registrations AS r ON r.registration_id = a.account_id
 WHERE a.email_key = :email_key AND a.state IN ('active', 'suspended')
 

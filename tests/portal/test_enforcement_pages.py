@@ -2,6 +2,7 @@
 
 from datetime import date, timedelta
 
+from messages.approval import ApprovalAgencyListReceived
 from messages.card import CardRosterReceived
 from messages.history import HistoryRequested
 from messages.review import ReviewCaseOpened
@@ -94,3 +95,21 @@ async def test_the_registry_learns_only_whether_a_card_is_valid(portal):
     await registry.press("Verify card", {"Medical marijuana card number": "#1"})
     assert registry.error_at("Medical marijuana card number")
     assert "valid" not in registry.text
+
+
+async def test_the_approver_is_warned_while_the_agencys_roster_lacks_the_requester(portal):
+    officer, approver = await portal.person(OFFICER), await portal.person(ADMIN)
+    await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")
+    patient = {"first_name": "Alex", "last_name": "Example", "date_of_birth": BORN}
+    await portal.does(HistoryRequested, request_id="R-1", requester=officer.id, case_number="26-1", patient=patient)
+    roster = {
+        "agency": officer.form["agency_name"],
+        "official_name": "Pat",
+        "official_title": "Chief",
+        "sent_on": portal.today,
+    }
+    admin = await portal.browser(approver)
+    for persons in ((), ({"name": officer.name, "email": officer.email},)):
+        await portal.does(ApprovalAgencyListReceived, administrator=approver.email, persons=persons, **roster)
+        assert ("Not on roster" in (await admin.open("/admin/requests")).text) == (not persons)
+        assert ("not on the latest roster" in (await admin.open("/admin/requests/R-1")).text) == (not persons)

@@ -9,7 +9,7 @@ import pytest
 from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done
 from messages.account import AccountProfileChanged
-from messages.approval import ApprovalFollowedUp
+from messages.approval import ApprovalAgencyListReceived, ApprovalFollowedUp
 from messages.conduct import ConductOutcomeRecorded, ConductReported
 from messages.credential import CredentialChanged, CredentialRosterReceived
 from messages.list import ListRequested
@@ -23,7 +23,7 @@ from tests.helpers.help_desk import opened, ticket_acts
 from tests.helpers.histories import SearchOffice
 from tests.helpers.inboxes import ADMINISTRATOR, Inboxes
 from tests.helpers.license_lists import EXPIRES, add_accounts, day, licenses, load_list
-from tests.helpers.people import open_account
+from tests.helpers.people import OFFICER, open_account
 from tests.helpers.pharmacy_files import dispensing, file, hand_in
 from tests.helpers.vendor import account
 
@@ -175,6 +175,47 @@ async def test_a_backlog_that_is_urgent_or_becomes_late_leaves_room_for_new_rows
     card = (await read_cards(site))[TICKETS]
     assert [row.rank for row in card.rows] == ["urgent"] * 12 + ["newly late"] * 6 + ["new"] * 4
     assert card.counts.model_dump() == {"urgent": 12, "newly_late": 6, "new": 4, "late": 0}
+
+
+async def list_ranks(site, key):
+    return [row.rank for card in await site.read_dashboard() if card.key == key for row in card.rows]
+
+
+async def test_a_month_of_high_tickets_that_are_answered_on_time_has_nothing_urgent(site):
+    for number in range(6):
+        acts = ticket_acts(f"T-{number}")
+        await send(site, opened(f"T-{number}", "high"))
+        assert "urgent" not in await list_ranks(site, TICKETS)
+        await send(site, acts["answered"], acts["escalated"], acts["reply_received"])
+        assert "urgent" not in (await read_next_email(site, days=5)).subject
+    assert set(await list_ranks(site, TICKETS)) == {"late", "newly late"}
+
+
+@pytest.mark.parametrize(
+    ("category", "expected"), [("critical", [True, True]), ("high", [True, False]), ("medium", [False, False])]
+)
+async def test_a_late_first_response_ends_the_urgency_of_a_high_ticket_only(site, category, expected):
+    await send(site, opened("T-1", category))
+    await site.next_morning(days=21)
+    ranks = await list_ranks(site, TICKETS)
+    await send(site, ticket_acts("T-1")["answered"])
+    assert [rank == "urgent" for rank in ranks + await list_ranks(site, TICKETS)] == expected
+
+
+async def test_a_dropped_users_access_is_urgent_every_morning_until_it_is_settled(site, any_size):
+    key = "users-no-longer-on-their-agencys-roster"
+    await add_accounts(
+        site.bench,
+        account("KIM", OFFICER, agency_name="Derby Police"),
+        account("LOU", OFFICER, agency_name="No List Yet"),
+    )
+    roster = {"agency": "Derby Police", "official_name": "Pat", "official_title": "Chief", "sent_on": site.bench.today}
+    await send(site, ApprovalAgencyListReceived(administrator=ADMINISTRATOR, persons=(), **roster))
+    for days in (1, 1, 48):
+        assert (await read_next_email(site, days=days)).subject.startswith("Tasks: 1 urgent")
+        assert await list_ranks(site, key) == ["urgent"]
+    await send(site, suspension("KIM"))
+    assert await list_ranks(site, key) == ["open"]
 
 
 async def test_an_overdue_ticket_stays_late_after_a_reply(site):
