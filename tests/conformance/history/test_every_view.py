@@ -285,6 +285,7 @@ async def test_repeated_views_push_no_report_off_a_copy(office, monkeypatch):
     monkeypatch.setattr("handlers.history.oversight._ACCESS_MAX", 2)
     await office.ask("ADA", *NORA)
     for _ in range(3):
+        office.now += timedelta(days=31)
         await find_matches(office)
     assert list_viewers(await make_copy(office)) == ["JO", "JO", "Sam Prescriber"]
 

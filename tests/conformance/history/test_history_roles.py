@@ -200,7 +200,8 @@ async def test_rule_104_the_patients_copy_lists_who_looked_without_open_investig
     assert [one.name for one in first.access or ()] == ["Sam Sample-Prescriber"]
     assert (first.indicators, first.alerts, first.prescribers[0].dea, first.pharmacies[0].dea) == (None,) * 4
     assert "personal copy" in first.notices[1]
-    await office.send(ReviewCaseClosed(account_id="EXAMINER", case_number="C-1"))
+    for investigator in ("EXAMINER", "KIM"):
+        await office.send(ReviewCaseClosed(account_id=investigator, case_number="C-1"))
     second = (await copy(2)).report
     assert second is not None
     assert [one.name for one in second.access or ()] == [
