@@ -17,7 +17,7 @@ from handlers.lists.changes import describe_change_request
 from handlers.lists.reading import newest_first, row_to_model
 from handlers.lists.word_patterns import build_search_parameters
 from handlers.operations import unverified_registrations
-from handlers.registration.access_conflicts import ACCESS_TO_VERIFY, Conflict, list_open_conflicts
+from handlers.registration.access_conflicts import ACCESS_TO_VERIFY, Conflict, ConflictFinder, list_open_conflicts
 from messages.list import ListRequested
 from messages.lists.accounts import (
     AccessConflict,
@@ -103,7 +103,7 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     is_single = not is_for_staff or context.message.only is not None
     open_requests = await _list_open_requests(context, account_id, is_for_staff=is_for_staff) if is_single else []
     review_fields: dict[str, object] = dict.fromkeys(
-        ("delisted_by", "shared_numbers", "conflicts", "date_of_birth", "cases")
+        ("delisted_by", "shared_numbers", "conflicts", "date_of_birth", "cases", "other_accounts")
     )
     if is_single and is_for_staff:
         review_fields = await _load_review_fields(context, row, registration, credential_rows)
@@ -135,7 +135,9 @@ async def _load_review_fields(
 ) -> dict[str, object]:
     """Return what an administrator needs to review one account's access."""
     account_id = row["account_id"]
+    finder = await ConflictFinder.load(context)
     return {
+        "other_accounts": await finder.describe_others_if_barred(account_id) or None,
         "delisted_by": await _find_delisting_agency(context, row),
         "shared_numbers": await _list_shared_numbers(context, account_id) or None,
         "conflicts": await _list_conflicts(context, account_id, credential_rows) or None,

@@ -59,6 +59,7 @@ class _Explanation(NamedTuple):
     freshness: str = ""
     """One sentence that says how old the rows are, if they are not current."""
     checked_on: date | None = None
+    is_incomplete: bool = False
 
     @property
     def full(self) -> str:
@@ -195,6 +196,7 @@ async def _describe_section(
         is_standing=section.is_standing,
         counts=task_counts,
         checked_on=explanation.checked_on,
+        is_incomplete=explanation.is_incomplete or None,
     )
 
 
@@ -224,10 +226,13 @@ async def _load_summary(digest: DigestContext, section: Section) -> tuple[Sectio
     if current.left_out and len(current.entries) < TOP_ROWS:
         return None
     freshness = f"This summary is updated daily, most recently on {format_long_date(checked_on)}."
+    if current.is_incomplete:
+        freshness = "New bans are still being checked, so more tasks may follow."
+    explain = partial(_Explanation, checked_on=checked_on, is_incomplete=current.is_incomplete)
     if section.leads_when_urgent and not current.row_count:
         # Without the section, a reader would conclude that nothing is urgent now.
-        return _placeholder("No items from the last check are open."), _Explanation(freshness, checked_on=checked_on)
-    return current, _Explanation(section.to_do, freshness, checked_on)
+        return _placeholder("No items from the last check are open."), explain(freshness)
+    return current, explain(section.to_do, freshness)
 
 
 async def _load_slow_section(digest: DigestContext, section: Section) -> tuple[SectionRows, _Explanation]:
@@ -274,11 +279,12 @@ async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section)
     text = entry.text_with(user_name)
     sentence = entry.sentence(user_name)
     if reference and section.page:
+        name = entry.name.replace("{by}", user_name, 1) if entry.by else entry.name
         return build_row(
-            text=text, reference=reference, name=entry.name or await _find_display_name(tx, reference, section.page)
+            text=text, reference=reference, name=name or await _find_display_name(tx, reference, section.page)
         )
     if reference and section.about == "Alert":
-        return build_row(text=text, reference=reference, name="Alert", about="alert")
+        return build_row(text="awaiting review", reference=reference, name=f"Patient alert {text}", about="alert")
     if reference and section.about == "Prescriber":
         build_row = partial(build_row, prescriber=reference)
         holders = [holder for holder in await numbers.find_holders(tx, reference) if holder.is_open]

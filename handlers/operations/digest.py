@@ -49,11 +49,14 @@ async def ended_sanctions(context: DigestContext) -> list[DigestEntry]:
     """Return the accounts whose CSP registration was suspended, surrendered or revoked until a recent list (rule 21)."""
     return [
         DigestEntry(
-            f"was {ended.ended_sanction} until a license list showed it as active {context.ago(ended.sanction_ended_at)}",
+            context.with_age(
+                f"was {ended.ended_sanction} until a license list showed it as active", ended.sanction_ended_at
+            ),
             ended.account_id,
             separator=":",
             task=ended.account_id,
             newest=format_db_timestamp(ended.sanction_ended_at),
+            since=context.policy.local_date(ended.sanction_ended_at),
         )
         for ended in await license_holds.list_ended_sanctions(context.tx, context.now - _ENDED_SANCTION_LISTED_FOR)
     ]
@@ -182,7 +185,7 @@ async def bouncing_contacts(context: DigestContext) -> list[DigestEntry]:
 
 def _describe_cause(cause: FailureGroup, context: DigestContext) -> DigestEntry:
     text = f"{format_count(cause.count, 'message')} of type {cause.kind} failed with error {cause.code}"
-    text += f" (oldest: {_format_age(cause, context)})"
+    text += _format_age(cause, context)
     since = context.policy.local_date(cause.oldest_at)
     newest = format_db_timestamp(cause.newest_at)
     return DigestEntry(text, task=cause.cause, newest=newest, number=cause.count, since=since)
@@ -190,13 +193,13 @@ def _describe_cause(cause: FailureGroup, context: DigestContext) -> DigestEntry:
 
 def _describe_unsent_emails(emails: OutboxCount, context: DigestContext) -> DigestEntry:
     state = _UNSENT_STATE_TEXTS.get(emails.state, emails.state)
-    text = f"{format_count(emails.count, 'email')} {state} (oldest: {_format_age(emails, context)})"
+    text = f"{format_count(emails.count, 'email')} {state}{_format_age(emails, context)}"
     since = context.policy.local_date(emails.oldest_at) if emails.oldest_at else None
     return DigestEntry(text, task=emails.state, newest=emails.newest_at, number=emails.count, since=since)
 
 
 def _format_age(group: FailureGroup | OutboxCount, context: DigestContext) -> str:
-    return context.ago(group.oldest_at) if group.oldest_at else "today"
+    return "" if context.includes_today else f" (oldest: {context.ago(group.oldest_at or context.now)})"
 
 
 @follow_up_section(79, "Failing system components", _FORWARD, key="failing")

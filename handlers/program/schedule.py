@@ -35,6 +35,7 @@ INTERVAL_MINUTES: Final[Mapping[str, int]] = {
     "operators_on_call": 1,
     "ticket_targets": 1,
     "dead_letter_owners": 1,
+    "access_check": 1,
     "authorisation_failures": 5,
     "license_lists": 5,
     "treatment_marks": 5,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from dataclasses import replace
 from functools import partial
 
 from handlers.accounts.numbers import load_account_numbers
@@ -13,21 +12,18 @@ from handlers.digest import (
     SectionRows,
     collect_rows,
     digest_section,
-    filter_open_tasks,
     first_rows,
     follow_up_section,
-    load_section_rows,
-    sections_by_key,
 )
-from handlers.registration.access_conflicts import ACCESS_TO_VERIFY, ConflictFinder
+from handlers.registration._access_checks import check_all_accounts, recheck_changed_accounts
+from handlers.registration.access_conflicts import ACCESS_TO_VERIFY
 from handlers.registration.change_requests import list_requirements_for_user, may_approve
 from handlers.registration.states import Lateness, classify_lateness
 from messages.values.date_display import format_date
 from messages.values.role_titles import role_title
-from store.accounts import accounts, bans, change_requests, numbers
+from store.accounts import accounts, change_requests, numbers
 from store.accounts.change_requests import ChangeRequest
 from store.contract import format_db_timestamp
-from store.operations import digest_sections
 from store.registration import agencies, registrations, trainings
 from store.registration.registrations import WaitingRegistration
 
@@ -39,7 +35,6 @@ _CHANGE_LABELS = {
     "address": "email address change",
     "numbers": "license or ID number correction",
 }
-_ACCESS_PLACE = 33
 _TRAINING_DAYS = 7
 """A user who calls promptly has had the training or its appointment by then."""
 
@@ -49,9 +44,9 @@ async def _list_waiting_registrations(how_late: Lateness, context: DigestContext
 
     def build_entry(registration: WaitingRegistration) -> DigestEntry:
         duration_text = context.format_days_since(registration.since)  # "today", "1 day" or "12 days"
-        waiting = "new today" if duration_text == "today" else f"pending for {duration_text}"
+        age = ", new today" if duration_text == "today" else f", pending for {duration_text}"
         return DigestEntry(
-            f"{role_title(registration.role)}, {waiting}{_WAITING_SUFFIXES[registration.state]}",
+            f"{role_title(registration.role)}{'' if context.includes_today else age}{_WAITING_SUFFIXES[registration.state]}",
             reference=registration.registration_id,
             newest=format_db_timestamp(registration.since),
             since=context.policy.local_date(registration.since),
@@ -114,7 +109,7 @@ async def waiting_changes(context: DigestContext) -> SectionRows:
 
 async def _describe_waiting_change(context: DigestContext, request: ChangeRequest) -> str | None:
     """Return a request's row, or None while its user still has to do something, such as send a document."""
-    text = f"{_CHANGE_LABELS[request.what]} requested {context.ago(request.asked_at)}"
+    text = context.with_age(f"{_CHANGE_LABELS[request.what]} requested", request.asked_at)
     if request.what == "address" and request.confirmed_at is None:
         is_link_expired = not request.has_open_link(context.now)
         return f"{text}; its link expired unused, so reject it or start it again" if is_link_expired else None
@@ -139,7 +134,7 @@ async def untrained_users(context: DigestContext) -> list[DigestEntry]:
     untrained.sort(key=lambda account: account.approved_at)
     return [
         DigestEntry(
-            f"approved {context.ago(account.approved_at)}",
+            context.with_age("approved", account.approved_at, instead="no training recorded"),
             reference=account.account_id,
             separator=":",
             task=account.account_id,
@@ -206,48 +201,17 @@ async def _list_competing_accounts(context: DigestContext, suspects: Sequence[st
     return first_rows(list(dict.fromkeys(entries)))
 
 
-async def _recheck_access(context: DigestContext, entries: Sequence[DigestEntry]) -> SectionRows:
-    """Examine only the accounts that have changed since the day of the last email, or whose user's other account has."""
-    stored = await digest_sections.load(context.tx, _ACCESS_PLACE) if entries else None
-    if stored is None:
-        return SectionRows()
-    checked_on, _rows = stored
-    involved_ids = {account_id for entry in entries for account_id in (entry.reference, entry.by)}
-    changed_ids = await bans.list_changed(context.tx, involved_ids, since=context.policy.day_begins(checked_on))
-    stale_ids = {entry.reference for entry in entries if changed_ids & {entry.reference, entry.by}}
-    has_ranks = any(entry.is_urgent or entry.since for entry in entries)
-    if not has_ranks:  # An earlier release stored the rows.
-        stale_ids = {entry.reference for entry in entries}
-    current = await (await ConflictFinder.load(context)).list_conflicts(stale_ids) if stale_ids else []
-    unchanged = [entry for entry in entries if entry.reference not in stale_ids]
-    conflicts = [*_keep_ages(current, entries), *unchanged]
-    return await filter_open_tasks(context, ACCESS_TO_VERIFY, conflicts, stays_done=True)
-
-
-def _keep_ages(conflicts: Sequence[DigestEntry], last_listed: Sequence[DigestEntry]) -> list[DigestEntry]:
-    """Give a task that is still open the age that it had in the last email, because a repeated sanction has a later date."""
-    since_by_task = {entry.task: entry.since for entry in last_listed if entry.since}
-    return [
-        replace(entry, since=entry.since and min(entry.since, since_by_task.get(entry.task, entry.since)))
-        for entry in conflicts
-    ]
-
-
 @digest_section(
-    _ACCESS_PLACE,
+    33,
     "Access to verify",
     "Open each account to see why it is listed, and ask the licensing office if you are unsure. Then suspend the account, "
     "correct its number, or mark the task as done.",
     key=ACCESS_TO_VERIFY,
     page="admin_account",
     follow_up=ACCESS_TO_VERIFY,
-    recheck=_recheck_access,
+    recheck=recheck_changed_accounts,
     leads_when_urgent=True,
 )
 async def access_to_verify(context: DigestContext) -> SectionRows:
     """Return the accounts that a ban may have missed, and those that may be suspended for the wrong number (rule 21)."""
-    finder = await ConflictFinder.load(context)
-    current = await finder.list_conflicts(await finder.list_suspects())
-    _, last_listed = await load_section_rows(context, sections_by_key()[ACCESS_TO_VERIFY]) or (None, SectionRows())
-    conflicts = _keep_ages(current, last_listed.entries)
-    return await filter_open_tasks(context, ACCESS_TO_VERIFY, conflicts, stays_done=True)
+    return await check_all_accounts(context)

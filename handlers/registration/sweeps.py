@@ -1,4 +1,4 @@
-"""Daily scheduled jobs ("sweeps") for registrations: reminders, expiration, and invitations to register (rules 5, 12)."""
+"""Scheduled jobs ("sweeps") for registrations: reminders, expiration, invitations, and the check for bans (rules 5, 12, 21)."""
 
 from __future__ import annotations
 
@@ -7,14 +7,15 @@ from datetime import datetime, time, timedelta
 from functools import partial
 
 from handlers.context import Context
-from handlers.program.schedule import DAILY_TIMES
+from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
+from handlers.registration._access_checks import repeat_outdated_check
 from handlers.registration.link_waits import end_if_delegate_left, has_delegate_left, load_link_wait
 from handlers.registration.registration_waits import load_registration_wait
 from handlers.registration.role_waits import load_role_wait, restart_role_wait
 from handlers.registration.transitions import load_with_new_state
 from handlers.registration.waits import DailyReview, follow_up
 from handlers.secrets.held_messages import load_held_registrations
-from handlers.sweeps import change, daily, skipping_failure
+from handlers.sweeps import change, daily, every, skipping_failure
 from store.accounts import change_requests, credentials, delegates
 from store.accounts.credentials import UnregisteredHolder
 from store.registration import registrations
@@ -109,3 +110,10 @@ async def _invite(context: Context, holder: UnregisteredHolder) -> None:
     await credentials.record_invitations(context.tx, [holder.number], context.today)
     occasion = f"{holder.number}:{context.occasion}"
     context.notify("registration.invited", holder.email, {"name": holder.name}, occasion=occasion, is_per_address=False)
+
+
+@every(minutes=INTERVAL_MINUTES["access_check"], is_slow=True)
+async def access_check(context: Context) -> AsyncIterator[None]:
+    """Update "Access to verify" for the Dashboard after a ban begins or ends (rule 21)."""
+    await repeat_outdated_check(context)
+    yield

@@ -109,6 +109,17 @@ class AccessConflict(Shown):
     """With ``credential``, the item of the account's ``credentials`` that the sanction may concern."""
 
 
+class OtherAccount(Shown):
+    """An open account that appears to belong to a barred user too. ``is_urgent`` means that it has an urgent task (rule 21)."""
+
+    account_id: str
+    name: str
+    role: str
+    state: str
+    matching_details: tuple[str, ...]
+    is_urgent: bool
+
+
 class AccountCase(Shown):
     """A law enforcement case that is open, or that an administrator closed (rule 104).
 
@@ -169,3 +180,5 @@ class ListedAccount(Shown):
     last_used_on: Day | None = None
     date_of_birth: Day | None = None
     cases: tuple[AccountCase, ...] | None = None
+    other_accounts: tuple[OtherAccount, ...] | None = None
+    """Only administrators get these, with a single account that is barred."""

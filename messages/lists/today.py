@@ -73,4 +73,6 @@ class TodaySection(Shown):
     counts: TodayCounts | None = None
     """Only a section of tasks has them."""
     checked_on: Day | None = None
-    """The date of the daily email whose rows these are, if they are not current."""
+    """The date of the check whose rows these are, if they are not current."""
+    is_incomplete: bool | None = None
+    """True if new bans are still being checked. A request with ``only`` has all rows."""

@@ -112,4 +112,5 @@ async def test_the_approver_is_warned_while_the_agencys_roster_lacks_the_request
     for persons in ((), ({"name": officer.name, "email": officer.email},)):
         await portal.does(ApprovalAgencyListReceived, administrator=approver.email, persons=persons, **roster)
         assert ("Not on roster" in (await admin.open("/admin/requests")).text) == (not persons)
-        assert ("not on the latest roster" in (await admin.open("/admin/requests/R-1")).text) == (not persons)
+        await (await admin.open("/admin/today")).follow(f"Report request by {officer.name}")
+        assert ("not on the latest roster" in admin.text) == (not persons)

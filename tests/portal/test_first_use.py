@@ -83,7 +83,7 @@ async def test_no_row_of_today_or_the_daily_e_mail_is_a_bare_id(portal):
     for row in (
         f"No <b>access ({number})",
         f"{doctor.name}: updated their job title; is on leave",
-        f"Alert: posted by {doctor.name}",
+        f"Patient alert posted by {doctor.name}",
     ):
         assert row in staff.text
     assert re.search(

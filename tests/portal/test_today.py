@@ -170,7 +170,17 @@ async def test_a_large_sites_dashboard_dates_its_check_for_bans_and_offers_anoth
     monkeypatch.setattr("handlers.lists.today._QUICK_ACCOUNTS_MAX", 0)
     await admin.open("/admin/today")
     assert "Nothing is urgent" not in admin.text and "Access to verify" not in admin.text
-    assert f"last checked for bans on the morning of {format_date(portal.today)}" in admin.text
+    assert f"after each new ban, most recently on {format_date(portal.today)}" in admin.text
     assert "All accounts were just checked" in (await admin.follow("Check now")).text
     await portal.does(CredentialChanged, credential="license", status="revoked", account_id=first.id)
-    assert f"{second.name}: Pharmacist account is still active" in (await admin.follow("Check now")).text
+    row = f"{second.name}: Pharmacist account is still active"
+    assert row in (await admin.open("/admin/today")).text
+    assert (
+        "Urgent. This person appears to have another account" in (await admin.open(f"/admin/accounts/{first.id}")).text
+    )
+    assert "This person appears" not in (await admin.follow(f"{second.name} (Pharmacist)")).text
+
+    monkeypatch.setattr("handlers.registration._access_checks._EXAMINED_BANS_MAX", 0)
+    await admin.open("/admin/today")
+    assert "urgent tasks may be missing" in admin.text and "You have no tasks" not in admin.text
+    assert row in (await admin.follow("Check now")).text

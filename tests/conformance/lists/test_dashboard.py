@@ -179,7 +179,7 @@ async def test_unanswered_critical_and_high_tickets_come_first(bench):
         await do(bench, opened(category, category))
     first = (await read_page(bench))["items"][0]
     assert [row["text"] for row in first["rows"]] == [
-        f"{category} priority, opened today" for category in ("critical", "high", "medium")
+        f"{category} priority, no response yet" for category in ("critical", "high", "medium")
     ]
     assert first["needs_you"]
 

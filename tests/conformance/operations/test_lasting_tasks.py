@@ -76,7 +76,7 @@ async def test_searches_of_several_days_are_added_up_until_they_are_done(site):
     await site.bench.sweep(site.bench.today, "administrators_digest")  # A run is repeated after a crash.
     await site.next_morning()
     assert [row.text for row in await read_rows(site, SEARCHES)] == [
-        "own record (2 searches, most recently 2 days ago)"
+        "own record (2 searches, most recently on June 16, 2026)"
     ]
     await mark_as_done(site, SEARCHES)
     await cause(site, SEARCHES)

@@ -96,9 +96,10 @@ async def test_a_large_sites_dashboard_says_as_of_when_nothing_is_urgent(site, m
     await site.next_morning()
     assert await site.read_dashboard() == []
     monkeypatch.setattr("handlers.lists.today._QUICK_ACCOUNTS_MAX", 0)
-    await send(site, REVOKED)
     (card,) = [card for card in await site.read_dashboard() if card.key == ACCESS]
     assert (card.checked_on, card.number, card.needs_you) == (date(2026, 6, 16), 0, False)
+    await send(site, REVOKED)
+    assert (await read_cards(site))[ACCESS].counts.urgent == 1
     site.practice.set_clock(date(2026, 6, 18), 12)  # The daily job has not run, so its result is too old.
     card = (await read_cards(site))[ACCESS]
     assert (card.checked_on, card.counts.urgent) == (None, 1)

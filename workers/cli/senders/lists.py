@@ -15,6 +15,7 @@ from pydantic import BaseModel
 
 from handlers.lists.owners import READERS
 from handlers.lists.reading import REGISTERED_LISTS
+from handlers.program.dates import format_count
 from handlers.registry import handlers
 from messages.dispensation import DispensationListRequested
 from messages.list import PUBLIC_LISTS, LinkedPerson, ListedPatient, ListedStep, ListName, ListPage, ListRequested
@@ -175,6 +176,8 @@ def _format_cell(value: object) -> object:
             cell = f"{value.act}: {value.text}" if value.text else value.act
         case TodayRow():
             cell = f"{value.name or value.reference}: {value.text}" if value.reference else value.text
+            if value.age_days:
+                cell += f" (waiting for {format_count(value.age_days, 'day')})"
         case bool():
             cell = "yes" if value else None
         case BaseModel():  # only --json has it

@@ -29,7 +29,7 @@ JOBS_WITHOUT_LOCK = {
         password_expiry prescriber_figures review_due ticket_targets unregistered_prescribers
     """,
     "These compute or rewrite stored data.": """
-        dead_letter_owners exemption_marks factor_seeds quarter_figures treatment_marks
+        access_check dead_letter_owners exemption_marks factor_seeds quarter_figures treatment_marks
     """,
     "These end or delete old items, but no account.": "history_expiry login_traces retention",
 }

@@ -64,6 +64,7 @@ async def show_tasks(context: RequestContext) -> Response:
         # Without tasks, that section has only the date of its check, which is shown below the counts.
         sections=[item for item in sections.items if item is not access or access.number],
         access_checked_on=access.checked_on if access else None,
+        are_bans_pending=bool(access and access.is_incomplete),
         totals=_count_tasks(sections.items),
         present_row=_present_row,
         for_operator=_OPERATOR_SECTION_TEXTS,
@@ -188,6 +189,8 @@ def _build_row_link(section: TodaySection, row: TodayRow) -> str:
     # ``reference`` is the ID of what the row is about, and ``section.page`` names the page that shows it.
     if row.reference and row.about == "alert":
         return f"/alerts/posted/{quote(row.reference, safe='')}"
+    if row.reference and section.page == "admin_requests":
+        return f"/admin/requests/{quote(row.reference, safe='')}"
     build_link = make_link_builder("", {})  # Without a base URL or overrides, it returns the portal's own paths.
     if row.reference:
         return build_link(section.page or "admin_account", reference=row.reference, number=row.reference)
