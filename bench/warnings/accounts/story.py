@@ -81,7 +81,7 @@ class Story:
 def write_story(users: Sequence[User], quota: int, chance: Random) -> Story:
     settings = {"begins_on": to_date(GO_LIVE).isoformat(), "mails_per_day": quota}
     story = Story(users, Script(settings), quota)
-    _import_state(story)
+    import_state(story)
     _invite_users(story)
     _add_routine(story.script)
     _import_licenses(story, _PASSWORD_PEAK_DAYS[0] - 1, shows_renewals=False)  # It stands for the weekly lists.
@@ -111,7 +111,7 @@ def _import_licenses(story: Story, day: int, *, shows_renewals: bool) -> None:
     _import(story.script, day, "licenses", rows)
 
 
-def _import_state(story: Story) -> None:
+def import_state(story: Story) -> None:
     script = story.script
     habits = {user.email: _describe_habits(user) for user in story.users if user.channel != "none"}
     script.add(IMPORT_DAY, 0, "set_up", quota=story.quota, administrators=ADMINISTRATORS, habits=habits)

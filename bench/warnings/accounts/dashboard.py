@@ -1,0 +1,58 @@
+"""Compare the Dashboard's CPU time with another version's, before and after a license list with 100 new sanctions."""
+
+from __future__ import annotations
+
+import argparse
+from contextlib import ExitStack
+from pathlib import Path
+from random import Random
+
+from bench.warnings.accounts.bans import add_bans
+from bench.warnings.accounts.population import make_users
+from bench.warnings.accounts.state import CHECKOUT
+from bench.warnings.accounts.story import LAST_DAY, Story, import_state
+from bench.warnings.arguments import check_version
+from bench.warnings.notifications.script import Script, Version, to_timestamp
+from tests.helpers.postgres import postgres_server
+
+_SANCTIONS = 100
+
+
+def _measure(version: Version, account_count: int) -> dict[str, float]:
+    """Return the seconds at each moment. The site has a year's bans and little other work, so their cost stands out."""
+    chance, script, day = Random(1), Script(), LAST_DAY + 1
+    story = Story(make_users(account_count, chance), script, quota=account_count)
+    import_state(story)
+    steps = {"On an ordinary morning": add_bans(script, story.users, chance).dashboard}
+    sanction = {"status": "revoked", "as_of": to_timestamp(day, 0).isoformat()}
+    sanctioned = chance.sample(story.prescribers, _SANCTIONS)
+    rows = [sanction | {"csp_number": user.csp, "name": " ".join(user.name)} for user in sanctioned]
+    script.add_message(day, 10, "import.licenses", {"rows": rows})
+    steps["Right after the list"] = script.add(day, 10, "time_dashboard")
+    script.add(day, 11, "run_job", name="license_lists")
+    if version.code == CHECKOUT:
+        script.add(day, 12, "run_job", name="access_check")
+    steps["After the scheduled jobs"] = script.add(day, 13, "time_dashboard")
+    transcript = version.play(script, player=Path(__file__).with_name("player.py"))
+    return {moment: transcript.results[step]["seconds"] for moment, step in steps.items()}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python -m bench.warnings.accounts.dashboard", description=__doc__)
+    parser.add_argument("other", type=Path, help="the checkout of release 0.11.0")
+    parser.add_argument("--accounts", type=int, default=30_000)
+    parser.add_argument("--postgres", action="store_true", help="run on PostgreSQL")
+    arguments = parser.parse_args()
+    check_version(parser, "other", arguments.other)
+    with ExitStack() as stack:
+        url = stack.enter_context(postgres_server(print)).url if arguments.postgres else ""
+        ours, theirs = (
+            _measure(Version(code, postgres_url=url), arguments.accounts)
+            for code in (CHECKOUT, arguments.other.resolve())
+        )
+    for moment, seconds in ours.items():
+        print(f"{moment}: {seconds * 1000:.1f} ms, or {seconds / theirs[moment]:.2f} times the other version's")
+
+
+if __name__ == "__main__":
+    main()
