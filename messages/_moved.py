@@ -883,6 +883,7 @@ MOVED = {
     "store.help_desk.tickets:subject_of": "store.help_desk.tickets:get_subject",
     "store.history.cards:note_list": "store.history.cards:record_list part=card_list",
     "store.history.cards:valid_among": "store.history.cards:load_valid",
+    "store.history.cases:was_closed_by_user": "store._legacy",
     "store.history.clues": "store.patients.blocking_keys",
     "store.history.fills:Found": "store.history.fills:FillSearchResult",
     "store.history.fills:Searched": "store.history.fills:UnprojectedScope",

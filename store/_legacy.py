@@ -40,6 +40,7 @@ from store.engines.long_reads import long_reads
 from store.fields import build_from_row, collect_parameters, full_name, read_count, run_with_attribute_parameters
 from store.fill_rows import FillKey, RecordKey, read_fill_key
 from store.help_desk.ticket_targets import TargetNotice, iter_due_notifications, mark_notified
+from store.history.cases import Case
 from store.history.fills import find_unprojected_scope
 from store.history.report_keys import oldest_reports
 from store.history.requests import ReportCopy, Request, request_from_row
@@ -798,3 +799,8 @@ async def load_voids(tx: Transaction, sender: str, transaction_control: str, con
     """Return the creation time and the sequence number of each processed void of a transaction (rule 49)."""
     rows = await tx.rows("submissions.voids", sender=sender, transaction_control=transaction_control, contact=contact)
     return [MessageStamp(row["created_at"], row["seq"]) for row in rows]
+
+
+async def was_closed_by_user(tx: Transaction, case: Case) -> bool:
+    """Return whether the case is closed, and its own user closed it."""
+    return await tx.row("cases.closed_by_user", **case._asdict()) is not None

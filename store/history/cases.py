@@ -23,11 +23,6 @@ async def list_open(tx: Transaction, case_number: str) -> list[Case]:
     return [Case(row["account_id"], row["case_number"]) for row in rows]
 
 
-async def was_closed_by_user(tx: Transaction, case: Case) -> bool:
-    """Return whether the case is closed, and its own user closed it."""
-    return await tx.row("cases.closed_by_user", **case._asdict()) is not None
-
-
 async def close_for_user(tx: Transaction, case: Case, *, closed_on: date, closed_by: str, closing_reason: str) -> bool:
     """Close a case with an administrator's address and reason. Return False if it is not open."""
     closing = {"closed_on": closed_on, "closed_by": closed_by, "closing_reason": closing_reason}
