@@ -38,6 +38,21 @@ tests:
       - {eval_time: 7m, alertname: PmpNeedsAPerson, exp_alerts: *one_alert}
       - {eval_time: 8m, alertname: PmpNeedsAPerson, exp_alerts: *one_alert}
       - {eval_time: 9m, alertname: PmpNeedsAPerson}
+  - name: Each site has one alert, with the labels by which it is routed
+    interval: 1m
+    input_series:
+      - series: 'pmp_need{instance="app1:9464",pod="web-1",env="production",need="failures",urgency="today"}'
+        values: '1x5'
+      - series: 'pmp_need{instance="app2:9464",pod="web-2",env="production",need="failures",urgency="today"}'
+        values: '1x5'
+      - series: 'pmp_need{instance="test1:9464",env="training",need="failures",urgency="today"}'
+        values: '1x5'
+    promql_expr_test:
+      - eval_time: 5m
+        expr: count by (env) (ALERTS{alertname="PmpNeedsAPerson"})
+        exp_samples:
+          - {labels: '{env="production"}', value: 1}
+          - {labels: '{env="training"}', value: 1}
   - name: Missing metrics fire an alert
     interval: 1m
     input_series:

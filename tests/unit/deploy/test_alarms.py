@@ -52,4 +52,5 @@ def test_what_every_web_process_reports_is_counted_once(file):
     gauges = [gauge._name for gauge in vars(health).values() if isinstance(gauge, Gauge)]
     queries = [query for query in expressions()[file] if set(NAME.findall(query)) & set(gauges)]
     assert queries
-    assert [query for query in queries if not re.match(r"\(?max by |absent\(", query) or "instance" in query] == []
+    combines_processes = re.compile(r"\(?max (by (?!.*instance)|without \(instance, pod\))|absent\((?!.*instance)")
+    assert [query for query in queries if not combines_processes.match(query)] == []
