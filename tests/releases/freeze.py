@@ -27,7 +27,7 @@ from tests.releases.migration_digests import ENGINES, digest_of
 from tests.releases.printed import printed
 from tests.releases.signatures import signature_lines
 from tests.releases.stores.copies import STORES
-from tests.releases.surface import ROOT, public_surface
+from tests.releases.surface import ROOT, export_headers, public_surface
 from tests.unit.workers.cli.conftest import pmp, site
 from tests.unit.workers.processing import bench, threads
 from workers.web.specifications import asyncapi, openapi
@@ -102,6 +102,7 @@ def _is_new_release():
 
 def test_freeze_names_and_schemas():
     keep_lines("names.txt", public_surface())
+    keep_lines("exports.txt", export_headers())
     imports = set(new_imports())
     keep_lines("imports.txt", imports)
     keep_lines("signatures.txt", set(signature_lines(imports | lines("imports.txt"))))

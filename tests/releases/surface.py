@@ -20,9 +20,11 @@ from pydantic import BaseModel
 from starlette.routing import Mount
 
 from handlers.digest import sections_by_key
+from handlers.measures.study_rows import StudyRow
 from handlers.operations.alert_help import HELP
 from handlers.program.policy import Policy
 from handlers.sweeps import sweeps
+from handlers.switching.exports import TABLES
 from messages._moved import MOVED
 from messages.codec import Limits
 from messages.errors import Permanent
@@ -238,3 +240,9 @@ def _keys(occasion: ast.expr, tree: ast.Module) -> Iterator[str]:
 
 def _name(target: ast.expr) -> str:
     return target.id if isinstance(target, ast.Name) else ""
+
+
+def export_headers() -> set[str]:
+    """Return a line for each export, with its name and its columns."""
+    headers = {name: table.header for name, table in TABLES.items()} | {"study": StudyRow._fields}
+    return {f"{name} {','.join(header)}" for name, header in headers.items()}

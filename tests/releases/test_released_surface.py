@@ -6,7 +6,7 @@ import pytest
 
 from tests.releases.frozen import lines
 from tests.releases.printed import printed
-from tests.releases.surface import public_surface
+from tests.releases.surface import export_headers, public_surface
 from tests.unit.workers.cli.conftest import pmp, site
 
 __all__ = ["pmp", "printed", "site"]  # fixtures
@@ -39,3 +39,8 @@ def test_a_lost_name_and_a_new_demand_are_noticed(today, found):
 
 def test_commands_print_the_released_json_keys(printed):
     assert sorted(lines("json_keys.txt") - printed) == [], ADVICE
+
+
+@pytest.mark.parametrize("released", sorted(lines("exports.txt")), ids=lambda line: line.split()[0])
+def test_an_export_gains_columns_only_at_the_end(released):
+    assert any(f"{header},".startswith(f"{released},") for header in export_headers()), ADVICE
