@@ -84,3 +84,8 @@ def read_fill_key(row: Row | tuple[Any, ...]) -> FillKey:
 def read_fill_patient(row: Row) -> FillPatient:
     """Return the patient of a row that begins with a fill's key and patient columns."""
     return FillPatient._make(row[PATIENT_COLUMNS])
+
+
+def normalize_prescription_number(number: str) -> str:
+    """Return a prescription number for comparison, without leading zeros or a spreadsheet's commas. Stored keys keep both."""
+    return number.replace(",", "").lstrip("0")

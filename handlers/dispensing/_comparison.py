@@ -21,7 +21,7 @@ from store.dispensing import stored_fills
 from store.dispensing.dispensations import Content
 from store.dispensing.record_batch import BATCH_RECORDS
 from store.dispensing.stored_fills import StoredVersion
-from store.fill_rows import RecordKey
+from store.fill_rows import RecordKey, normalize_prescription_number
 
 _STILL_ACTIVE: Final = Finding("R33.active", "DSP01")
 _VOIDED: Final = Finding("R33.voided", "DSP01")
@@ -47,7 +47,7 @@ Differences = dict[SentRecord, Finding]
 
 def identify_fill(content: Content) -> tuple[str, str, int]:
     """Return what the records of one fill have in common within a submission."""
-    return content.dispenser, content.prescription_number.lstrip("0"), content.fill_number
+    return content.dispenser, normalize_prescription_number(content.prescription_number), content.fill_number
 
 
 def identify_part(content: Content) -> tuple[str, str, int]:

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from store.contract import Transaction, Value
 from store.dispensing.number_holders import StoredFill
-from store.fill_rows import FillKey, RecordKey
+from store.fill_rows import FillKey, RecordKey, normalize_prescription_number
 
 _PADDED_LENGTH_MAX: Final = 25
 """The maximum length of a prescription number (field DSP02) in ASAP, the format in which pharmacies report."""
@@ -78,7 +78,7 @@ def _list_spellings(prescription_number: str) -> list[str]:
     """Return the number with each possible count of leading zeros. Only a number made of digits is ever padded."""
     if not prescription_number.isdecimal():
         return [prescription_number]
-    digits = prescription_number.lstrip("0") or "0"
+    digits = normalize_prescription_number(prescription_number) or "0"
     padded = {digits.zfill(length) for length in range(len(digits), _PADDED_LENGTH_MAX + 1)}
     return sorted(padded | {prescription_number})
 

@@ -17,7 +17,7 @@ from store.dispensing.dispensation_history import Version, VersionResult
 from store.dispensing.equivalent_keys import load_equivalent_keys, names_other_patient
 from store.dispensing.extracts import is_imported
 from store.dispensing.record_batch import BATCH_RECORDS, RecordBatch, StoredRecord
-from store.fill_rows import RecordKey
+from store.fill_rows import RecordKey, normalize_prescription_number
 
 Verdict = Literal["stored", "duplicates", "revised", "voided", "voids_not_found"]
 """The field of ``Counts`` in which a step is counted."""
@@ -83,7 +83,7 @@ async def _split_into_rounds(tx: Transaction, steps: Sequence[Step]) -> list[dic
     last_steps: dict[tuple[object, ...], tuple[RecordKey, int]] = {}
     for index, step in enumerate(steps):
         number, prescription_number, *rest_of_key = step.key
-        fill = (owners.get(number, number), prescription_number.lstrip("0"), *rest_of_key)
+        fill = (owners.get(number, number), normalize_prescription_number(prescription_number), *rest_of_key)
         last_key, round_number = last_steps.get(fill, (step.key, 0))
         if last_key != step.key:
             round_number += 1

@@ -16,7 +16,7 @@ from store.contract import Row, Transaction
 from store.dispensing.dispensation_history import Status
 from store.dispensing.dispensations import Content
 from store.dispensing.record_batch import BATCH_RECORDS
-from store.fill_rows import RecordKey
+from store.fill_rows import RecordKey, normalize_prescription_number
 
 _RECORDS_PER_NUMBER_MAX: Final = 20
 """A fill has a few records, but somebody may report 50,000 under one prescription number."""
@@ -88,7 +88,7 @@ async def _list_spellings(tx: Transaction, keys: Collection[RecordKey]) -> dict[
     spellings = {}
     for key in keys:
         dispenser, prescription_number, _, fill_number, _, _ = key
-        unpadded = prescription_number.lstrip("0")
+        unpadded = normalize_prescription_number(prescription_number)
         others = [(number, zeros + unpadded, fill_number) for number, zeros in prefixes[dispenser]]
         spellings[key] = list(dict.fromkeys([(dispenser, prescription_number, fill_number), *others]))
     return spellings

@@ -1,4 +1,4 @@
-"""Records whose prescription numbers differ only by leading zeros count once (rule 93)."""
+"""Records whose prescription numbers differ only by leading zeros or commas count once (rule 93)."""
 
 import pytest
 
@@ -12,9 +12,12 @@ DOSE = 2 * 20 * 1.5
 
 
 @pytest.mark.parametrize("partial_fill", [0, 1])
-async def test_a_padded_number_is_a_possible_duplicate(clinic, partial_fill):
+@pytest.mark.parametrize("spelling", ["000{}", "{:,}"])
+async def test_a_padded_number_is_a_possible_duplicate(clinic, partial_fill, spelling):
     number = await clinic.fill(p.OXYCONTIN_20, 60, 30, -10, partial_fill=partial_fill)
-    await clinic.fill(p.OXYCONTIN_20, 60, 30, -10, partial_fill=partial_fill, prescription_number=f"000{number}")
+    await clinic.fill(
+        p.OXYCONTIN_20, 60, 30, -10, partial_fill=partial_fill, prescription_number=spelling.format(int(number))
+    )
     report = await clinic.report()
     assert ["possible_duplicate" in fill.marks for fill in report.fills] == [True, True]
     assert (report.summary.active_mme, report.summary.prescriptions) == (DOSE, 1)
