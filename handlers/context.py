@@ -131,6 +131,19 @@ class Context:
         """Publish an event after the commit, with ``facts`` as its payload. The event's name is also its routing key."""
         self.outgoing.append(OutgoingMessage("event", event, event, facts, seq=self.seq))
 
+    def for_message(self, message: Any, envelope: Envelope, *, seq: int, received_at: datetime) -> AnyContext:
+        """Return the context in which to examine a stored message without handling it."""
+        return HandlerContext(
+            tx=self.tx,
+            programme=self.programme,
+            now=self.now,
+            message=message,
+            prepared=None,
+            envelope=envelope,
+            seq=seq,
+            received_at=received_at,
+        )
+
 
 @dataclass(slots=True, kw_only=True)
 class HandlerContext(Context, Generic[M, P]):

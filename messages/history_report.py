@@ -307,7 +307,7 @@ class Assessment(Shown):
 class Caution(Shown):
     """A warning about missing or uncertain data. ``text`` is for display, and ``fills`` are the affected fills.
 
-    ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons``, ``records_pending``, ``earlier_fills``,
+    ``code`` is ``unknown_drug``, ``unknown_dose``, ``similar_persons``, ``records_pending``, ``records_held``, ``earlier_fills``,
     ``animal``, ``possible_animal``, ``possible_duplicate``, ``days_supply_doubted``, ``missing_days``, ``past_period`` or
     ``other_prescriber``. More may be added.
     """

@@ -447,3 +447,9 @@ def field_names() -> frozenset[str]:
     for model in models:  # Subclasses are appended during the loop.
         models += model.__subclasses__()
     return frozenset(name for model in models for name in model.model_fields)
+
+
+def is_worth_waiting_for(kind: str) -> bool:
+    """Return whether a message of this type is still of use if it is processed late, unlike a sign-in or a search."""
+    model = kinds().get(kind)
+    return model is not None and model.after_failover != "momentary" and not has_encrypted_reply(kind)

@@ -43,15 +43,14 @@ async def notify_of_delay(context: Context, envelope: Envelope, *, code: str, re
         variables["file_name"] = message.file_name
     if code == "ends_the_process":
         variables["may_be_too_large"] = 1
-    for address in await _find_recipients(context, envelope.sender, message):
+    contact = normalize_address(message.contact) if isinstance(message, DispensationFileUploaded) else ""
+    for address in await find_recipients(context, envelope.sender, contact):
         context.notify("submission.delayed", address, variables)
 
 
-async def _find_recipients(
-    context: Context, sender: str, message: DispensationFileSubmitted | DispensationFileUploaded
-) -> Sequence[str]:
-    if isinstance(message, DispensationFileUploaded):
-        contact = normalize_address(message.contact)
+async def find_recipients(context: Context, sender: str, contact: str) -> Sequence[str]:
+    """Return who hears of an unprocessed submission. ``contact`` is the person who sent it through a portal, if any."""
+    if contact:
         is_contact = bool(await dispensers.load_by_contact(context.tx, contact))
         return [contact] if is_contact and not await is_barred(context, contact) else []
     if address := context.programme.submitters.get(sender):

@@ -72,15 +72,23 @@ def _replaces(awaited: AwaitedRecord, status: str, quantity: str) -> bool:
     return awaited.status in ("new", status)  # A repeated new record neither revises nor voids the stored one.
 
 
-async def open_failed_file(context: AnyContext, read: ParsedSubmission, contact: str) -> None:
-    """Open an error for each pharmacy that is missing data of a failed file, unless an earlier error awaits that data."""
+async def find_missing_data(
+    context: AnyContext, read: ParsedSubmission, contact: str
+) -> dict[Dispenser | None, set[AwaitedRecord]]:
+    """Return what each pharmacy of a failed file is missing. The result is empty if the file needs no follow-up."""
     salvaged = read.salvaged
     is_asap = all(fault.check != "F01" for fault in read.report.faults)
     if salvaged is None or salvaged.is_test or not is_asap:
-        return
+        return {}
     pharmacies = salvaged.pharmacies or [await _infer_pharmacy(context, contact)]
-    awaited_by_dispenser = await _group_missing(context, read, pharmacies, contact, is_complete=salvaged.is_complete)
+    return await _group_missing(context, read, pharmacies, contact, is_complete=salvaged.is_complete)
 
+
+async def open_failed_file(context: AnyContext, read: ParsedSubmission, contact: str) -> None:
+    """Open an error for each pharmacy that is missing data of a failed file, unless an earlier error awaits that data."""
+    awaited_by_dispenser = await find_missing_data(context, read, contact)
+    if not awaited_by_dispenser:
+        return
     named = [(dispenser.dispenser, dispenser.numbers[0]) for dispenser in awaited_by_dispenser if dispenser]
     await submissions.link_pharmacies(context.tx, named, is_alone=len(awaited_by_dispenser) == 1, seq=context.seq)
     checks = " ".join(sorted({fault.check for fault in read.report.faults if fault.severity != "warning"}))

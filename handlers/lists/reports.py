@@ -25,7 +25,7 @@ from handlers.dispensing.reports import list_record_errors, restrict_result
 from handlers.dispensing.zero_days import describe_zero_days
 from handlers.lists import owners
 from handlers.lists.reading import computed_list, newest_first, oldest_first, row_to_model
-from handlers.secrets.held_messages import load_held_submissions
+from handlers.secrets.held_messages import list_owner_keys, load_held_submissions
 from messages.list import ListRequested, MissingDays, MissingRecord, OpenError, Submission
 from messages.lists.pharmacies import ListedDrug, OwnFill, OwnPharmacy
 from messages.message import normalize_address
@@ -33,6 +33,9 @@ from store.contract import Row
 from store.dispensing import dispensers, failed_files
 from store.dispensing import submissions as stored
 from store.dispensing.drugs import load_by_ndc
+from store.messaging import held_messages
+
+_HELD_SUBMISSIONS_MAX = 20
 
 
 @newest_first(
@@ -198,6 +201,8 @@ async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharm
     for pharmacy in own_pharmacies:
         rows += await context.tx.rows("lists_dispensers.one", number=pharmacy.numbers[0])
     reporting_statuses = await dispensers.read_with_periods(context.tx, rows)
+    held = await held_messages.list_submissions(context.tx, list_owner_keys(senders=(), contacts=[address]))
+    held_times = sorted((submission.received_at for submission in held if submission.owner_key), reverse=True)
 
     items = []
     for pharmacy, row, reporting_status in zip(own_pharmacies, rows, reporting_statuses, strict=True):
@@ -217,6 +222,7 @@ async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharm
                 reported_to=reported_to if row["last_report_on"] else None,
                 resumed_to=reporting_status.covered_to if skipped else None,
                 due_on=due_on,
+                held_submissions=tuple(held_times[:_HELD_SUBMISSIONS_MAX]) or None,
                 zero_report_days=await describe_zero_days(context, reporting_status) if only else None,
             )
         )

@@ -12,6 +12,7 @@ from pydantic import JsonValue
 
 from handlers.context import Context
 from handlers.digest import DigestContext, sections, store_section_rows
+from handlers.dispensing.held_fills import classify_hold
 from handlers.operations import operator_alerts, status_snapshot
 from handlers.operations._daily_email import EmailSection, build_daily_email, build_ticket_list
 from handlers.operations.alert_help import HELP
@@ -203,6 +204,15 @@ async def dead_letter_owners(context: Context) -> AsyncIterator[None]:
     for seq, key in keys.items():
         await change(context, partial(_store_owner_key, seq=seq, key=key))
         yield
+    for held in await held_messages.list_unclassified(context.tx, limit=_OWNERS_AT_ONCE):
+        if envelope := await held_messages.load_envelope(context.tx, held.seq):
+            hold = await classify_hold(context, envelope, held.code, is_dead_letter=held.is_dead_letter)
+            await change(context, partial(_store_hold, seq=held.seq, hold=hold))
+        yield
+
+
+async def _store_hold(context: Context, seq: int, hold: held_messages.Hold) -> None:
+    await held_messages.set_hold(context.tx, seq, hold)
 
 
 async def _store_owner_key(context: Context, seq: int, key: str) -> None:

@@ -20,7 +20,7 @@ from handlers.outcomes import Done, Outcome, Refuse
 from handlers.registry import Handler
 from handlers.replays.batches import add_superseded_rows, list_rejected_rows, remove_rows
 from handlers.replays.declarations import Decision, declared
-from handlers.replays.former_addresses import follow_address_changes
+from handlers.replays.former_addresses import follow_address_changes, follow_later_moves
 from messages.answer import Answer
 from store.contract import Conflict, Transaction
 from store.messaging import decisions
@@ -76,6 +76,18 @@ async def handle_in_order_of_receipt(
         effective = [decision for decision in effective if decision.is_withdrawal]
     await _store_decisions(tx, handler.kind, context, effective)
     return outcome, superseded_by
+
+
+async def is_superseded(context: AnyContext) -> bool:
+    """Return whether later decisions have left nothing of a message to apply."""
+    kind = context.message.kind
+    if kind not in declared:
+        return False
+    context = await follow_address_changes(await follow_later_moves(context))
+    own = await _list_decisions(kind, context)
+    superseded = await _find_superseded(context.tx, own, context)
+    remaining = [decision for decision in own if decision not in superseded]
+    return bool(superseded) and not _can_apply_rest(superseded, remaining)
 
 
 async def store_past_decisions(context: AnyContext, reply: Answer | None) -> None:

@@ -48,7 +48,7 @@ class HeldMessages:
 
     def of_submitters(self, senders: Collection[str], contacts: Collection[str] = ()) -> list[datetime]:
         """Return the times of the submissions of these broker users and portal users, oldest first."""
-        return self._collect(("owner_key", key) for key in _list_owner_keys(senders, contacts))
+        return self._collect(("owner_key", key) for key in list_owner_keys(senders, contacts))
 
     def _collect(self, owners: Iterable[_Owner]) -> list[datetime]:
         return sorted(moment for owner in owners for moment in self._received_at.get(owner, ()))
@@ -71,7 +71,7 @@ async def load_held_submissions(tx: Transaction, vault: Vault, numbers: Collecti
         submissions = await held_messages.list_submissions(tx)
     else:
         register = (await dispensers.load_by_number(tx, numbers) or {}).values()
-        keys = {key for dispenser in register for key in _list_owner_keys(dispenser.submitters, dispenser.contacts)}
+        keys = {key for dispenser in register for key in list_owner_keys(dispenser.submitters, dispenser.contacts)}
         submissions = await held_messages.list_submissions(tx, keys)
     times: dict[_Owner, list[datetime]] = defaultdict(list)
     for held in submissions:
@@ -90,7 +90,7 @@ def compute_owner_key(envelope: Envelope, vault: Vault) -> str:
         return ""
     message = read_held_message(envelope, vault) if "contact" in model.model_fields else None
     contact = getattr(message, "contact", None)
-    (key,) = _list_owner_keys((), [contact]) if contact else _list_owner_keys([envelope.sender], ())
+    (key,) = list_owner_keys((), [contact]) if contact else list_owner_keys([envelope.sender], ())
     return key
 
 
@@ -104,7 +104,8 @@ async def _load_owner_key(tx: Transaction, vault: Vault, seq: int) -> str:
     return "" if envelope is None else compute_owner_key(envelope, vault)
 
 
-def _list_owner_keys(senders: Iterable[str], contacts: Iterable[str]) -> list[str]:
+def list_owner_keys(senders: Iterable[str], contacts: Iterable[str]) -> list[str]:
+    """Return the owner keys of these broker users and portal users."""
     owners = [("sender", sender) for sender in senders]
     owners += [("contact", normalize_address(contact)) for contact in contacts]
     # The hash needs no key, because the register of dispensers has the same addresses in clear text.

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 from messages.history_report import Shown
 from messages.lists.dispensers import ZeroReportDays
 from messages.message import Day
@@ -13,7 +15,8 @@ class OwnPharmacy(Shown):
     ``allows_sender`` says whether the requesting sender may report for it (rule 61). Only a veterinarian has
     ``report_days`` (rule 41). ``reported_to`` is absent before the first submission, and ``due_on`` while none is owed
     (rules 42, 43). If it skipped days after ``reported_to``, ``resumed_to`` is the last day that it has reported since.
-    ``zero_report_days`` is included with ``only``.
+    ``zero_report_days`` is included with ``only``. ``held_submissions`` has the times at which we received the reader's 20
+    newest submissions, for any pharmacy, that we have not yet been able to process.
     """
 
     dispenser: str
@@ -24,6 +27,7 @@ class OwnPharmacy(Shown):
     due_on: Day | None = None
     zero_report_days: ZeroReportDays | None = None
     resumed_to: Day | None = None
+    held_submissions: tuple[datetime, ...] | None = None
 
 
 class OwnFill(Shown):

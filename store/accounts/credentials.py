@@ -387,3 +387,21 @@ async def count_recent_suspensions(tx: Transaction, since: datetime) -> int:
 
 def _read_held_credential(account_id: str, row: Row) -> HeldCredential:
     return build_from_row(HeldCredential, row, account_id=account_id, kind=row["credential"])
+
+
+@dataclass(frozen=True, slots=True)
+class Holding:
+    """An account that has a credential."""
+
+    account_id: str
+    state: str
+    role: str
+    as_of: datetime | None
+    """The time of the credential's stored status, if it has one."""
+
+
+async def list_holdings(tx: Transaction, kind: Kind, account_id: str | None, number: str | None) -> list[Holding]:
+    """Return the named account if it has such a credential or, if none is named, the accounts with this number."""
+    key = match_key(kind, number) if number and not account_id else None
+    rows = await tx.rows("credentials.holdings", credential=kind, account_id=account_id, match_key=key)
+    return [build_from_row(Holding, row) for row in rows]

@@ -150,14 +150,21 @@ async def replay(
     return True
 
 
-async def discard(tx: Transaction, row_number: int, *, operator: Operator, reason: str, now: datetime) -> bool:
-    """Close an open dead letter with the operator's reason. Return False if it is not open anymore."""
+async def lock_open(tx: Transaction, row_number: int) -> bool:
+    """Keep other operators from resolving a dead letter until the transaction ends. Return False if it is not open."""
+    return await tx.run("dead_letters.lock_open", no=row_number) > 0
+
+
+async def discard(
+    tx: Transaction, row_number: int, *, operator: Operator, reason: str, now: datetime, reply: str | None = None
+) -> bool:
+    """Close an open dead letter with the operator's reason and the final reply. Return False if it is not open anymore."""
     row = await get(tx, row_number)
     if row is None or not await _resolve(tx, row_number, "discarded", operator=operator, reason=reason, now=now):
         return False
-    inbox_entry = await inbox.find_message(tx, row["sender"], row["message_id"])
-    # The inbox row keeps its stored reply, so that a duplicate of the message still gets it.
-    await inbox.settle(tx, row["seq"], state="discarded", answer=inbox_entry.answer if inbox_entry else None, now=now)
+    if reply is None and (inbox_entry := await inbox.find_message(tx, row["sender"], row["message_id"])):
+        reply = inbox_entry.answer
+    await inbox.settle(tx, row["seq"], state="discarded", answer=reply, now=now)
     return True
 
 

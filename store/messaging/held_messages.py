@@ -9,11 +9,18 @@ import json
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Literal
 
 from messages.envelope import Envelope
-from store.contract import Transaction
+from store.contract import Transaction, format_db_timestamp
 from store.fields import build_from_row
 from store.messaging.deferred import read_envelope
+
+Hold = Literal["failed", "retry", "none", ""]
+"""Why a submission's fills are missing: it has become a dead letter through our fault, or waits for a retry.
+
+It is ``none`` if the delay is not ours or there are no fills. It is empty until a job has read a message of an earlier release.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,3 +71,67 @@ async def load_envelope(tx: Transaction, seq: int) -> Envelope | None:
     """Return a held message as it is stored, or None if a retry has just succeeded."""
     row = await tx.row("held_messages.envelope", seq=seq)
     return None if row is None else read_envelope(row)
+
+
+async def set_hold(tx: Transaction, seq: int, hold: Hold) -> None:
+    """Store how a submission's fills are held. The value counts only until the message has its final outcome."""
+    await tx.run("held_messages.set_hold", seq=seq, hold=hold)
+
+
+async def has_held_fills(tx: Transaction) -> bool:
+    """Return whether anyone's fills are held."""
+    return await tx.row("held_messages.any_fills") is not None
+
+
+@dataclass(frozen=True, slots=True)
+class OldestHold:
+    """An owner's oldest submission with one type of hold."""
+
+    owner_key: str
+    hold: Hold
+    received_at: datetime
+
+
+async def list_oldest_holds(tx: Transaction, owner_keys: Collection[str]) -> list[OldestHold]:
+    """Return the oldest failed and the oldest retried submission with fills of each owner."""
+    rows = await tx.rows("held_messages.oldest_holds", owner_keys=json.dumps(sorted(owner_keys)))
+    return [build_from_row(OldestHold, row) for row in rows if row["received_at"]]
+
+
+@dataclass(frozen=True, slots=True)
+class UnfinishedSubmission:
+    """Why a submission has failed or waits."""
+
+    seq: int
+    is_dead_letter: bool
+    code: str
+    cause: str
+
+
+async def list_unclassified(tx: Transaction, *, limit: int) -> list[UnfinishedSubmission]:
+    """Return some submissions that an earlier release has stored without a hold."""
+    return [
+        build_from_row(UnfinishedSubmission, row) for row in await tx.rows("held_messages.unclassified", most=limit)
+    ]
+
+
+async def find_warned_failure(tx: Transaction, *, retried_since: datetime) -> UnfinishedSubmission | None:
+    """Return one submission with fills that has failed, or has been retried since before this time."""
+    row = await tx.row("held_messages.warned", retried_at=format_db_timestamp(retried_since))
+    return None if row is None else build_from_row(UnfinishedSubmission, row)
+
+
+@dataclass(frozen=True, slots=True)
+class OpenLetter:
+    """The message of an open dead letter."""
+
+    seq: int
+    envelope: Envelope
+    received_at: datetime
+    hold: Hold
+
+
+async def load_open_letter(tx: Transaction, row_number: int) -> OpenLetter | None:
+    """Return a dead letter's message, or None if the dead letter is not open."""
+    row = await tx.row("held_messages.open_letter", no=row_number)
+    return None if row is None else build_from_row(OpenLetter, row, envelope=read_envelope(row))

@@ -195,3 +195,9 @@ FROM suspensions
 WHERE ended_at IS NULL AND cause LIKE 'credential:%' AND since_at >= :moment AND no > :after_no
     AND (SELECT state FROM accounts WHERE accounts.account_id = suspensions.account_id) = 'suspended'
 ORDER BY no LIMIT :most
+
+-- name: holdings
+SELECT held.account_id, accounts.state, accounts.role, (SELECT c.as_of FROM credentials AS c
+    WHERE c.credential = held.credential || held.scope AND c.match_key = held.match_key) AS as_of
+FROM held_credentials AS held JOIN accounts ON accounts.account_id = held.account_id
+WHERE held.credential || '' = :credential AND (held.account_id = :account_id OR held.match_key = :match_key)

@@ -19,6 +19,9 @@ SELECT no, seq, kind, sender, message_id, properties, body, origin, code, field,
     resolved_at, resolved_by, resolved_why, place, cause
 FROM dead_letters WHERE no = :no
 
+-- name: lock_open
+UPDATE dead_letters SET attempts = attempts WHERE no = :no AND state = 'open'
+
 -- name: resolve
 -- An open dead letter was replayed or discarded. Changes 0 rows if someone else was first.
 UPDATE dead_letters SET state = :state, resolved_at = :resolved_at, resolved_by = :resolved_by, resolved_why = :resolved_why

@@ -44,3 +44,45 @@ SELECT i.seq FROM inbox AS i WHERE i.owner_key IS NULL AND i.state IN ('waiting'
 
 -- name: set_owner
 UPDATE inbox SET owner_key = :owner_key WHERE seq = :seq
+
+-- name: set_hold
+-- A replayed dead letter stays failed while it is retried.
+UPDATE inbox SET hold = :hold WHERE seq = :seq AND hold <> :hold AND NOT (hold = 'failed' AND :hold = 'retry')
+
+-- name: unclassified
+SELECT i.seq, CASE i.state WHEN 'dead' THEN 1 ELSE 0 END AS is_dead_letter,
+    coalesce((SELECT d.code FROM deferred AS d WHERE d.seq = i.seq),
+        (SELECT max(CASE l.state WHEN 'open' THEN l.code END) FROM dead_letters AS l WHERE l.seq = i.seq), '') AS code,
+    coalesce((SELECT d.cause FROM deferred AS d WHERE d.seq = i.seq),
+        (SELECT max(CASE l.state WHEN 'open' THEN l.cause END) FROM dead_letters AS l WHERE l.seq = i.seq), '') AS cause
+FROM inbox AS i WHERE i.hold = '' AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%' LIMIT :most
+
+-- name: any_fills
+SELECT i.hold FROM inbox AS i WHERE i.hold IN ('failed', 'retry') AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'
+ORDER BY i.hold LIMIT 1
+
+-- name: oldest_holds sqlite
+SELECT asked.value AS owner_key, holds.hold, (SELECT i.received_at FROM inbox AS i
+    WHERE i.hold = holds.hold AND i.owner_key = asked.value AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'
+    ORDER BY i.received_at LIMIT 1) AS received_at
+FROM json_each(:owner_keys) AS asked CROSS JOIN (SELECT 'failed' AS hold UNION ALL SELECT 'retry') AS holds
+
+-- name: oldest_holds postgres
+SELECT asked.value AS owner_key, holds.hold, (SELECT i.received_at FROM inbox AS i
+    WHERE i.hold = holds.hold AND i.owner_key = asked.value AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'
+    ORDER BY i.received_at LIMIT 1) AS received_at
+FROM jsonb_array_elements_text(CAST(:owner_keys AS jsonb)) AS asked(value) CROSS JOIN (SELECT 'failed' AS hold UNION ALL SELECT 'retry') AS holds
+
+-- name: warned
+SELECT i.seq, CASE i.state WHEN 'dead' THEN 1 ELSE 0 END AS is_dead_letter,
+    coalesce((SELECT d.code FROM deferred AS d WHERE d.seq = i.seq),
+        (SELECT max(CASE l.state WHEN 'open' THEN l.code END) FROM dead_letters AS l WHERE l.seq = i.seq), '') AS code,
+    coalesce((SELECT d.cause FROM deferred AS d WHERE d.seq = i.seq),
+        (SELECT max(CASE l.state WHEN 'open' THEN l.cause END) FROM dead_letters AS l WHERE l.seq = i.seq), '') AS cause
+FROM inbox AS i WHERE i.hold IN ('failed', 'retry') AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'
+    AND (i.hold = 'failed' OR i.received_at < :retried_at)
+ORDER BY i.hold, i.owner_key, i.received_at LIMIT 1
+
+-- name: open_letter
+SELECT l.seq, l.kind, l.sender, l.message_id, l.properties, l.body, i.received_at, i.hold
+FROM dead_letters AS l JOIN inbox AS i ON i.seq = l.seq WHERE l.no = :no AND l.state || '' = 'open'

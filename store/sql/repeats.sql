@@ -1,8 +1,9 @@
 -- name: first_attempt
--- Rule 48: The first submission with this number and content. Failed files and tests do not count.
+-- Rule 48: The first submission with this number and content. Failed files and tests do not count, but a discarded one does.
 SELECT seq, created_at FROM submissions
 WHERE sender = :sender AND contact = :contact AND transaction_control = :transaction_control
-    AND content_digest = :content_digest AND verdict IN ('accepted', 'partly_accepted', 'refused')
+    AND content_digest = :content_digest AND (verdict IN ('accepted', 'partly_accepted', 'refused')
+        OR (SELECT i.state FROM inbox AS i WHERE i.seq = submissions.seq) = 'discarded')
 ORDER BY no LIMIT 1
 
 -- name: changed_since sqlite

@@ -27,6 +27,8 @@ from tests.helpers.site import SEALING_KEY
 from workers.consumer.attempt import Attempt
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
+from workers.operator_tools.discards import Audience, Discarder
+from workers.operator_tools.operator_actions import Decision
 
 ADMINISTRATOR = "a@example.org"
 START = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
@@ -44,6 +46,7 @@ class LateMessageOffice:
     threads: object
     now: datetime = START
     _numbers: count = field(default_factory=lambda: count(1))
+    reply_to: str = ""
 
     def __post_init__(self):
         publishers = Publishers(
@@ -65,7 +68,9 @@ class LateMessageOffice:
             if (secret := getattr(message, name))
         }
         body, content_type = encode(message.model_copy(update=secrets))
-        envelope = Envelope(message_id, message.kind, "portal", body, content_type, sent_at=sent_at)
+        envelope = Envelope(
+            message_id, message.kind, "portal", body, content_type, sent_at=sent_at, reply_to=self.reply_to
+        )
         await self.processor.process(Attempt([envelope], **{"received_at": self.now} | attempt))
         return message_id
 
@@ -101,6 +106,14 @@ class LateMessageOffice:
         while await DeferredProcessor(self.processor, 120).run_once():
             pass
         return await self.reply(message_id)
+
+    async def discard_all(self) -> Audience:
+        """Discard the open dead letters, and return who is told."""
+        numbers = [no for (no,) in await rows(self.store, "SELECT no FROM dead_letters WHERE state = 'open'")]
+        discarder = Discarder(self.store, self.processor.programme)
+        async for _, was_open in discarder.perform(numbers, Decision(Operator("kim"), "a test", lambda: self.now)):
+            assert was_open
+        return discarder.audience
 
     async def _replay(self, tx, number):
         gives_up_at = self.now + timedelta(days=7)

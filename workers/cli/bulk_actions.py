@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from typing import TYPE_CHECKING
 
 from messages.errors import PmpError
 from messages.values.operators import build_app_id
@@ -15,6 +16,9 @@ from workers.command_support.terminal import print_notice
 from workers.factory import build_operator, now
 from workers.operator_tools.operator_actions import Action, Decision, ExtraArguments
 from workers.settings import Settings
+
+if TYPE_CHECKING:
+    from workers.operator_tools.discards import Discarder
 
 
 def build_decision(settings: Settings, reason: str) -> Decision:
@@ -44,6 +48,7 @@ async def apply_operator_action(
     dry_run: bool,
     json: bool,
     extra: ExtraArguments = lambda _: {},
+    build_discarder: Callable[[Store], Discarder] | None = None,
 ) -> tuple[int, Sequence[int]]:
     """Apply an operator's action to rows and print the result. Return the exit code and the numbers of the changed rows.
 
@@ -57,6 +62,7 @@ async def apply_operator_action(
         dry_run: Whether to print only what would happen.
         json: Whether to print JSON.
         extra: Returns additional arguments of the action for the first row, the second row, and so on.
+        build_discarder: Returns what performs the action instead, if it discards dead letters.
 
     Raises:
         WrongUse: The options conflict, or there is no reason.
@@ -70,18 +76,25 @@ async def apply_operator_action(
     participle, skipped_key = words
     async with store_to_change(settings, dry_run=dry_run) as store:
         selected = await matching(store) if matching else numbers
-        if dry_run:
+        discarder = build_discarder(store) if build_discarder else None
+        if dry_run and not discarder:
             changed = await action.find_eligible(store, selected)
         else:
-            outcomes = action.perform(store, selected, operator_decision, extra)
+            if discarder:
+                outcomes = discarder.perform(selected, operator_decision)
+            else:
+                outcomes = action.perform(store, selected, operator_decision, extra)
             with progress_bar(action.name.capitalize(), len(selected), quiet=json) as bar:
                 changed = await _collect_changed_rows(outcomes, bar, total=len(selected), participle=participle)
     changed_set = set(changed)
     skipped = [number for number in selected if number not in changed_set]
     if json:
-        print_json({"act": action.name, "dry_run": dry_run, "numbers": changed, skipped_key: skipped})
+        told = discarder.audience.as_json() if discarder else {}
+        print_json({"act": action.name, "dry_run": dry_run, "numbers": changed, skipped_key: skipped, **told})
     else:
         _print_action_result(action, participle, len(changed), skipped, dry_run=dry_run)
+        if discarder and changed:
+            print_line(discarder.audience.describe())
     return EXIT_FAILURE if skipped else EXIT_OK, changed
 
 

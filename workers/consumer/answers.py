@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from pydantic_core import to_json
 
 from handlers.outcomes import Done, Refuse
-from messages.answer import Answer, AnsweredField
+from messages.answer import ANSWER_KIND, Answer, AnsweredField
 from messages.envelope import Envelope
 from store.messaging.dead_letters import Reason
+from store.messaging.outbox import OutgoingMessage
 from workers.consumer.attempt import Wait
+
+DISCARDED: Final = Reason(
+    "discarded",
+    "An operator has discarded this message. Only if it is still needed, send the current values with a new message ID.",
+)
 
 
 def accepted(envelope: Envelope, outcome: Done) -> str:
@@ -49,3 +55,25 @@ def waiting(envelope: Envelope, wait: Wait) -> str:
         until=wait.gives_up_at,
     )
     return answer.model_dump_json(exclude_none=True)
+
+
+def finalize_stored(reply_json: str, state: str) -> str:
+    """Return the reply to a message in this state. Earlier releases kept the reply ``failed`` when they discarded one."""
+    if state != "discarded" or (stored := Answer.model_validate_json(reply_json)).status != "failed":
+        return reply_json
+    refusal = {"status": "refused", "code": DISCARDED.code, "text": DISCARDED.text}
+    return stored.model_copy(update=refusal).model_dump_json(exclude_none=True)
+
+
+def build_outgoing(seq: int, envelope: Envelope, reply_json: str) -> OutgoingMessage:
+    """Return the outbox's entry for the reply to a message that has ``reply_to``."""
+    return OutgoingMessage(
+        channel="answer",
+        name=ANSWER_KIND,
+        destination=envelope.reply_to,
+        # The payload is already serialized, so it goes in ``facts_json`` instead.
+        facts={},
+        seq=seq,
+        correlation_id=envelope.own_id or None,  # This is the message id as the sender wrote it.
+        facts_json=reply_json,
+    )

@@ -128,8 +128,7 @@ async def _handle_request(site: Site, rate_limit: RateLimit, page: Page, request
         response = _render_error(context, 413)
     except (Transient, Misconfigured, NotAuthorised) as error:  # RabbitMQ or the workers cannot be used.
         log.warning("workers_not_reached", error=type(error).__name__, reason=str(error))
-        title_and_text = ("Your form was not submitted", wording.UNAVAILABLE_MESSAGE) if context.posted.texts else None
-        response = _render_error(context, 503, title_and_text)
+        response = _render_outage(context)
     except Exception as error:  # noqa: BLE001 - the user gets a page, and the log gets no values
         log.error("request_failed", error=type(error).__name__, where=stack_locations(error))
         response = _render_error(context, 500)
@@ -283,6 +282,13 @@ def _redirect_to_prerequisite(context: RequestContext, page: Page, notice: str =
         notice = f"{ended} {notice}".strip()
     query = urlencode({"next": cached_pages.page_address(context)}, safe="/")
     return context.redirect(f"{prerequisite}?{query}", notice)
+
+
+def _render_outage(context: RequestContext) -> Response:
+    if context.status == 202:  # The form's own message was confirmed, even if a later query has failed.
+        return _render_error(context, 202, (wording.WAITING_TITLE, wording.WAITING_MESSAGE))
+    title_and_text = ("Your form was not submitted", wording.UNAVAILABLE_MESSAGE) if context.posted.texts else None
+    return _render_error(context, 503, title_and_text)
 
 
 def _render_error(context: RequestContext, status: int, title_and_text: tuple[str, str] | None = None) -> Response:

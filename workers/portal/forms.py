@@ -18,7 +18,7 @@ from messages.message import Message
 from workers.portal import wording
 from workers.portal.fields import Field, Group, Mistake
 from workers.portal.request_context import RequestContext
-from workers.portal.sending import Refused
+from workers.portal.sending import Refused, Waiting
 
 NOT_SENT = (
     "Your form was not submitted because your session expired or changed. Please review your entries and try again."
@@ -61,7 +61,7 @@ class Form:
         self.refusal: Answer | None = None
         """The workers' answer, if they refused the last message."""
         self.is_unanswered = False
-        """Whether RabbitMQ has the last message, and the workers have not answered it yet."""
+        """Whether RabbitMQ has confirmed the last message, and it has no outcome yet."""
         self.id = visit.new_form_id()
         self._context = visit
         self._messages_by_code = errors or {}
@@ -133,8 +133,9 @@ class Form:
         except Transient as error:  # RabbitMQ is unavailable, or the reply did not arrive in time.
             self.is_unanswered = isinstance(error, Unanswered)
             self.id = self._context.posted.get("_id")  # The message may have arrived, so a retry must reuse its ID.
-            self._context.status = 503
-            self.fail(wording.UNAVAILABLE_MESSAGE)
+            is_waiting = isinstance(error, Waiting)
+            self._context.status = 202 if is_waiting else 503
+            self.fail(wording.WAITING_MESSAGE if is_waiting else wording.UNAVAILABLE_MESSAGE)
         return None
 
     async def check(self, model: type[Message], stand_ins: Mapping[str, Any], /, **more: Any) -> bool:

@@ -43,7 +43,7 @@ from workers.portal.cookies import (
 from workers.portal.form_data import FormData
 from workers.portal.navigation import get_home_path, list_menu_links
 from workers.portal.rendering import templates
-from workers.portal.sending import Refused, Sender, new_form_id
+from workers.portal.sending import Refused, Sender, Waiting, new_form_id
 from workers.portal.site import Site
 
 Parsed = TypeVar("Parsed", bound=BaseModel)
@@ -245,7 +245,11 @@ class RequestContext:
                 them.
         """
         fields = add_acting_user(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
-        return await self._sender.send(model, fields, file_name=fields.get("file_name", ""))
+        try:
+            return await self._sender.send(model, fields, file_name=fields.get("file_name", ""))
+        except Waiting:
+            self.status = 202
+            raise
 
     async def read(self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any) -> Parsed:
         """Send a read-only query and return its result. Unlike with ``send``, each call is a new message."""

@@ -27,7 +27,8 @@ from handlers.secrets import Contents
 from messages.answer import Answer
 from messages.codec import Limits, decode
 from messages.envelope import JSON, Envelope
-from messages.message import Message, sealed_fields
+from messages.errors import Unanswered
+from messages.message import Message, is_worth_waiting_for, sealed_fields
 from workers.portal.cookies import BrowserSecret
 from workers.portal.site import Site
 
@@ -44,6 +45,10 @@ class Refused(Exception):
     def __init__(self, answer: Answer) -> None:
         super().__init__(answer.code)
         self.answer = answer
+
+
+class Waiting(Unanswered):
+    """The message is queued or has become a dead letter. It can still take effect, so the user must not repeat it."""
 
 
 def new_form_id(now: datetime) -> str:
@@ -110,15 +115,26 @@ class Sender:
         else:  # The body is a raw file in ASAP, the pharmacy reporting format. Uploads to the portal are sent as JSON instead.
             message = model.model_validate(body)
 
-        answer = await self.site.publisher.ask(
-            message, message_id=message_id, file_name=file_name, timeout_seconds=_REPLY_TIMEOUT_SECONDS
-        )
+        answer = await self._ask(message, message_id, file_name)
         if answer.status not in ("accepted", "partly_accepted"):
             raise Refused(answer)
         sealed_result = (answer.result or {}).get("sealed")
         if reply_key is not None and isinstance(sealed_result, str):
             result = from_json(open_sealed(sealed_result, reply_key))
             return answer.model_copy(update={"result": result})
+        return answer
+
+    async def _ask(self, message: Message, message_id: str, file_name: str) -> Answer:
+        try:
+            answer = await self.site.publisher.ask(
+                message, message_id=message_id, file_name=file_name, timeout_seconds=_REPLY_TIMEOUT_SECONDS
+            )
+        except Unanswered as error:
+            if is_worth_waiting_for(message.kind):
+                raise Waiting(str(error)) from error
+            raise
+        if answer.status == "failed" and answer.code != "not_authorised" and is_worth_waiting_for(message.kind):
+            raise Waiting("The message has become a dead letter.")
         return answer
 
     def _seal(self, secret: str, model: type[Message], message_id: str) -> str:

@@ -15,6 +15,11 @@ UNAVAILABLE_MESSAGE: Final = (
     "minutes."
 )
 """The message for a form that could not be sent because the back end is unavailable."""
+WAITING_TITLE: Final = "Your request is waiting"
+WAITING_MESSAGE: Final = (
+    "We have received your request, and it is waiting to be processed. It has not taken effect yet. "
+    "You do not need to submit it again."
+)
 _FAILED: Final = "A system error occurred and has been logged for our technical staff. Please try again later."
 _REJECTION_BY_CODE: Final = {
     "message_id_reused": "This form has already been submitted. Please check whether it was processed before resubmitting it.",

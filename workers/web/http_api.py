@@ -37,9 +37,11 @@ from messages.errors import Invalid, Malformed, Misconfigured, Permanent, PmpErr
 from messages.message import Message, kinds
 from messages.values.suggestions import advise_on_name
 from store.contract import Store, Transaction
-from store.messaging import inbox
+from store.messaging import deferred, inbox
 from store.operations import unprocessed
+from store.operations.overview import RETRIED
 from workers.client import DIRECT_REPLY, Publisher
+from workers.consumer.answers import finalize_stored
 from workers.infrastructure.failure_log import FailureLog
 from workers.server_common.broker_logins import BrokerLogins, TooMany
 from workers.web.guide.pages import guide_routes
@@ -155,7 +157,12 @@ class HttpApi:
             text = "No message with this key has been processed yet. Check again later, or resend the message with the same key."
             raise Permanent(text, code="not_received")
         if message.answer is not None:
-            return _reply_response(Answer.model_validate_json(message.answer), key, receipt)
+            return _reply_response(
+                Answer.model_validate_json(finalize_stored(message.answer, message.state)), key, receipt
+            )
+        if message.state == "waiting":
+            interim_reply = await self._store.read(lambda tx: _load_interim_reply(tx, message.seq, key))
+            return _reply_response(interim_reply, key, receipt)
         # The reply to a successful message is stored only if it has a result.
         accepted = Answer(status="accepted", message_id=key, kind="")
         return _reply_response(accepted if message.state == "done" else None, key, receipt)
@@ -222,6 +229,16 @@ def _is_validation_only(request: Request) -> bool:
                 code="bad_request",
             )
     return "check" in request.query_params
+
+
+async def _load_interim_reply(tx: Transaction, seq: int, key: str) -> Answer | None:
+    """Return why a message waits for a prerequisite, and until when. A retry or a replay has no interim reply."""
+    row = await deferred.get_deferral(tx, seq)
+    if row is None or row["code"] in (*RETRIED, "replayed"):
+        return None
+    return Answer(
+        status="waiting", message_id=key, kind="", code=row["code"], text=row["text"], until=row["gives_up_at"]
+    )
 
 
 def _authorization_and_ip(request: Request) -> tuple[str, str]:

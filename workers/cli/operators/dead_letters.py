@@ -332,13 +332,19 @@ async def discard(
 ) -> int:
     """Close dead letters without processing them. They are kept, along with your reason.
 
+    Each sender gets a final reply, and pharmacies are asked for the fills that are still missing. Use --dry-run to see who
+    will be told. The command requires the same settings as a worker.
+
     Exit code 1: at least one dead letter is no longer open.
     """
+    from workers.operator_tools.discards import Discarder  # noqa: PLC0415 - it loads the handlers
+
     select_matching = _build_selector(kind, code, sender, cause, upto) if all_matching else None
     exit_code, _ = await apply_operator_action(
         DISCARD,
         numbers,
         select_matching,
+        build_discarder=lambda store: Discarder(store, build_programme(load_site_settings()), is_dry_run=dry_run),
         words=("discarded", "not_open"),
         has_filters=any((kind, code, sender, cause)),
         reason=why,

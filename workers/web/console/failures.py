@@ -20,7 +20,8 @@ from store.messaging import dead_letters, deferred
 from store.operations import message_history
 from store.operations.overview import FailureGroup, Status
 from workers.consumer.deferred import select_bulk_kinds
-from workers.operator_tools.operator_actions import DISCARD, REPLAY, Decision, build_replay_schedule
+from workers.operator_tools.discards import Discarder, preview_discard
+from workers.operator_tools.operator_actions import REPLAY, Decision, build_replay_schedule
 from workers.operator_tools.rehearsal import Rehearsal
 from workers.web.console import safe_text
 from workers.web.console.request_context import ConsoleContext, TrialResult
@@ -146,6 +147,10 @@ async def decide(context: ConsoleContext) -> Response:
     if button == "rehearse":
         site.rehearsals[cause] = await site.rehearse(letter_numbers[:REHEARSED_MAX])
         return context.redirect(path, "The dry run has finished. No changes were made.")
+    if button == "audience":
+        audience = await preview_discard(site.store, site.programme, letter_numbers[:REHEARSED_MAX], context.now)
+        scope = f"the first {REHEARSED_MAX}" if len(letter_numbers) > REHEARSED_MAX else "these messages"
+        return context.redirect(path, f"No changes were made. If you discard {scope}: {audience.describe()}")
     decision = context.decision()
     if decision is None:  # The operator gave no reason for the audit trail.
         return context.refuse(path)
@@ -173,7 +178,7 @@ async def _perform_action(
                 path, f"{messages} will be replayed at a rate of {_REPLAYS_PER_SECOND:g} per second."
             )
         case "discard":
-            await _start_action(context, DISCARD.perform(site.store, letter_numbers, decision))
+            await _start_action(context, Discarder(site.store, site.programme).perform(letter_numbers, decision))
             return context.redirect("/failures", f"{messages} will be discarded.")
     return context.refuse(path, "No changes were made. Please select an action.")
 

@@ -14,8 +14,8 @@ from store.operations import message_history, unprocessed
 from store.operations.message_attempts import OUTCOME_LABELS
 from store.operations.message_history import MessageHistory
 from store.operations.unprocessed import Received
+from workers.operator_tools.discards import Discarder, preview_discard
 from workers.operator_tools.operator_actions import (
-    DISCARD,
     REPLAY,
     build_replay_schedule,
     open_dead_letter,
@@ -121,6 +121,9 @@ async def decide(context: ConsoleContext) -> Response:
     button = context.field("do")
     if button == "rehearse":
         return context.redirect(path, await _rehearse(context, letter_number))
+    if button == "audience":
+        audience = await preview_discard(context.site.store, context.site.programme, [letter_number], context.now)
+        return context.redirect(path, f"No changes were made. If you discard this message: {audience.describe()}")
     if decision is None or button not in ("replay", "discard"):
         return context.refuse(path)
     if button == "replay":
@@ -130,7 +133,7 @@ async def decide(context: ConsoleContext) -> Response:
         results = REPLAY.perform(context.site.store, [letter_number], decision, due_times)
         confirmation = "The message will be replayed within a few seconds."
     else:
-        results = DISCARD.perform(context.site.store, [letter_number], decision)
+        results = Discarder(context.site.store, context.site.programme).perform([letter_number], decision)
         confirmation = "The message has been discarded."
     were_applied = [was_applied async for _, was_applied in results]
     if were_applied != [True]:

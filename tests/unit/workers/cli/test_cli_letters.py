@@ -145,7 +145,7 @@ def test_a_cause_is_rehearsed_and_discarded_up_to_a_number(store: Path, pmp: Pmp
         row["no"]
     ]
     assert pmp(*chosen, "--kind", "ticket.opened")[0] == 2
-    assert pmp(*chosen)[1] == "Discarded: 1.\n"
+    assert pmp(*chosen)[1] == "Discarded: 1.\nFinal reply to: portal. Email to: nobody.\n"
 
 
 def test_a_dry_run_says_how_many_it_has_not_tried(site, pmp, monkeypatch):

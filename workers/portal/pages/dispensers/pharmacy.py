@@ -259,7 +259,8 @@ def _describe_failed_file(error: OpenError, pharmacy: str) -> Correction:
     faults = [ReportedFault.model_validate(fault) for fault in error.faults]
     correction = _build_correction("", "", faults, pharmacy)
     name = error.file_name or error.transaction
-    heading = f"The entire file {name} was rejected on {wording.format_date(error.reported_on)}"
+    subject = f"The entire file {name}" if name else "A submission"
+    heading = f"{subject} was rejected on {wording.format_date(error.reported_on)}"
     return replace(correction, heading=heading, error=error)
 
 

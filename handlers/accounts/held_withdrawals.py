@@ -1,0 +1,83 @@
+"""Find the accounts that are still active only because we failed to process a message (rules 20, 21)."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Final
+
+from handlers.accounts.main_numbers import get_reported_at
+from handlers.context import AnyContext, Context, HandlerContext
+from handlers.digest import DigestContext, DigestEntry
+from handlers.rights.held import is_authorized
+from handlers.secrets.held_messages import read_held_message
+from messages.account import AccountDeactivated, AccountRevoked, AccountSuspended
+from messages.credential import SANCTIONS, CredentialChanged, CredentialRosterReceived
+from store.accounts import accounts, credentials
+from store.contract import format_db_timestamp
+from store.messaging import held_messages
+from store.messaging.held_messages import HeldMessage
+
+_DECISIONS: Final = {
+    AccountSuspended.kind: "a suspension",
+    AccountRevoked.kind: "a revocation",
+    AccountDeactivated.kind: "a deactivation",
+}
+_KINDS: Final = frozenset({*_DECISIONS, CredentialChanged.kind, CredentialRosterReceived.kind})
+_CREDENTIALS: Final = {"csp": "CSP registration", "dea": "DEA registration", "license": "license"}
+
+
+async def list_candidates(context: Context) -> list[HeldMessage]:
+    """Return the held messages whose type can end an account's access, oldest first."""
+    held = await held_messages.list_of_family(context.tx, "account")
+    held += await held_messages.list_of_family(context.tx, "credential")
+    return sorted((one for one in held if one.kind in _KINDS), key=lambda one: one.seq)
+
+
+async def list_tasks(context: DigestContext) -> list[DigestEntry]:
+    """Return one urgent task for each active account whose access a held message would end."""
+    tasks: dict[str, DigestEntry] = {}
+    for held in await list_candidates(context):
+        envelope = await held_messages.load_envelope(context.tx, held.seq)
+        message = envelope and read_held_message(envelope, context.programme.vault)
+        if envelope is None or message is None:
+            continue
+        message_context = context.for_message(message, envelope, seq=held.seq, received_at=held.received_at)
+        async for account_id, decision in _iter_withdrawals(message_context):
+            if account_id not in tasks and await is_authorized(message_context):
+                tasks[account_id] = DigestEntry(
+                    f"still has access, because {decision} (received {context.ago(held.received_at)}) could not be processed",
+                    account_id,
+                    separator=":",
+                    newest=format_db_timestamp(held.received_at),
+                    since=context.policy.local_date(held.received_at),
+                    is_urgent=True,
+                )
+    return list(tasks.values())
+
+
+async def has_newer_status(context: HandlerContext[CredentialChanged]) -> bool:
+    """Return whether the credential's status was reported again after this message."""
+    message = context.message
+    holdings = await credentials.list_holdings(context.tx, message.credential, message.account_id, message.number)
+    return any(holding.as_of and holding.as_of > get_reported_at(context) for holding in holdings)
+
+
+async def _iter_withdrawals(context: AnyContext) -> AsyncIterator[tuple[str, str]]:
+    """Yield each active account whose access the message would end, with a description of the decision."""
+    message = context.message
+    if message.kind in _DECISIONS:
+        account = await accounts.get(context.tx, message.account_id)
+        is_over = isinstance(message, AccountSuspended) and message.until is not None and message.until < context.today
+        if account is not None and account.state == "active" and not is_over:
+            yield account.account_id, _DECISIONS[message.kind]
+        return
+    if isinstance(message, CredentialChanged):
+        reports = [(message.credential, message.account_id, message.number, message.status)]
+    else:
+        reports = [("csp", None, holder.csp_number, holder.status) for holder in message.holders]
+    for kind, account_id, number, status in reports:
+        if status not in SANCTIONS:
+            continue
+        for holding in await credentials.list_holdings(context.tx, kind, account_id, number):
+            if holding.state == "active" and holding.role in context.programme.roles.needing(kind):
+                yield holding.account_id, f"a report that the {_CREDENTIALS[kind]} is {status}"

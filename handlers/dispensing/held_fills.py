@@ -1,0 +1,95 @@
+"""Decide which failed submissions keep fills out of patient reports, and whose reports they concern (rule 90)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Final, NamedTuple
+
+from handlers.context import Context
+from handlers.dispensing.parsing import build_file_rules
+from handlers.dispensing.salvage import salvage_file
+from handlers.rights.held import may_send
+from handlers.secrets.held_messages import list_owner_keys
+from handlers.secrets.stored_bodies import open_body
+from messages.asap.reader import FileReader
+from messages.codec import Limits, decode
+from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationZeroReported
+from messages.envelope import Envelope
+from messages.errors import Permanent
+from messages.message import Message, kinds
+from store.contract import Transaction
+from store.dispensing import dispensers
+from store.messaging import held_messages
+from store.messaging.held_messages import Hold
+
+USUAL_RETRY_MAX: Final = timedelta(minutes=30)
+"""Readers are warned of a submission that is still being retried this long after its receipt."""
+
+_OUR_FAILURES: Final = frozenset(
+    {"conflict", "delivery_limit", "ends_the_process", "handler_failed", "not_reconciled", "not_routed", "replayed"}
+)
+_READ_BYTES_MAX: Final = 256 * 1024
+"""This fits the zero reports of a thousand pharmacies. A larger submission is not read, because its size may be why it failed."""
+
+
+class HeldFills(NamedTuple):
+    """What the held submissions mean for one report."""
+
+    since: datetime | None
+    """When the oldest was received."""
+    doubtful_numbers: Collection[str]
+    """The pharmacies of which the reader must be warned."""
+
+
+async def find_held_fills(tx: Transaction, numbers: Collection[str], now: datetime) -> HeldFills:
+    """Return what we hold from the registered submitters and contacts of the pharmacies with these numbers."""
+    if not await held_messages.has_held_fills(tx):
+        return HeldFills(since=None, doubtful_numbers=())
+    register = await dispensers.load_by_number(tx, numbers) or {}
+    owners = {number: list_owner_keys(one.submitters, one.contacts) for number, one in register.items()}
+    oldest = await held_messages.list_oldest_holds(tx, {key for keys in owners.values() for key in keys})
+    doubtful = {one.owner_key for one in oldest if one.hold == "failed" or now - one.received_at > USUAL_RETRY_MAX}
+    return HeldFills(
+        since=min((one.received_at for one in oldest), default=None),
+        doubtful_numbers={number for number, keys in owners.items() if doubtful.intersection(keys)},
+    )
+
+
+async def classify_hold(context: Context, envelope: Envelope, code: str, *, is_dead_letter: bool) -> Hold:
+    """Return how we hold the fills of a message that has failed or waits with this error code."""
+    model = kinds().get(envelope.kind)
+    has_records = model is not None and model.after_failover == "submission" and model is not DispensationZeroReported
+    if code not in _OUR_FAILURES or not has_records:
+        return "none"
+    if not await may_send(context, envelope) or not _may_contain_fills(context, envelope):
+        return "none"
+    return "failed" if is_dead_letter or code == "replayed" else "retry"
+
+
+def get_file(message: Message | None) -> bytes | None:
+    """Return the ASAP file that a message carries, if any."""
+    if isinstance(message, DispensationFileUploaded):
+        return message.content
+    return message.body if isinstance(message, DispensationFileSubmitted) else None
+
+
+def _may_contain_fills(context: Context, envelope: Envelope) -> bool:
+    """Return False for an invalid message, a test file, the void of a file, and a file with only zero reports."""
+    if envelope.size > _READ_BYTES_MAX:
+        return True
+    rules = replace(build_file_rules(context.policy, context.now), body_bytes_max=_READ_BYTES_MAX)
+    try:
+        file = get_file(decode(open_body(envelope, context.programme.vault), Limits()))
+        if file is None:
+            return True
+        header = FileReader(file, rules).header
+        salvaged = salvage_file(file, rules, is_test=False)
+    except Permanent as error:
+        return error.code in ("body_sealed", "body_too_large")
+    except Exception:  # noqa: BLE001 - This may be the very bug for which the message is held.
+        return True
+    if header is not None and (header.is_test or header.voids):
+        return False
+    return not salvaged.is_complete or any(pharmacy.records for pharmacy in salvaged.pharmacies)

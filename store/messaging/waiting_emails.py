@@ -1,0 +1,43 @@
+"""Change an email that is not due yet, so that a series of events makes one email."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from store.contract import Transaction, format_db_timestamp
+
+
+@dataclass(frozen=True, slots=True)
+class WaitingEmail:
+    """An email that no relay has tried to send."""
+
+    no: int
+    facts: str
+    """Its template variables as they are stored."""
+
+    @property
+    def variables(self) -> dict[str, Any]:
+        """Return its template variables."""
+        return dict(json.loads(self.facts))
+
+
+async def find(tx: Transaction, name: str, recipient: str, *, occasion: str, now: datetime) -> WaitingEmail | None:
+    """Return a recipient's waiting email whose deduplication key begins with ``occasion``."""
+    row = await tx.row(
+        "waiting_emails.find",
+        name=name,
+        destination=recipient,
+        key=f"{name}:{occasion}:%",
+        now=format_db_timestamp(now),
+    )
+    return None if row is None else WaitingEmail(row["no"], row["facts"])
+
+
+async def update(tx: Transaction, email: WaitingEmail, variables: Mapping[str, object], *, due_at: datetime) -> bool:
+    """Replace an email's variables and postpone it. Return False if another process has changed or taken it."""
+    values = {"facts": json.dumps(variables), "due_at": format_db_timestamp(due_at)}
+    return await tx.run("waiting_emails.update", no=email.no, old_facts=email.facts, **values) > 0
