@@ -13,7 +13,13 @@ from store.recovery.coverage import Coverage
 _JOURNAL_RETENTION = timedelta(days=7)
 _FIRST_BACKUP_GRACE = timedelta(days=2)
 """A nightly backup gets two chances after the first start with a journal, and after an upgrade."""
+_FIRST_POSTGRES_BACKUP_GRACE = timedelta(days=7)
+"""Another tool makes these backups, and often another team, which must first arrange to record them."""
 _BACK_UP = "Create a new backup now."
+_OLD_BACKUP_DETAIL = (
+    f"Without a newer backup, a recovery would be incomplete. {_BACK_UP} If another tool makes the backups, run "
+    "`pmp backup --taken` after each one. If your provider monitors them, set PMP_PROGRAMME__BACKUPS_MONITORED_ELSEWHERE=true."
+)
 
 
 class Risk(NamedTuple):
@@ -44,7 +50,7 @@ def describe_lost_commits(first_lost: LostCommit, zone: tzinfo) -> Risk:
     )
 
 
-def find_worst_risk(coverage: Coverage, now: datetime) -> Risk | None:
+def find_worst_risk(coverage: Coverage, now: datetime, *, watches_backups: bool = True) -> Risk | None:
     """Return the worst risk. One is enough, because each ends with a new backup."""
     if coverage.is_given_up:  # The operator has chosen to run without a journal.
         return None
@@ -54,19 +60,22 @@ def find_worst_risk(coverage: Coverage, now: datetime) -> Risk | None:
     if coverage.has_gap:
         detail = f"RabbitMQ lost power, or the journal was deleted and re-created. {_BACK_UP}"
         return Risk("journal_incomplete", "The journal is missing change records from after the last backup", detail)
-    text = _explain_old_backup(coverage, now)
-    return Risk("backup_too_old", text, f"A recovery would be incomplete. {_BACK_UP}") if text else None
+    text = _explain_old_backup(coverage, now) if watches_backups else None
+    return Risk("backup_too_old", text, _OLD_BACKUP_DETAIL) if text else None
 
 
 def _explain_old_backup(coverage: Coverage, now: datetime) -> str | None:
     since = coverage.backups_due_since
     backup = coverage.backup
-    if since is None:  # `pmp backup` is not expected: there is no journal, or the database is PostgreSQL.
+    if since is None:  # There is no journal, or it has not been checked yet.
         return None
     # A time far in the future comes from a wrong clock, and must not silence the alert.
     if backup is None:
-        is_late = abs(now - since) > _FIRST_BACKUP_GRACE
-        return "No backup has been taken since the journal was enabled or since the last upgrade" if is_late else None
+        grace = _FIRST_POSTGRES_BACKUP_GRACE if coverage.is_postgres else _FIRST_BACKUP_GRACE
+        is_late = abs(now - since) > grace
+        return (
+            "No backup has been recorded since the journal was enabled or since the last upgrade" if is_late else None
+        )
     if backup.is_outgrown:
         return "The journal has reached its size limit and dropped changes made after the last backup"
     if backup.made_at - now > _JOURNAL_RETENTION:

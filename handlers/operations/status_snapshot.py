@@ -81,7 +81,8 @@ async def take_snapshot(
     if list_alert := await license_lists.find_alert(tx, policy, roles, policy.local_date(now)):
         alerts.append(list_alert)
     alerts += await find_slow_alerts(tx, policy, now, roles) if slow_alerts is None else slow_alerts
-    risks = [recoverability.find_worst_risk(await coverage.read(tx), now)]
+    watches_backups = not policy.backups_monitored_elsewhere
+    risks = [recoverability.find_worst_risk(await coverage.read(tx), now, watches_backups=watches_backups)]
     if first_lost := (await comparison.read(tx)).first_lost:
         risks.insert(0, recoverability.describe_lost_commits(first_lost, policy.zone))
     for risk in filter(None, risks):

@@ -358,6 +358,10 @@ class Policy(BaseModel):
         le=12,
         description="The number of digits in an NDC (check R09). Reload the drug table after changing this setting.",
     )
+    backups_monitored_elsewhere: bool = Field(
+        False,
+        description="Whether your provider monitors the database's backups. This turns off the alert `backup_too_old`.",
+    )
     drug_table_days_max: int = Field(
         35,
         ge=1,

@@ -52,7 +52,8 @@ class Coverage:
     is_given_up: bool
     """Whether an operator has chosen to run without a journal."""
     backups_due_since: datetime | None
-    """Since when `pmp backup` is expected. None without a journal, and on PostgreSQL, which has its own backups."""
+    """Since when `pmp backup` is expected, or None without a journal."""
+    is_postgres: bool = False
 
     @property
     def has_gap(self) -> bool:
@@ -73,8 +74,6 @@ async def read(tx: Transaction) -> Coverage:
         backup = Backup(made_at, row["backup_offset"], bool(row["is_backup_outgrown"]))
     # ``watched_since`` is the time of the first journal check under the format ``watched_format``.
     is_current_format_checked = head.format > 0 and head.format == row["watched_format"]
-    # The column ``expects_backups`` is true only on SQLite.
-    expects_backups = row["expects_backups"] and is_current_format_checked
     return Coverage(
         head=head,
         mark=checkpoint,
@@ -82,7 +81,8 @@ async def read(tx: Transaction) -> Coverage:
         backup_note_no=row["backup_note_no"],
         lost_note_no=row["lost_note_no"],
         is_given_up=bool(row["is_given_up"]),
-        backups_due_since=parse_optional_timestamp(row["watched_since"]) if expects_backups else None,
+        backups_due_since=parse_optional_timestamp(row["watched_since"]) if is_current_format_checked else None,
+        is_postgres=bool(row["is_postgres"]),
     )
 
 

@@ -5,10 +5,14 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from handlers.operations import status_snapshot
 from handlers.operations.recoverability import find_worst_risk
+from handlers.program.policy import Policy
 from store.contract import is_postgres
 from store.recovery import coverage, journal
 from store.recovery.coverage import Checkpoint
+from store.statements import migrations, split_script
+from tests.helpers.databases import change
 
 BEGIN = datetime(2026, 3, 2, tzinfo=UTC)
 
@@ -52,12 +56,12 @@ OLD, INCOMPLETE = "backup_too_old", "journal_incomplete"
 CASES = {
     "no journal": ([], 30, None),
     "a new site": (STARTED, 1.9, None),
-    "never a backup": ([*STARTED, checked(2)], 2.1, OLD),
+    "never a backup": ([*STARTED, checked(2)], 7.1, OLD),
     "a backup that the journal reaches": (BACKED_UP, 6.9, None),
     "an older backup": (BACKED_UP, 7.1, OLD),
     "a backup from the future": ([*STARTED, backup(400)], 1, OLD),
     "just upgraded": (UPGRADED, 4.9, None),
-    "no backup since the upgrade": (UPGRADED, 5.1, OLD),
+    "no backup since the upgrade": (UPGRADED, 10.1, OLD),
     "the size limit": ([*BACKED_UP, outgrown(50)], 1, OLD),
     "the size limit passes an earlier backup": ([*BACKED_UP, notes_up_to(9), checked(1), backup(1), outgrown(50)], 1, None),
     "a loss before the backup": ([*BACKED_UP, lost(5)], 1, None),
@@ -66,13 +70,44 @@ CASES = {
     "a backup without a journal": ([*DELETED, backup()], 1, INCOMPLETE),
     "given up": ([*DELETED, coverage.give_up, lost(7)], 30, None),
     "taken up again": ([*DELETED, coverage.give_up, notes_up_to(6), checked(30)], 31, None),
-    "taken up again, without a backup": ([*DELETED, coverage.give_up, notes_up_to(6), checked(1)], 4, OLD),
+    "taken up again, without a backup": ([*DELETED, coverage.give_up, notes_up_to(6), checked(1)], 9, OLD),
 }  # fmt: skip
 
 
 @pytest.mark.parametrize(("steps", "day", "expected"), CASES.values(), ids=CASES)
-async def test_risk(store, store_url, steps, day, expected):
+async def test_risk(store, steps, day, expected):
     for step in steps:
         await store.write(step)
     found = find_worst_risk(await store.read(coverage.read), BEGIN + timedelta(day))
-    assert (found and found.name) == (None if expected == OLD and is_postgres(store_url) else expected)
+    assert (found and found.name) == expected
+
+
+async def list_alerts(store, steps, day, **settings):
+    for step in steps:
+        await store.write(step)
+    snapshot = await store.read(
+        lambda tx: status_snapshot.take_snapshot(tx, Policy(**settings), BEGIN + timedelta(day))
+    )
+    return {alert.name: alert.detail for alert in snapshot.needs if alert.name in (OLD, INCOMPLETE)}
+
+
+@pytest.mark.parametrize(("steps", "first_day"), [(STARTED, 0), (UPGRADED, 3)])
+async def test_the_first_backup_of_postgresql_may_take_a_week(store, store_url, steps, first_day):
+    last_day = first_day + (7 if is_postgres(store_url) else 2)
+    assert not await list_alerts(store, steps, last_day - 0.1)
+    assert list(await list_alerts(store, [], last_day + 0.1)) == [OLD]
+
+
+async def test_the_upgrade_does_not_count_the_time_in_which_no_backup_was_expected(store, store_url):
+    assert await list_alerts(store, BACKED_UP, 100)
+    engine = "postgres" if is_postgres(store_url) else "sqlite"
+    for sql in split_script(dict(migrations(engine))["0740_backups_watched"]):
+        await change(store, sql)
+    assert list(await list_alerts(store, [], 100)) == ([] if is_postgres(store_url) else [OLD])
+
+
+async def test_the_alert_names_the_setting_that_ends_it_but_hides_no_loss(store):
+    assert "BACKUPS_MONITORED_ELSEWHERE" in (await list_alerts(store, BACKED_UP, 120))[OLD]
+    assert not await list_alerts(store, [], 120, backups_monitored_elsewhere=True)
+    loss = [notes_up_to(9), lost(6)]
+    assert list(await list_alerts(store, loss, 120, backups_monitored_elsewhere=True)) == [INCOMPLETE]

@@ -187,7 +187,7 @@ MISHAPS = (
     Mishap(
         "the nightly backup is never set up",
         _days_pass(3),
-        Alert("backup_too_old", "No backup has been taken"),
+        Alert("backup_too_old", "No backup has been recorded"),
         repair=_back_up,
         before=_with_journal,
     ),
@@ -197,6 +197,7 @@ MISHAPS = (
         Alert("backup_too_old", "8 d.* old"),
         repair=_back_up,
         before=_backed_up,
+        engines=("sqlite", "postgres"),
     ),
     Mishap(
         "the broker loses power",

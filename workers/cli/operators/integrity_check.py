@@ -54,7 +54,7 @@ _INDEX_REMEDY = (
 _POSTGRES_ADVICE = """Back up PostgreSQL with its own tools, which work while the system is running:
   pg_dump --format=custom --file FILE postgresql://USER@HOST/DATABASE
 For large databases, use pgBackRest, which also supports point-in-time recovery.
-If an alert requested the backup, clear it with `pmp backup --taken`."""
+After each backup, record it with `pmp backup --taken`."""
 _DOCUMENTS_ADVICE = (
     "Applicants' documents are not in the database. "
     "If you run the portal, back up its document folder next (PMP_PORTAL_DOCUMENTS)."
