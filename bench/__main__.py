@@ -29,6 +29,7 @@ from bench.measures import measures, study
 from bench.memory import memory
 from bench.night import night, vacuum
 from bench.own import own
+from bench.recovery import recovery
 from bench.revisions import revisions
 from bench.round_trips import round_trips
 from bench.stage import Stage
@@ -66,6 +67,7 @@ FIGURES: Mapping[str, Figure] = {
     "study": study,
     "integrity": integrity,
     "memory": memory,
+    "recovery": recovery,
 }
 QUICK = Size(
     rounds=1, record_rounds=1, records=2_000, files=24, seconds=4, big_file_records=5_000, growth_rows=100_000,

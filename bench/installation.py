@@ -134,7 +134,7 @@ class Template:
         commands = commands or (("worker", "relay", "scheduler") if self.server else ("run",))
         await self.stage.purge(FILE_QUEUE)  # an earlier round may have left its backlog
         async with (
-            _new_store(self.stage, self.server, self.where) as where,
+            new_store(self.stage, self.server, self.where) as where,
             open_store(load_settings(store=where)) as store,
             self.stage.running(where, *commands, **build_site_settings(self.stage) | settings) as processes,
         ):
@@ -157,7 +157,7 @@ async def templates(
     async with AsyncExitStack() as stack:
         server = await stack.enter_async_context(_durable_postgres()) if engine == "postgres" else None
         prepared = [
-            Template(version, server, await stack.enter_async_context(_new_store(version, server)))
+            Template(version, server, await stack.enter_async_context(new_store(version, server)))
             for version in stage.versions
         ]
         await asyncio.gather(*(_prepare(template, people, drugs) for template in prepared))
@@ -185,7 +185,7 @@ async def _durable_postgres() -> AsyncIterator[str]:
 
 
 @asynccontextmanager
-async def _new_store(stage: Stage, server: str | None, original: str = "") -> AsyncIterator[str]:
+async def new_store(stage: Stage, server: str | None, original: str = "") -> AsyncIterator[str]:
     """Provide the address of a store without tables, or of a copy. Delete it at the end."""
     if server:
         async with own_database(server, uuid4().hex, template=original.rpartition("/")[2] or "template1") as url:

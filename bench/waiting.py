@@ -69,7 +69,7 @@ async def measure_backlog(
     site: Installation, backlog: Backlog, size: Size, after_warm_up: Callable[[], Awaitable[object]] | None = None
 ) -> list[Reading]:
     """Let users work on the idle site, and then until the large files are projected."""
-    async with _users(site, size) as users:
+    async with start_users(site, size) as users:
         await users.send([backlog.first])
         await site.until_projected()
         for _ in range(_WARM_UP_SEARCHES):
@@ -104,7 +104,8 @@ async def measure_backlog(
 
 
 @asynccontextmanager
-async def _users(site: Installation, size: Size) -> AsyncIterator[_Users]:
+async def start_users(site: Installation, size: Size) -> AsyncIterator[_Users]:
+    """Provide a site's users, connected to its broker."""
     async with Publisher(site.stage.amqp_url, app_id="bench") as portal:
         users = _Users(site, portal, size.big_file_records)
         await users.log_in()  # The first login of a process takes longer.

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -63,16 +64,26 @@ class JournalSurvey:
     _depths: Mapping[str, int] | None = None
     """The number of messages in each queue when the survey began."""
 
-    async def run(self, amqp_url: str, machine: str, since: datetime | None) -> bool:
-        """Read everything since the given time, or the whole journal. Return False if there is no journal."""
+    async def run(
+        self, amqp_url: str, machine: str, since: datetime | None, on_offsets: Callable[[range], None] = lambda _: None
+    ) -> bool:
+        """Read everything since the given time, or the whole journal. Return False if there is no journal.
+
+        After each batch, ``on_offsets`` gets the stream offsets that have been read so far.
+        """
+        first_offset = None
 
         async def handle(batch: Sequence[Delivered]) -> None:
+            nonlocal first_offset
+            if first_offset is None:
+                first_offset = _get_offset(batch[0])
             # Count the queued messages at the first batch, right after the end marker was published. Later, the queues would
             # also hold messages that this survey never sees. ``note_id`` is the ID of the backup's newest change record, if any.
             if self._depths is None and self.chain.backup.note_id:
                 # Without a client for RabbitMQ's management API, the messages are counted over AMQP.
                 self._depths = {queue.name: queue.depth or 0 for queue in await depths(amqp_url, management=None)}
             await self._handle(batch)
+            on_offsets(range(first_offset, _get_offset(batch[-1]) + 1))
 
         return await _read(self.processor, amqp_url, machine, since, handle)
 
@@ -148,8 +159,20 @@ async def refuse_unrecovered_backup(
     Raises:
         Misconfigured: the journal has later change records than the store, and no recovery or claim has dealt with them.
     """
+    is_behind = await is_unrecovered(processor, amqp_url, machine, keys)
+    if is_behind is None:
+        log.warning("journal_not_compared", reason="the journal could not be read to its end")
+    elif is_behind:
+        raise Misconfigured(
+            "The journal contains changes that are newer than this database, so the database was restored from a "
+            "backup or has lost commits. Run `pmp recover` first."
+        )
+
+
+async def is_unrecovered(processor: Processor, amqp_url: str, machine: str, keys: Mapping[str, bytes]) -> bool | None:
+    """Return whether the database needs `pmp recover` before a process may start, or None if that is unknown."""
     if not keys:  # then no change record can be read, and none is written
-        return
+        return False
     store = processor.store
     with await RecoveryChain.after(store, keys) as chain:
         took_over_at = (await store.read(identity.get)).began_at
@@ -157,19 +180,17 @@ async def refuse_unrecovered_backup(
         # The journal up to the latest of these times is in the database, belongs to another one, or was reported as lost.
         settled_times = (chain.backup.noted_at, took_over_at, last_recovery_at)
         settled_until = max(filter(None, settled_times), default=None)
-        try:
+        is_read_to_end = False
+        with suppress(Transient, TimeoutError):
             async with asyncio.timeout(_START_SECONDS):
                 if chain.backup.note_id or await _has_journal(amqp_url):
                     await _read_notes(processor, amqp_url, machine, chain.backup.noted_at or settled_until, chain.add)
-        except (Transient, TimeoutError):
-            log.warning("journal_not_compared", reason="the journal could not be read to its end")
+            is_read_to_end = True
         # The database is behind if there are records that follow its own, or later ones (strays) beyond a gap.
         is_behind = chain.has_notes or chain.has_strays(settled_until, processor.clock())
         if is_behind and (await store.read(journal.head)).note_id == chain.backup.note_id:
-            raise Misconfigured(
-                "The journal contains changes that are newer than this database, so the database was restored from a "
-                "backup or has lost commits. Run `pmp recover` first."
-            )
+            return True
+    return False if is_read_to_end else None
 
 
 async def _has_journal(amqp_url: str) -> bool:
@@ -227,7 +248,7 @@ async def read_entries(
     async def handle(batch: Sequence[Delivered]) -> None:
         nonlocal end_offset
         for delivery in batch:
-            offset = delivery.properties["headers"]["x-stream-offset"]
+            offset = _get_offset(delivery)
             if _is_recorded(delivery):
                 await on_message(offset, to_envelope(delivery))
             elif on_record and _is_note(delivery) and delivery.body:
@@ -236,6 +257,10 @@ async def read_entries(
 
     await _read(processor, amqp_url, machine, since, handle)
     return end_offset
+
+
+def _get_offset(delivery: Delivered) -> int:
+    return int(delivery.properties["headers"]["x-stream-offset"])
 
 
 def _is_note(delivery: Delivered) -> bool:
@@ -267,7 +292,7 @@ async def _read(
 
     async def handle_to_end(batch: Sequence[Delivered]) -> None:
         await handle(batch)
-        last_offset = batch[-1].properties["headers"]["x-stream-offset"]
+        last_offset = _get_offset(batch[-1])
         consumer_arguments["x-stream-offset"] = last_offset + 1  # A new connection resumes here.
         if any(_is_internal(delivery) and delivery.properties.get("message_id") == end_id for delivery in batch):
             consumer.stop()

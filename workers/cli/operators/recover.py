@@ -9,16 +9,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from typing import Annotated
 
 from cyclopts import Parameter
 
 from handlers.operations.operator_alerts import PROCESS_GONE_AFTER
 from handlers.program.dates import format_count
-from messages.errors import Misconfigured
+from messages.errors import BrokerAway, Misconfigured
 from store.accounts import sessions
 from store.contract import Store, Transaction
 from store.engines import age
@@ -41,7 +42,15 @@ from workers.cli.app import (
     parse_time_option,
     require_broker_url,
 )
-from workers.cli.output import print_json, print_line, print_next_step, print_result, print_wrapped, progress_bar
+from workers.cli.output import (
+    ProgressBar,
+    print_json,
+    print_line,
+    print_next_step,
+    print_result,
+    print_wrapped,
+    progress_bar,
+)
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine
@@ -60,6 +69,7 @@ from workers.settings import Settings
 from workers.startup.process import build_processor
 
 _PAUSE_REASON = "pmp recover"
+_PROGRESS_STEPS = 10_000
 _NO_JOURNAL = RecoveryFinding(
     "no_journal", "There is no journal. Messages received after the backup are lost unless their senders resend them."
 )
@@ -224,15 +234,17 @@ async def _recover_unrouted(settings: Settings, store: Store, begins_at: datetim
 
 async def _restore(settings: Settings, store: Store, begins_at: datetime | None, *, quiet: bool) -> _Recovery:
     """Apply the journal's change records, and process messages again if the records were not enough."""
-    with ThreadPoolExecutor(1) as threads, progress_bar("Reading the journal", quiet=quiet):
+    with ThreadPoolExecutor(1) as threads, ExitStack() as stack:
         processor = build_processor(settings, store, threads)
         # Nothing may write to the database before the change records are applied.
         # The chain collects the records that come after the newest one in the backup.
         with await RecoveryChain.after(store, settings.private_keys()) as chain:
             # The survey adds the journal's records to the chain, and finds the messages that the backup lacks.
             survey = JournalSurvey(processor, chain)
-            has_journal = await survey.run(require_broker_url(settings), settings.machine, begins_at)
-            findings = await chain.restore() if has_journal else [_NO_JOURNAL]
+            has_journal = await _read_journal(settings, survey, begins_at, quiet=quiet)
+            with progress_bar("Restoring the changes", _PROGRESS_STEPS, quiet=quiet) as bar:
+                findings = await chain.restore(partial(_show_share, bar)) if has_journal else [_NO_JOURNAL]
+        stack.enter_context(progress_bar("Checking the messages", quiet=quiet))
         # A message without an outcome is still missing from the database. It is lost if it cannot be in a queue either.
         # After a finding, such messages are processed again below, so they are not counted.
         queued_count = 0 if findings else await survey.without_outcome()
@@ -261,6 +273,29 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
         held_emails=held_count,
         findings=open_findings,
     )
+
+
+async def _read_journal(settings: Settings, survey: JournalSurvey, begins_at: datetime | None, *, quiet: bool) -> bool:
+    """Run the survey with a progress bar. Return False if there is no journal."""
+    url = require_broker_url(settings)
+    end_offset = 0
+    with suppress(
+        NoJournal, BrokerAway
+    ):  # Only the bar needs the end. The survey tries more nodes, and reports errors.
+        async with connected(url, timeout_seconds=10.0) as connection:
+            checkpoints = JournalCheckpoints(connection)
+            await checkpoints.publish()
+            end_offset = await checkpoints.find_end()
+
+    def show_progress(offsets: range) -> None:
+        _show_share(bar, len(offsets) / max(end_offset - offsets.start, len(offsets), 1))
+
+    with progress_bar("Reading the journal", _PROGRESS_STEPS if end_offset else None, quiet=quiet) as bar:
+        return await survey.run(url, settings.machine, begins_at, show_progress)
+
+
+def _show_share(bar: ProgressBar, share: float) -> None:
+    bar.move_to(int(share * _PROGRESS_STEPS))
 
 
 async def _is_any_queue_read(settings: Settings) -> bool:

@@ -271,3 +271,23 @@ async def test_a_finding_needs_an_operator_until_it_is_checked(bench):  # noqa: 
     assert await urgent() == [("now", "A day is missing.")]
     await bench.store.write(lambda tx: journal.acknowledge_findings(tx, BEGIN))
     assert await urgent() == []
+
+
+async def test_an_interrupted_recovery_can_be_repeated_and_reports_its_progress(any_site, monkeypatch):
+    def interrupt_at_end(share):
+        if share == 1:
+            raise StoreAway("The connection is lost.")
+
+    monkeypatch.setattr("store.recovery.net_changes._BATCH_CHARACTERS", 1)
+    for name in "abc":
+        await any_site.process(ticket(name))
+    before, shares = await contents(any_site.backup), []
+    with await RecoveryChain.after(any_site.backup, KEYS) as chain:
+        for box in any_site.journal:
+            chain.add(box)
+        with pytest.raises(StoreAway):
+            await chain.restore(interrupt_at_end)
+        assert await contents(any_site.backup) == before
+        assert await chain.restore(shares.append) == []
+    assert shares == pytest.approx([1 / 3, 2 / 3, 1], abs=0.1)
+    assert await contents(any_site.backup) == await contents(any_site.store)
