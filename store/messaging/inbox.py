@@ -94,6 +94,11 @@ async def count_attempts(tx: Transaction, envelope: Envelope) -> int:
     return 0 if row is None else int(row["count"])
 
 
+async def has_counted_attempts(tx: Transaction) -> bool:
+    """Return whether any message has a number of attempts."""
+    return await tx.row("inbox.first_attempts") is not None
+
+
 async def set_attempts(tx: Transaction, envelope: Envelope, count: int) -> None:
     """Store how many attempts began. After a commit that may have failed, the caller can repeat this."""
     await tx.run("inbox.set_attempts", sender=envelope.sender, message_id=envelope.message_id, count=count)

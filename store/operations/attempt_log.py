@@ -7,7 +7,7 @@ an attempt that was lost with its process.
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Literal
 
@@ -41,6 +41,12 @@ async def add(
         text=text,
         place=code_location,
     )
+
+
+async def add_redeliveries(tx: Transaction, keys: Iterable[Key], now: datetime) -> None:
+    """Log that an earlier delivery of each message left no outcome."""
+    noted_at = format_db_timestamp(now)
+    await tx.insert_all("attempt_log.add", [(*key, noted_at, "redelivered", "", "", "") for key in keys])
 
 
 async def begin(tx: Transaction, key: Key, now: datetime) -> None:

@@ -44,6 +44,9 @@ UPDATE inbox SET answer = told.value FROM jsonb_each_text(CAST(:answers AS jsonb
 -- name: attempts
 SELECT count FROM attempts WHERE sender = :sender AND message_id = :message_id
 
+-- name: first_attempts
+SELECT sender FROM attempts ORDER BY sender, message_id LIMIT 1
+
 -- name: set_attempts
 -- Stores how many attempts of a redelivered message began. This is committed before the attempt. The number never decreases.
 INSERT INTO attempts (sender, message_id, count) VALUES (:sender, :message_id, :count)

@@ -7,11 +7,11 @@ from tests.helpers.site import KILLER, SubprocessSite, example_ticket, until
 
 
 async def test_a_message_that_ends_the_process_becomes_a_dead_letter(site: SubprocessSite) -> None:
-    """The process starts again each time. After four ends the message is a dead letter, and all others are done."""
+    """The process starts again each time. After five ends the message is a dead letter, and all others are done."""
     killer = example_ticket("t-killer", subject=KILLER)
     load = tickets(50)
     await publish(site.amqp_url, [*load[:25], killer, *load[25:]])
-    for _ in range(4):
+    for _ in range(5):
         assert await site.ended(await site.launch("worker")) == 9
     await site.start("worker")
     await until(lambda: settled(site.counted) == len(load) + 1, "all are settled")

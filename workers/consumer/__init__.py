@@ -2,7 +2,7 @@
 
 Suppose that three new tickets arrive together. ``QueueConsumer._work`` (``queue_consumer.py``) takes them as one batch, and
 passes it to ``Quarantine.process`` (``quarantine.py``). That makes one ``Attempt`` of the new messages, and would make a separate
-one of each redelivered message. ``Processor.process`` (``processor.py``) runs each attempt through five steps:
+one of each suspect message. ``Processor.process`` (``processor.py``) runs each attempt through five steps:
 
 1. **Prepare.** Check the sender, decode the body and do slow work, all outside the transaction.
 2. **Claim.** Insert the messages into the inbox table (``sources.py``). A message that is already there is a duplicate.

@@ -23,7 +23,15 @@ from store.messaging.dead_letters import Origin, Reason
 from store.messaging.decisions import JournalPlace
 from store.messaging.deferred import CHECK_AGAIN, Deferred
 from store.operations.overview import RETRIED
-from workers.consumer.sources import BacklogTurn, DeferredRow, JournalCopy, Recovery, Redelivery, Source
+from workers.consumer.sources import (
+    BacklogTurn,
+    DeferredRow,
+    FirstRedelivery,
+    JournalCopy,
+    Recovery,
+    Redelivery,
+    Source,
+)
 from workers.infrastructure.logs import find_code_location
 
 OUTAGE_ERRORS = (Transient, StoreUnusable)
@@ -39,7 +47,7 @@ _DEFER_DELAY_SECONDS_MAX = 6 * 3600
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """One try at processing messages. New messages share an attempt, and a redelivered or deferred message has its own."""
+    """One try at processing messages. New messages share an attempt, and a suspect or deferred message has its own."""
 
     envelopes: Sequence[Envelope]
     received_at: datetime
@@ -58,6 +66,8 @@ class Attempt:
     """The numbers of the dispensers for which a lost submission was accepted the first time."""
     journal_place: JournalPlace | None = None
     """The place of a recovered message of which no change record tells. Messages that share it are consecutive."""
+    is_first_redelivery: bool = False
+    """Whether the broker has delivered the messages exactly once before."""
     source: Source = field(init=False, compare=False, repr=False)
     """Where the messages come from. It is derived from the fields above."""
 
@@ -70,6 +80,8 @@ class Attempt:
             source = JournalCopy(self.received_at, self.recovered_at, self.journal_place, self.number - 1)
         elif self.recovered_at is not None:
             source = Recovery(self.received_at, self.recovered_at, self.accepted_for)
+        elif self.is_first_redelivery:
+            source = FirstRedelivery()
         elif self.is_counted:
             source = Redelivery(lost_attempts=self.number - 1)
         else:

@@ -1,7 +1,8 @@
 """Isolate suspect messages by giving each its own attempt (its own transaction).
 
-A redelivered message is suspect because it may have crashed the previous process. Its attempts are counted in the store, so that
-it becomes a dead letter if it keeps doing so. The messages of a batch that timed out are also retried one by one.
+Most crashes are not the fault of any message, so messages still share an attempt at their first redelivery. From the second one,
+or if the broker does not count deliveries, a message is suspect. Its attempts are counted in the store, so that it becomes a dead
+letter if it keeps crashing the process. The messages of a batch that timed out are also retried one by one.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from itertools import groupby
+from operator import attrgetter
 
 from messages.envelope import Envelope, Key
 from messages.errors import StoreTooSlow
@@ -19,7 +21,8 @@ from store.messaging import inbox
 from store.operations import attempt_log
 from workers.broker.connection import to_envelope
 from workers.broker.delivery_buffer import Delivered
-from workers.consumer.attempt import Attempt
+from workers.broker.topology import DELIVERY_LIMIT
+from workers.consumer.attempt import LOST_ATTEMPTS_MAX, Attempt, decide_after_crashes
 from workers.consumer.processor import Processor
 from workers.consumer.time_outs import process_or_record_timeout
 from workers.consumer.unrecorded import is_unrecorded
@@ -31,11 +34,20 @@ class Delivery:
 
     envelope: Envelope
     is_redelivered: bool = False
+    earlier_deliveries: int | None = None
+    """The broker's count for a redelivered message, if it has one."""
 
 
 def to_deliveries(batch: Sequence[Delivered]) -> list[Delivery]:
     """Return a consumer's batch with an envelope for each message."""
-    return [Delivery(to_envelope(delivered), delivered.redelivered) for delivered in batch]
+    return [Delivery(to_envelope(delivered), delivered.redelivered, _read_count(delivered)) for delivered in batch]
+
+
+def _read_count(delivered: Delivered) -> int | None:
+    if not delivered.redelivered:  # The header can then only be the sender's.
+        return None
+    count = (delivered.properties.get("headers") or {}).get("x-delivery-count")
+    return count if isinstance(count, int) else None
 
 
 @dataclass(slots=True)
@@ -49,18 +61,30 @@ class Quarantine:
     """The time limit of one attempt (``workers.infrastructure.process.Watchdog``)."""
 
     async def process(self, deliveries: Sequence[Delivery]) -> None:
-        """Process deliveries in their order: new ones together, redelivered ones alone.
+        """Process deliveries in their order: suspect ones alone, and the others together.
 
         Raises:
             StoreAway: not all messages are committed. Call this again with the same deliveries when the store is back.
         """
-        for is_redelivered, group in groupby(deliveries, lambda delivery: delivery.is_redelivered):
+        for (is_redelivered, count), group in groupby(deliveries, attrgetter("is_redelivered", "earlier_deliveries")):
             envelopes = [delivery.envelope for delivery in group]
-            if not is_redelivered:
-                await self.run(Attempt(envelopes, received_at=self.processor.clock()))
+            if not is_redelivered or count == 1:
+                await self.run(Attempt(envelopes, self.processor.clock(), is_first_redelivery=is_redelivered))
                 continue
+            run_alone = self._run_last_delivery if count == DELIVERY_LIMIT else self.run_counted
             for envelope in envelopes:
-                await self.run_counted(Attempt([envelope], received_at=self.processor.clock()))
+                await run_alone(Attempt([envelope], received_at=self.processor.clock()))
+
+    async def _run_last_delivery(self, attempt: Attempt) -> None:
+        """Deny a message its last attempt, because after another crash the broker would give up on its neighbors too."""
+        (envelope,) = attempt.envelopes
+        with self.limit():
+            crashes = await self.processor.store.read(lambda tx: inbox.count_attempts(tx, envelope))
+        if crashes == LOST_ATTEMPTS_MAX - 1 and envelope.key not in self._numbers:
+            dead_letter = decide_after_crashes(crashes, self.processor.limit_seconds)
+            await self.processor.store_decision(replace(attempt, is_counted=True), dead_letter)
+        else:
+            await self.run_counted(attempt)
 
     async def run(self, attempt: Attempt) -> None:
         """Process the messages together. After a timeout each runs alone, and only a second timeout counts against it."""

@@ -100,6 +100,23 @@ class Recovery(Source):
             await apply_early_changes(tx, seq, now=self.recovered_at)
 
 
+class FirstRedelivery(Source):
+    """Messages that were delivered once before. They share an attempt, which is not counted."""
+
+    is_late = True
+
+    async def claim(self, tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed | None:
+        """Enter the messages in the inbox, and log the earlier delivery of those that it left without an outcome."""
+        claimed = await super().claim(tx, envelopes, now)
+        await attempt_log.add_redeliveries(tx, claimed or (), now)
+        return claimed
+
+    async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
+        """Delete any attempt counters. Another copy of a message may have left one."""
+        if await inbox.has_counted_attempts(tx):
+            await Redelivery(lost_attempts=0).finish(tx, envelopes)
+
+
 @dataclass
 class Redelivery(Source):
     """A redelivered message, whose attempts are counted in the store."""
