@@ -11,6 +11,7 @@ import hmac
 import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import TypeGuard
 
 from pydantic import JsonValue
 
@@ -58,8 +59,17 @@ def decrypt_links(template_vars: Mapping[str, JsonValue], vault: Vault) -> dict[
     return {name: _decrypt_if_link(name, value, vault) for name, value in template_vars.items()}
 
 
+def hide_link_secrets(template_vars: Mapping[str, JsonValue]) -> dict[str, JsonValue]:
+    """Return an email's template variables with each encrypted link replaced by one that does not work."""
+    return {name: f"{value['path']}#HIDDEN" if _is_link(value) else value for name, value in template_vars.items()}
+
+
+def _is_link(value: JsonValue) -> TypeGuard[dict[str, JsonValue]]:
+    return isinstance(value, dict) and value.keys() == {"path", "sealed"}
+
+
 def _decrypt_if_link(name: str, value: JsonValue, vault: Vault) -> JsonValue:
-    if not isinstance(value, dict) or value.keys() != {"path", "sealed"}:
+    if not _is_link(value):
         return value
     try:
         return f"{value['path']}#{vault.decrypt(str(value['sealed'])).removeprefix(LINK_MARK)}"

@@ -6,7 +6,9 @@ a run has queued.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from datetime import date, datetime, timedelta
 from typing import Final
 
@@ -14,10 +16,23 @@ from store.contract import Transaction
 from store.fields import run_with_attribute_parameters
 
 _DAYS_MAX: Final = 366  # notifications about earlier days are of no use
+_ASSUMES_NO_MISSED_DAYS = ContextVar("assumes_no_missed_days", default=False)
+
+
+@contextmanager
+def assume_no_missed_days(is_assumed: bool) -> Iterator[None]:
+    """Let each sweep believe that it ran on the previous day. A dry run for next month would otherwise catch up on a month."""
+    token = _ASSUMES_NO_MISSED_DAYS.set(is_assumed)
+    try:
+        yield
+    finally:
+        _ASSUMES_NO_MISSED_DAYS.reset(token)
 
 
 async def find_previous_run_date(tx: Transaction, sweep: str, today: date) -> date | None:
     """Return the last date before today for which a sweep ran, or None."""
+    if _ASSUMES_NO_MISSED_DAYS.get():
+        return today - timedelta(days=1)
     row = await tx.row("sweeps.last_before", sweep=sweep, today=today.isoformat())
     return None if row is None else date.fromisoformat(row["for_date"])
 

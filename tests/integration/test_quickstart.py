@@ -5,13 +5,16 @@ from __future__ import annotations
 import ast
 import base64
 import json
+import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -23,6 +26,7 @@ from tests.helpers.servers import wait_until
 from tests.integration.local_site import END_SECONDS, environment, running
 from workers.client import Publisher
 from workers.factory import now
+from workers.local.site_file import forget_site_variables
 
 EXAMPLE = ROOT / "examples/register_and_approve.py"
 REGISTRATION_PAGE = ROOT / "docs/publishing/registration.md"
@@ -147,6 +151,25 @@ async def test_the_samples_register_and_approve_a_pharmacist(local_site: LocalSi
         await send("account.login_attempted", password)
 
     local_site.wait_for_mail("registration.approved", "robin@example.org")
+
+
+@pytest.mark.server
+def test_the_example_for_a_portals_ci_runs_beside_another_site_and_in_its_shell(local_site, tmp_path):
+    shutil.copy(ROOT / "examples/test_portal.py", tmp_path)
+    variables = environment(tmp_path, **local_site.variables) | {"PATH": f"{sys.prefix}/bin:{os.environ['PATH']}"}
+    command = [sys.executable, "-m", "pytest", "--disable-plugin-autoload", "--basetemp", "run"]
+    done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout
+    assert (tmp_path / "run/pmp0/.local/pmp.db").exists()
+    assert not (tmp_path / "run/pmp0/.local/env").exists(), "a site deletes this file when it stops"
+
+
+@pytest.mark.server
+@pytest.mark.parametrize("own_choice", [{}, {"PMP_AMQP_URL": "amqp://127.0.0.1/mine", "PMP_STORE": "mine.db"}])
+def test_a_new_site_inherits_only_the_users_own_settings(local_site, own_choice):
+    with patch.dict(os.environ, {**local_site.variables, **own_choice}, clear=True):
+        forget_site_variables()
+        assert {name: value for name, value in os.environ.items() if name.startswith("PMP_")} == own_choice
 
 
 def test_the_registration_page_shows_the_samples() -> None:

@@ -6,13 +6,14 @@ import asyncio
 import logging
 import sys
 from collections import Counter
+from dataclasses import asdict
 from datetime import date
 from typing import Annotated
 
 from cyclopts import App, Parameter
 
 from handlers.program.dates import format_count
-from handlers.sweeps import ChoreSweep, sweeps
+from handlers.sweeps import AnySweep, ChoreSweep, sweeps
 from messages.values.date_display import format_date
 from messages.values.suggestions import ask_if_meant, suggest_names
 from store.contract import Store
@@ -22,6 +23,7 @@ from store.reviews import treatments as stored_treatments
 from workers.bootstrap import ROLES, Role
 from workers.bootstrap import run as run_roles
 from workers.cli.app import (
+    POSITIVE,
     AsJson,
     DryRun,
     ReasonOption,
@@ -36,8 +38,9 @@ from workers.cli.app import (
 )
 from workers.cli.bulk_actions import build_decision
 from workers.cli.output import ProgressBar, print_json, print_line, print_wrapped, progress_bar
+from workers.cli.services._job_preview import JobPreview, preview_job, print_preview, rehearse
 from workers.command_support.terminal import print_notice
-from workers.factory import build_programme, now, open_store
+from workers.factory import build_programme, build_renderer, now, open_store
 from workers.infrastructure.priority import lower_priority
 from workers.infrastructure.process import run as run_to_end
 from workers.infrastructure.process import tune_interpreter
@@ -184,14 +187,19 @@ async def sweep(
     *,
     on: Annotated[str, Parameter(help="The local date, such as 2026-01-31. Default: today.")] = "",
     dry_run: DryRun = False,
+    show: Annotated[bool, Parameter(negative="", help="With --dry-run, print each email and its recipient.")] = False,
+    to: Annotated[str, Parameter(help="With --show, print only the emails to this address.")] = "",
+    limit: Annotated[int, Parameter(help="The maximum number of emails that --show prints.", validator=POSITIVE)] = 20,
     why: ReasonOption = "No reason was given.",
     json: AsJson = False,
 ) -> None:
     """Run a scheduled job now, for a date that was missed.
 
     A job runs only once for each date. --dry-run counts the emails that the job would send, and also accepts future
-    dates.
+    dates. Add --show to see who gets which email on that date, even if the job has already run.
     """
+    if (show or to) and not (show and dry_run):
+        raise WrongUse("To see a job's emails without sending them, use both --dry-run and --show.")
     settings = load_site_settings()
     job = sweeps().get(name)
     if job is None:
@@ -201,20 +209,32 @@ async def sweep(
     today = now().astimezone(programme.policy.zone).date()
     day = parse_date_option(on, option="--on") if on else today
     if day > today and not dry_run:
-        raise WrongUse("Future dates require --dry-run.")
+        raise WrongUse("Future dates require --dry-run. To see that day's emails, add --dry-run --show.")
     async with store_to_change(settings, dry_run=dry_run) as store:
         job_scheduler = Scheduler(store, programme, clock=now, machine=settings.machine)
-        if dry_run:
-            counts_by_notice = await job_scheduler.rehearse_sweep(job, day)
+        if show:
+            renderer = build_renderer(settings)
+            notifications, preview = await preview_job(job_scheduler, job, day, renderer, recipient=to, limit=limit)
+        elif dry_run:
+            notifications, preview = await rehearse(job_scheduler, job, day), None
         else:
             # The operator and the reason go into the audit trail. The count is None if the job has already run for this day.
             count = await run_sweep(store, job_scheduler, job, day, build_decision(settings, why))
     if dry_run:
-        _print_sweep_preview(name, day, counts_by_notice, json=json)
-    elif json:
+        _print_sweep_preview(
+            name, day, Counter(notification.name for notification in notifications), preview, json=json
+        )
+    else:
+        _print_sweep_result(job, day, count, json=json)
+
+
+def _print_sweep_result(job: AnySweep, day: date, count: int | None, *, json: bool) -> None:
+    name = job.name
+    if json:
         print_json({"sweep": name, "on": day.isoformat(), "ran": count is not None, "notices": count})
     elif count is None:
         print_line(f"{name} has already run for {format_date(day)}. Nothing was changed.")
+        print_line("To see its emails, add --dry-run --show.")
     elif isinstance(job, ChoreSweep):  # a maintenance job, which counts rows instead of emails
         print_line(f"{name} ran for {format_date(day)}: {format_count(count, 'row')} checked.")
     else:
@@ -223,12 +243,16 @@ async def sweep(
         )
 
 
-def _print_sweep_preview(name: str, day: date, counts_by_notice: Counter[str], *, json: bool) -> None:
+def _print_sweep_preview(
+    name: str, day: date, counts_by_notice: Counter[str], preview: JobPreview | None, *, json: bool
+) -> None:
     total = sum(counts_by_notice.values())
     if json:
-        print_json(
-            {"sweep": name, "on": day.isoformat(), "ran": False, "notices": total, "by_notice": counts_by_notice}
-        )
+        counts = {"sweep": name, "on": day.isoformat(), "ran": False, "notices": total, "by_notice": counts_by_notice}
+        print_json(counts | (asdict(preview) if preview else {}))
+        return
+    if preview:
+        print_preview(name, day, preview)
         return
     print_wrapped(
         f"{name} for {format_date(day)} would queue {format_count(total, 'notification')}, "

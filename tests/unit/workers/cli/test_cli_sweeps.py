@@ -98,3 +98,19 @@ def test_a_date_to_come_is_only_looked_at(store: Path, pmp: Pmp) -> None:
     assert "would queue 0 notifications" in pmp("sweep", "credential_expiry", "--on", ahead, "--dry-run")
     with closing(sqlite3.connect(store)) as connection:
         assert connection.execute("SELECT count(*) FROM sweep_runs").fetchall() == [(0,)]
+
+
+def test_show_prints_the_same_email_before_and_after_the_run(pmp):
+    (before,) = json.loads(pmp("sweep", "ticket_targets", "--dry-run", "--show", "--json"))["emails"]
+    pmp("sweep", "ticket_targets")
+    output = pmp("sweep", "ticket_targets", "--dry-run", "--show")
+    assert f"To: {before['to']}" in output
+    assert before["subject"] in output
+
+
+@pytest.mark.parametrize("options", ["--show", "--to a@example.org", "--dry-run --to a@example.org", "--on 2999-01-01"])
+def test_a_wish_to_look_never_runs_the_job(store, capsys, options):
+    assert main(["sweep", "ticket_targets", *options.split()]) == 2
+    assert "--show" in capsys.readouterr().err
+    with closing(sqlite3.connect(store)) as connection:
+        assert connection.execute("SELECT count(*) FROM outbox").fetchall() == [(0,)]
