@@ -71,13 +71,12 @@ async def _iter_withdrawals(context: AnyContext) -> AsyncIterator[tuple[str, str
         if account is not None and account.state == "active" and not is_over:
             yield account.account_id, _DECISIONS[message.kind]
         return
-    if isinstance(message, CredentialChanged):
+    reports: list[tuple[credentials.Kind, str | None, str | None, str]] = []
+    if isinstance(message, CredentialRosterReceived):  # A list's expirations do not suspend anyone at once.
+        reports = [("csp", None, one.csp_number, one.status) for one in message.holders if one.status in SANCTIONS]
+    elif message.status != "active":
         reports = [(message.credential, message.account_id, message.number, message.status)]
-    else:
-        reports = [("csp", None, holder.csp_number, holder.status) for holder in message.holders]
     for kind, account_id, number, status in reports:
-        if status not in SANCTIONS:
-            continue
         for holding in await credentials.list_holdings(context.tx, kind, account_id, number):
             if holding.state == "active" and holding.role in context.programme.roles.needing(kind):
                 yield holding.account_id, f"a report that the {_CREDENTIALS[kind]} is {status}"

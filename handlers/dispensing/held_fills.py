@@ -30,6 +30,7 @@ USUAL_RETRY_MAX: Final = timedelta(minutes=30)
 _OUR_FAILURES: Final = frozenset(
     {"conflict", "delivery_limit", "ends_the_process", "handler_failed", "not_reconciled", "not_routed", "replayed"}
 )
+_ARCHIVE_SIGNATURES: Final = (b"PK", b"\x1f\x8b")
 _READ_BYTES_MAX: Final = 256 * 1024
 """This fits the zero reports of a thousand pharmacies. A larger submission is not read, because its size may be why it failed."""
 
@@ -79,17 +80,21 @@ def _may_contain_fills(context: Context, envelope: Envelope) -> bool:
     """Return False for an invalid message, a test file, the void of a file, and a file with only zero reports."""
     if envelope.size > _READ_BYTES_MAX:
         return True
-    rules = replace(build_file_rules(context.policy, context.now), body_bytes_max=_READ_BYTES_MAX)
     try:
         file = get_file(decode(open_body(envelope, context.programme.vault), Limits()))
-        if file is None:
-            return True
-        header = FileReader(file, rules).header
-        salvaged = salvage_file(file, rules, is_test=False)
+        return file is None or _may_have_records(context, file)
     except Permanent as error:
         return error.code in ("body_sealed", "body_too_large")
     except Exception:  # noqa: BLE001 - This may be the very bug for which the message is held.
         return True
-    if header is not None and (header.is_test or header.voids):
+
+
+def _may_have_records(context: Context, file: bytes) -> bool:
+    rules = replace(build_file_rules(context.policy, context.now), body_bytes_max=_READ_BYTES_MAX)
+    header = FileReader(file, rules).header
+    if header is None:  # Only our small limit may have kept it from being read.
+        return len(file) > _READ_BYTES_MAX or file.startswith(_ARCHIVE_SIGNATURES)
+    if header.is_test or header.voids:
         return False
+    salvaged = salvage_file(file, rules, is_test=False)
     return not salvaged.is_complete or any(pharmacy.records for pharmacy in salvaged.pharmacies)

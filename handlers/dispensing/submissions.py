@@ -106,7 +106,7 @@ async def store_submission(
         void_report = await load_finished_void_report(context, submission, earlier, contact)
         if void_report is not None:
             return build_outcome(void_report)
-    if submission_type == "records" and earlier is not None:
+    if submission_type == "records":
         # If the same content was sent before, it gets the ``created_at`` of that attempt, so that it undoes no correction made
         # since.
         submission = await backdate_to_first_attempt(context, submission, contact)

@@ -119,6 +119,18 @@ def about_cutover(first_day: date, today: date) -> tuple[Caution, ...]:
     return (Caution(code="before_first_day", text=text),)
 
 
+def about_held(pharmacy_names: Sequence[str]) -> tuple[Caution, ...]:
+    """Return a caution for every reader if we have failed to process a submission from these pharmacies' senders."""
+    if not pharmacy_names:
+        return ()
+    names = " or ".join(pharmacy_names) if len(pharmacy_names) <= _NAMED_MAX else f"{len(pharmacy_names)} pharmacies"
+    text = (
+        f"Fills from {names} may be missing from this report, because we have not yet been able to process a submission. "
+        "Contact the pharmacy to verify."
+    )
+    return (Caution(code="records_held", text=text),)
+
+
 def about_missing(read: PatientFills, similar: Sequence[Similar]) -> list[Caution]:
     """Return the reasons why a patient may have fills besides those in ``read``. ``similar`` may be the same patient."""
     cautions = []

@@ -142,7 +142,8 @@ async def test_a_message_that_waits_is_taken_but_has_no_result_yet(client: Clien
     body = b'{"ticket_id": "t9", "actor": "bo@example.org"}'
     waits = await client.send("/messages/ticket.closed", body, key="c1")
     assert (waits.status, waits.body["status"], waits.headers["location"]) == (202, "waiting", "/answers/c1")
-    assert (await client.send("/answers/c1")).status == 202
+    polled = await client.send("/answers/c1")
+    assert (polled.status, polled.body["code"], polled.body["until"]) == (202, "ticket_unknown", waits.body["until"])
 
 
 BAD: list[tuple[str, bytes | None, dict[str, str], int, str]] = [

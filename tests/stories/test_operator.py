@@ -152,7 +152,8 @@ async def discards_both(system: RunningSystem) -> None:
     rehearsed = await pmp(system, "dead-letters", "discard", *numbers, "--dry-run")
     assert (rehearsed.code, rehearsed.out) == (0, "Would be discarded: 2. Nothing was changed.\n")
     discarded = await pmp(system, "dead-letters", "discard", *numbers)
-    assert (discarded.code, discarded.out) == (0, "Discarded: 2.\n")
+    assert discarded.code == 0
+    assert discarded.out.startswith("Discarded: 2.\nFinal reply to: ")
     again, left = await asyncio.gather(
         pmp(system, "dead-letters", "discard", *numbers), pmp(system, "status", "--json")
     )

@@ -104,6 +104,11 @@ class Form:
         """Show an error at the named field, or else above the form. An earlier error in the same place is kept."""
         self.errors.setdefault(name if name in self.fields else "", text)
 
+    def report_unsent_steps(self, advice: str) -> None:
+        """If the last message is waiting, say what to do about the form's further messages, which were not sent."""
+        if self.is_unanswered:
+            self.errors[""] = f"Only part of your request was sent, and it is waiting to be processed. {advice}"
+
     def message_fields(self) -> dict[str, Any]:
         """Return the values as a message has them: ``patient.last_name`` is inside ``patient``."""
         fields: dict[str, Any] = {}

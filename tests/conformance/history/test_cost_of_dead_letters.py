@@ -29,7 +29,7 @@ async def request_report(office):
 
 async def copy_last_message(store, copies):
     """Store more messages like the last one, with its dead letter if it has one. Sending them would take a minute."""
-    columns = "sender, kind, digest, body_bytes, state, answer, traceparent, received_at, settled_at, owner_key"
+    columns = "sender, kind, digest, body_bytes, state, answer, traceparent, received_at, settled_at, owner_key, hold"
     await change(
         store,
         f"""WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < {copies})

@@ -101,6 +101,8 @@ async def _load_card_file(context: RequestContext, form: Form) -> str | None:
         answer = await form.send(CardListLoaded, cards=cards[start : start + CARDS_PER_MESSAGE], **list_fields)
         if answer is None:
             _explain_required_confirmation(form, loaded_count=start)
+            if start + CARDS_PER_MESSAGE < len(cards):
+                form.report_unsent_steps("To import the remaining cards, upload the whole file later.")
             return None
         ended_count += parse_result(answer, EndedCards).ended
     valid_count = sum(card.valid_until >= context.today for card in cards)

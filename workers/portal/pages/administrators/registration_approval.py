@@ -141,6 +141,7 @@ async def _accept_documents(context: RequestContext, form: Form, registration: L
         ids = {"registration_id": registration.registration_id, "document_id": upload.document_id}
         if not await form.send(ApprovalDocumentJudged, verdict="accepted", **ids):
             form.id = context.new_form_id()  # A retry may have fewer documents, so it must not reuse the message IDs.
+            form.report_unsent_steps("Approve the registration once its documents are shown as accepted.")
             return False
     return True
 

@@ -28,7 +28,7 @@ from workers.portal.pages.applicants.registration_parts import (
 )
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
-from workers.portal.sending import Refused
+from workers.portal.sending import Refused, Waiting
 
 _EMAIL: Final = Text(
     "email",
@@ -207,6 +207,9 @@ async def _is_registered(context: RequestContext, reference: str) -> bool:
     """
     try:
         await context.send(RegistrationEmailVerified, registration_id=reference, token="none", must_exist=True)  # noqa: S106
+    except Waiting:
+        context.status = 503  # Only this check is waiting. The user's own request has not been sent.
+        raise
     except Refused as refused:
         return (refused.answer.code, refused.answer.field) != ("link_unknown", "registration_id")
     return True

@@ -1,0 +1,226 @@
+"""A discard gives its sender a final answer, and following that answer undoes no later decision (rules 20, 46)."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from handlers.accounts.held_withdrawals import list_tasks
+from handlers.digest import DigestContext
+from handlers.dispensing import discarded
+from handlers.program.publishers import Publishers
+from handlers.secrets import Vault
+from messages import account, dispensation
+from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
+from messages.dispenser import DispenserRegistered
+from messages.errors import Misconfigured
+from store.messaging import dead_letters, inbox
+from store.operations import overview
+from store.operations.audit import Operator
+from tests.helpers import people
+from tests.helpers.asap_writer import write_void
+from tests.helpers.databases import rows
+from tests.helpers.help_desk import opened
+from tests.helpers.late_messages import ADMINISTRATOR, START, LateMessageOffice
+from tests.helpers.pharmacy_files import CREATED, as_test, dispensing, file, json_record
+from workers.consumer.answers import finalize_stored
+from workers.operator_tools.discards import preview_discard
+
+PAT, DEA = "pat@example.org", "AB1234563"
+BODY = file("T1", dispensing())
+FILE = dispensation.DispensationFileSubmitted(body=BODY)
+UPLOAD = dispensation.DispensationFileUploaded(contact=PAT, content=BODY, file_name="monday.dat")
+DOCTOR = {"account_id": "doctor", "administrator": ADMINISTRATOR}
+REVOKE = account.AccountRevoked(**DOCTOR, ground="other")
+OPEN_ERRORS = "SELECT dispenser FROM open_errors WHERE corrected_at IS NULL"
+EMAILS = "SELECT facts FROM outbox WHERE name = 'submission.failed' ORDER BY no"
+
+
+def record(number="1", **fields):
+    return dispensation.DispensationRecordSubmitted.model_validate_json(json.dumps(json_record(number, **fields)))
+
+
+def record_list(*numbers):
+    body = {"transaction": "L1", "records": [json_record(number) for number in numbers]}
+    return dispensation.DispensationRecordsSubmitted.model_validate_json(json.dumps(body))
+
+
+def csp(status, **names):
+    return CredentialChanged(credential="csp", status=status, **(names or {"account_id": "doctor"}))
+
+
+@pytest.fixture
+async def office(store):
+    with ThreadPoolExecutor(1) as threads:
+        await people.open_account(store, "doctor", people.PRESCRIBER)
+        office = LateMessageOffice(store, threads)
+        details = {"name": "EXAMPLE", "dispenser_kind": "pharmacy", "submitters": ("portal",)}
+        await office.accept(DispenserRegistered(dea=DEA, contact_email=PAT, **details))
+        await office.accept(csp("active", account_id="doctor", number="CSP.0012345"))
+        yield office
+
+
+@pytest.mark.parametrize(
+    ("message", "advice"),
+    [
+        (FILE, "unchanged"),
+        (UPLOAD, "unchanged"),
+        (UPLOAD.model_copy(update={"is_from_form": True}), "current values"),
+        (record(), "current values"),
+        (record_list("1"), "current values"),
+    ],
+)
+async def test_discarded_fills_are_awaited_until_they_are_sent_again(office, message, advice):
+    violations = (await office.store.read(overview.reconcile)).offences
+    message_id = await office.fail(message)
+    preview = await preview_discard(office.store, office.processor.programme, [1], office.now)
+    assert await rows(office.store, OPEN_ERRORS) == await rows(office.store, EMAILS) == []
+
+    assert await office.discard_all() == preview
+    reply = await office.reply(message_id)
+    assert (reply.status, reply.code, preview.recipients) == ("refused", "discarded", {PAT})
+    assert advice in reply.text
+    assert await rows(office.store, OPEN_ERRORS) == [(DEA,)]
+    assert (await office.store.read(overview.reconcile)).offences == violations
+
+    await office.accept(message)
+    assert await rows(office.store, OPEN_ERRORS) == []
+    assert await rows(office.store, "SELECT state FROM dispensations") == [("active",)]
+
+
+@pytest.mark.parametrize(
+    ("created_at", "voided_at"),
+    [(CREATED, START), (CREATED, CREATED), (START + timedelta(hours=2), START + timedelta(hours=3))],
+    ids=["later", "same time", "fast clock"],
+)
+async def test_a_resent_file_undoes_no_later_void(office, created_at, voided_at):
+    original = FILE.model_copy(update={"body": file("T1", dispensing("1"), dispensing("2"), created_at=created_at)})
+    await office.fail(original)
+    await office.send(FILE.model_copy(update={"body": file("T2", dispensing("1", "02"), created_at=voided_at)}))
+    await office.discard_all()
+    office.now += timedelta(days=1)
+    await office.accept(original)
+    assert await rows(office.store, "SELECT prescription_number FROM dispensations WHERE state = 'active'") == [("2",)]
+    assert await rows(office.store, OPEN_ERRORS) == []
+
+
+@pytest.mark.parametrize(
+    ("failed", "later"),
+    [
+        (record(), record(status="void")),
+        (FILE, FILE),
+        (account.AccountReinstated(**DOCTOR), REVOKE),
+        (csp("active"), csp("revoked")),
+    ],
+)
+async def test_a_superseded_message_is_not_requested_again(office, failed, later):
+    message_id = await office.fail(failed)
+    await office.send(later)
+    assert not (await office.discard_all()).recipients
+    reply = await office.reply(message_id)
+    assert (reply.status, reply.code, "new message ID" in reply.text) == ("refused", "superseded", False)
+    assert await rows(office.store, OPEN_ERRORS) == []
+
+
+@pytest.mark.parametrize("is_discarded_first", [False, True])
+async def test_a_resent_file_undoes_no_void_of_the_whole_file(office, is_discarded_first):
+    await office.fail(FILE)
+    if is_discarded_first:
+        await office.discard_all()
+    await office.send(FILE.model_copy(update={"body": write_void("4.2B", "T1", START)}))
+    await office.discard_all()
+    await office.send(FILE)
+    assert ("active",) not in await rows(office.store, "SELECT state FROM dispensations")
+    assert await rows(office.store, OPEN_ERRORS) == []
+
+
+async def test_a_discard_of_an_earlier_release_is_final_but_makes_no_email(office):
+    message_id = await office.fail(FILE)
+    await office.store.write(lambda tx: dead_letters.discard(tx, 1, operator=Operator("kim"), reason="", now=START))
+    entry = await office.store.read(lambda tx: inbox.find_message(tx, "portal", message_id))
+    assert json.loads(finalize_stored(entry.answer, entry.state))["status"] == "refused"
+    assert await rows(office.store, EMAILS) == []
+
+
+async def test_a_series_of_discards_makes_one_email_and_a_later_one_another(office):
+    for number, minutes in enumerate((0, 1.5, 1.5, 3)):
+        office.now += timedelta(minutes=minutes)
+        await office.fail(record(str(number)))
+        await office.discard_all()
+    assert [json.loads(facts)["faults_total"] for (facts,) in await rows(office.store, EMAILS)] == [3, 1]
+
+
+@pytest.mark.parametrize(
+    ("message", "told"),
+    [
+        (dispensation.DispensationZeroReported(dispenser=DEA, from_on=START.date(), to_on=START.date()), {PAT}),
+        (FILE.model_copy(update={"body": as_test(BODY)}), {PAT}),
+        (UPLOAD.model_copy(update={"contact": "stranger@example.org"}), set()),
+    ],
+)
+async def test_a_pharmacy_gets_no_error_unless_its_fills_are_missing(office, message, told):
+    await office.fail(message)
+    assert (await office.discard_all()).recipients == told
+    assert (DEA,) not in await rows(office.store, OPEN_ERRORS)
+
+
+async def test_a_discard_needs_the_keys_but_not_a_working_file_reader(office, monkeypatch):
+    await office.fail(FILE)
+    with pytest.raises(Misconfigured):
+        await preview_discard(office.store, replace(office.processor.programme, vault=Vault({})), [1], office.now)
+    monkeypatch.setattr(discarded, "FileReader", None)
+    await office.discard_all()
+    assert await rows(office.store, OPEN_ERRORS) == [(DEA,)]
+
+
+@pytest.mark.parametrize(
+    ("message", "statuses"),
+    [(opened("T-1"), ["failed", "refused"]), (dispensation.DispensationListRequested(list="submissions"), ["failed"])],
+)
+async def test_the_reply_queue_gets_a_final_answer_unless_nobody_waits(office, message, statuses):
+    office.reply_to = "portal.answers"
+    await office.fail(message)
+    await office.discard_all()
+    replies = await rows(office.store, "SELECT facts FROM outbox WHERE channel = 'answer' ORDER BY no")
+    assert [json.loads(reply)["status"] for (reply,) in replies] == statuses
+
+
+async def list_urgent(office):
+    programme = office.processor.programme
+    tasks = await office.store.read(lambda tx: list_tasks(DigestContext(tx=tx, programme=programme, now=office.now)))
+    return [task.reference for task in tasks if task.is_urgent]
+
+
+@pytest.mark.parametrize(
+    ("message", "ending"),
+    [
+        (REVOKE, lambda office, message_id: office.run_again(message_id)),
+        (account.AccountSuspended(**DOCTOR, ground="other"), lambda office, _: office.discard_all()),
+        (csp("revoked"), lambda office, _: office.accept(REVOKE)),
+        (csp("suspended", number="CSP.0012345"), lambda office, message_id: office.run_again(message_id)),
+        (
+            CredentialRosterReceived(
+                as_of=START, holders=(CspHolder(csp_number="CSP.0012345", name="Dr. Example", status="revoked"),)
+            ),
+            lambda office, _: office.discard_all(),
+        ),
+    ],
+)
+async def test_a_held_withdrawal_is_an_urgent_task_until_it_is_settled(office, message, ending):
+    message_id = await office.fail(message)
+    assert await list_urgent(office) == ["doctor"]
+    await ending(office, message_id)
+    assert await list_urgent(office) == []
+
+
+async def test_a_renewal_or_an_unauthorized_withdrawal_is_no_task(office):
+    await office.fail(csp("active"))
+    await office.fail(csp("revoked", number="CSP.0099999"))
+    await office.fail(REVOKE.model_copy(update={"administrator": "stranger@example.org"}))
+    assert await list_urgent(office) == []
+    await office.fail(csp("revoked"), is_retried=True)
+    assert await list_urgent(office) == ["doctor"]
+    office.processor.programme = replace(office.processor.programme, publishers=Publishers({}))
+    assert await list_urgent(office) == []
