@@ -16,7 +16,7 @@ from store.contract import Transaction
 from store.dispensing import dispensers, reported_days
 from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.dispensers import OverdueDispenser, Period
-from store.operations import unprocessed
+from store.operations.waiting import waiting_since
 
 _DAY: Final = timedelta(days=1)
 _LOOKAHEAD: Final = timedelta(days=31)
@@ -147,7 +147,7 @@ async def _estimate_unknown_volumes(
 
 async def find_unprocessed_day(tx: Transaction, today: date, policy: Policy) -> date:
     """Return the first day whose submissions may still wait in the backlog or in the broker. Normally it is today."""
-    waits_since, _ = await unprocessed.find_unprocessed_start(tx)
+    waits_since = (await waiting_since(tx)).since
     return today if waits_since is None else min(today, policy.local_date(waits_since))
 
 

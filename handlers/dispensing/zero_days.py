@@ -23,6 +23,7 @@ from messages.lists.dispensers import ListedDays, ZeroReportDays
 from store.dispensing import failed_files, reported_days
 from store.dispensing.dispensers import OverdueDispenser, Period
 from store.operations import unprocessed
+from store.operations.waiting import waiting_since
 
 _DAYS_CHANGED: Final = Refuse(
     "zero_report_refused",
@@ -79,8 +80,11 @@ def _list_days(periods: Iterable[Period]) -> tuple[ListedDays, ...]:
 
 async def _load_held_periods(context: Context, dispenser: str) -> set[Period]:
     tx = context.tx
+    waiting = await waiting_since(tx)
+    earlier_waits = waiting.list_before(context.policy.day_begins(context.today), context.now)
+    is_broker_behind = any(not wait.is_in_backlog for wait in earlier_waits)
     # A waiting submission has not been read, so it may have any day.
-    if await unprocessed.may_have_waiting_records(tx, dispenser, context.policy.day_begins(context.today)):
+    if waiting.paused_queues or is_broker_behind or await unprocessed.has_backlog_for(tx, dispenser):
         return {(date.min, date.max)}
     rejected_days = await reported_days.load_days_rejected_from_any_sender(tx, dispenser)
     awaited = await failed_files.load_awaited_periods(tx, [dispenser])

@@ -6,8 +6,8 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from store.contract import Transaction
-from store.operations import unprocessed
 from store.operations.clocks import is_from_future
+from store.operations.waiting import waiting_since
 
 _USUAL_WAIT_MAX = timedelta(minutes=30)
 """A pharmacy may report until the next business day (rule 40), so a shorter wait adds nothing to what is always unknown."""
@@ -29,9 +29,9 @@ class Completeness(NamedTuple):
 
 async def assess_completeness(tx: Transaction, unsearched_from: datetime | None, now: datetime) -> Completeness:
     """Check what is waiting in the backlog and in RabbitMQ. ``unsearched_from`` is set if a search skipped accepted records."""
-    waiting_since, is_paused = await unprocessed.find_unprocessed_start(tx)
-    complete_to = min(timestamp for timestamp in (now, unsearched_from, waiting_since) if timestamp is not None)
-    is_wait_unknown = waiting_since is not None and is_from_future(waiting_since, now)  # A clock was wrong.
+    waiting = await waiting_since(tx)
+    complete_to = min(timestamp for timestamp in (now, unsearched_from, waiting.since) if timestamp is not None)
+    is_wait_unknown = waiting.since is not None and is_from_future(waiting.since, now)  # A clock was wrong.
     is_wait_long = now - complete_to > _USUAL_WAIT_MAX
-    is_doubtful = unsearched_from is not None or is_paused or is_wait_unknown or is_wait_long
+    is_doubtful = unsearched_from is not None or bool(waiting.paused_queues) or is_wait_unknown or is_wait_long
     return Completeness(complete_to, is_doubtful)

@@ -57,6 +57,11 @@ async def is_in_backlog(tx: Transaction, sender: str, message_id: str) -> bool:
     return await tx.row("backlog.has", sender=sender, message_id=message_id) is not None
 
 
+async def has_backlog_for(tx: Transaction, dispenser: str) -> bool:
+    """Return whether one of a dispenser's submitters has anything but zero reports in the backlog."""
+    return await tx.row("backlog.has_records_of", dispenser=dispenser) is not None
+
+
 async def find_by_message_id(tx: Transaction, message_id: str) -> list[Received]:
     """Return the waiting messages with this ID, from any sender."""
     return [build_from_row(Received, row) for row in await tx.rows("backlog.with_id", message_id=message_id)]

@@ -156,6 +156,7 @@ class ConsumerBuilder:
             self.settings.prefetch,
             body_bytes_max=self._find_body_limit,
             is_ordered=queue not in SHARED_QUEUES,
+            is_sampled=True,
         )
         if queue in _SLOW_QUEUES:
             return replace(limits, prefetch=_SLOW_PREFETCH, held_bytes=_SLOW_BYTES)
