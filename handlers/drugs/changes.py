@@ -61,11 +61,15 @@ async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool =
         }
         # ``products`` are the monitored products, and ``unjudged`` those that could not be classified.
         possibly_monitored = (*files.products, *files.unjudged)
+        no_longer_unmonitored = [ndc for ndc in possibly_monitored if ndc in stored_unmonitored]
+        unmonitored_changes = {*no_longer_unmonitored, *(files.unmonitored.keys() - stored_unmonitored.keys())}
         write = partial(
             _write_load,
-            changes=drugs.compute_changes(stored_table, draft.build_contents()),
+            changes=drugs.compute_changes(
+                stored_table, draft.build_contents(), unmonitored_changes=unmonitored_changes
+            ),
             unmonitored=changed_unmonitored,
-            no_longer_unmonitored=[ndc for ndc in possibly_monitored if ndc in stored_unmonitored],
+            no_longer_unmonitored=no_longer_unmonitored,
             now=now,
         )
         if dry_run or await store.write(write):

@@ -28,10 +28,13 @@ class UnknownDrugs:
     products: list[UnknownProduct]
 
 
-async def unknown_drugs(tx: Transaction, *, received_from: date, received_to: date) -> UnknownDrugs:
+async def unknown_drugs(
+    tx: Transaction, *, received_from: date, received_to: date, includes_imports: bool = True
+) -> UnknownDrugs:
     """Return the unknown products among the active records that were received on these days."""
+    count = drugs.count_dispensed if includes_imports else drugs.count_submitted
     # Each group counts the fills of one product, or of one combination of ingredients.
-    groups = await drugs.count_dispensed(tx, received_from=received_from, received_to=received_to)
+    groups = await count(tx, received_from=received_from, received_to=received_to)
     dispensed_ndcs = {ndc for group in groups for ndc in group.products}
     known_ndcs = await drugs.look_up_drugs(tx, dispensed_ndcs)
 

@@ -8,8 +8,10 @@ from functools import partial
 from handlers.patients.keys import Person, patient_key
 from store.accounts import prescriber_numbers
 from store.contract import Transaction
-from store.reviews import catch_up, treatments
+from store.dispensing.drugs import list_entry_numbers
+from store.reviews import catch_up, changed_drugs, treatments
 from store.reviews.catch_up import DispenserRecount, FlaggingPosition
+from store.reviews.changed_drugs import DrugRecount
 
 _Write = Callable[[Transaction], Awaitable[None]]
 
@@ -24,7 +26,20 @@ async def plan_listing_step(tx: Transaction, *, limit: int) -> _Write | None:
         rows, through_on = await catch_up.load_dispenser_page(tx, recount, limit=limit)
         keys = {patient_key(person) for person in set(map(Person._make, rows))}
         return partial(_queue_dispensers_patients, keys=keys, recount=recount, through_on=through_on)
+    if drug_recount := await changed_drugs.find_recount(tx):
+        return await _plan_drug_step(tx, drug_recount, limit)
     return None
+
+
+async def _plan_drug_step(tx: Transaction, recount: DrugRecount, limit: int) -> _Write:
+    page = await catch_up.load_record_page(tx, month=recount.month, after_key=recount.after_key, limit=limit)
+    if page is None:
+        return partial(changed_drugs.finish, recount=recount)
+    product_ids = {product_id for _, product_id in page.records}
+    numbers_by_product = {product_id: list_entry_numbers(product_id.split()) for product_id in product_ids}
+    changed_numbers = await changed_drugs.select_changed(tx, set().union(*numbers_by_product.values()))
+    keys = {key for key, product_id in page.records if numbers_by_product[product_id] & changed_numbers}
+    return partial(_queue_drugs_patients, keys=keys, end=DrugRecount(recount.requests, page.month, page.last_key))
 
 
 async def _plan_flagging_step(tx: Transaction, position: FlaggingPosition, limit: int) -> _Write:
@@ -38,12 +53,9 @@ async def _plan_flagging_step(tx: Transaction, position: FlaggingPosition, limit
             return partial(_flag, keys=keys, end=FlaggingPosition("treatments", keys[-1]))
         position = FlaggingPosition("records")
     # This includes the patients who have treatments, because one may have got the first since the previous phase.
-    for month in await treatments.load_record_months(tx):
-        if month < position.month:
-            continue
-        after_key = position.after if month == position.month else ""
-        if keys := list(await treatments.month_page(tx, month, after=after_key, limit=limit)):
-            return partial(_flag, keys=keys, end=FlaggingPosition("records", keys[-1], month=month))
+    if page := await catch_up.load_record_page(tx, month=position.month, after_key=position.after, limit=limit):
+        end = FlaggingPosition("records", page.last_key, month=page.month)
+        return partial(_flag, keys={key for key, _ in page.records}, end=end)
     return partial(catch_up.advance_flagging, position=None)
 
 
@@ -61,4 +73,9 @@ async def _queue_dispensers_patients(
     tx: Transaction, keys: Iterable[str], recount: DispenserRecount, through_on: str
 ) -> None:
     await catch_up.advance_dispenser_recount(tx, recount, through_on=through_on)
+    await catch_up.queue_patients(tx, keys)
+
+
+async def _queue_drugs_patients(tx: Transaction, keys: Iterable[str], end: DrugRecount) -> None:
+    await changed_drugs.advance(tx, end)
     await catch_up.queue_patients(tx, keys)

@@ -14,7 +14,7 @@ import json
 import tomllib
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import date, datetime
+from datetime import date, datetime, timedelta
 from decimal import Decimal
 from functools import cache, lru_cache
 from importlib import resources
@@ -25,6 +25,7 @@ from store.contract import Row, Transaction, Value, format_db_timestamp, parse_t
 from store.dispensing.program_numbers import request_check_of_programs
 from store.fields import build_from_row
 from store.paging import SortColumn, paged
+from store.reviews import changed_drugs
 from store.reviews.treatments import request_recount
 
 Monitoring = Literal["over_48_hours", "any_supply"]
@@ -32,6 +33,8 @@ PACKAGE_DIGITS = 2
 """The last digits of an NDC are the package. The others identify the product."""
 _PRODUCT_DIGITS = 4
 _AFTER_LABELER_DIGITS = _PRODUCT_DIGITS + PACKAGE_DIGITS
+_CHANGED_NUMBERS_MAX = 50_000
+"""Only the first load of the FDA's directory changes more, and that concerns nearly every patient."""
 
 
 class Composition(NamedTuple):
@@ -148,6 +151,8 @@ class Changes:
     """The rows to write, by the name of their SQL statement."""
     has_other_drugs: bool
     """Whether any NDC now stands for a different drug, as opposed to only a new source or load time."""
+    changed_numbers: Collection[str] | None = None
+    """The packages, products and labelers whose fills may now count differently. None if all may."""
 
 
 class Dispensed(NamedTuple):
@@ -163,9 +168,7 @@ async def load_by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Dr
 
     An entry for a package takes precedence over its product, and a product over its labeler.
     """
-    numbers = sorted(
-        {number for ndc in ndcs for number in (ndc, ndc[:-PACKAGE_DIGITS], extract_labeler(ndc)) if number}
-    )
+    numbers = sorted(list_entry_numbers(ndcs))
     rows = await tx.rows("drugs.among", numbers=json.dumps(numbers)) if numbers else ()
     if not rows and await tx.row("drugs.any") is None:
         return None
@@ -175,6 +178,11 @@ async def load_by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Dr
     if possible_devices:
         drugs |= await _find_devices(tx, possible_devices)
     return drugs
+
+
+def list_entry_numbers(ndcs: Iterable[str]) -> set[str]:
+    """Return the packages, products and labelers whose entries decide what these NDCs stand for."""
+    return {number for ndc in ndcs for number in (ndc, ndc[:-PACKAGE_DIGITS], extract_labeler(ndc)) if number}
 
 
 async def _find_devices(tx: Transaction, ndcs: Collection[str]) -> dict[str, Drug]:
@@ -271,8 +279,13 @@ async def load_contents(tx: Transaction) -> DrugTableContents:
     )
 
 
-def compute_changes(before: DrugTableContents, after: DrugTableContents) -> Changes:
-    """Return the writes that turn one table into the other. This takes seconds, so it runs before the write transaction."""
+def compute_changes(
+    before: DrugTableContents, after: DrugTableContents, *, unmonitored_changes: Iterable[str] = ()
+) -> Changes:
+    """Return the writes that turn one table into the other. This takes seconds, so it runs before the write transaction.
+
+    ``unmonitored_changes`` are the products that join or leave the unmonitored ones in the same transaction.
+    """
     rows: dict[str, Sequence[Sequence[Value]]] = {
         "drugs.remove": [(ndc,) for ndc in before.entries.keys() - after.entries.keys()],
         "drugs.put": [_values(entry) for ndc, entry in after.entries.items() if entry != before.entries.get(ndc)],
@@ -282,14 +295,35 @@ def compute_changes(before: DrugTableContents, after: DrugTableContents) -> Chan
         "drugs.put_other": [(ndc, *other) for ndc, other in after.others.items() if other != before.others.get(ndc)],
     }
     numbers = before.entries.keys() | after.entries.keys()
-    has_other_drugs = any(resolve_drug(before.entries, ndc) != resolve_drug(after.entries, ndc) for ndc in numbers)
-    return Changes(before.changed_at, rows, has_other_drugs)
+    changed = {ndc for ndc in numbers if resolve_drug(before.entries, ndc) != resolve_drug(after.entries, ndc)}
+    # An unknown product counts by the schedule that its pharmacy reported, so it matters when one becomes known.
+    changed.update(unmonitored_changes)
+    changed.update(ndc for ndc, _ in before.others.items() ^ after.others.items())
+    changed.update(_list_device_labelers(before) ^ _list_device_labelers(after))
+    # With an empty table, not even an unknown product counts.
+    concerns_all = bool(before.entries) != bool(after.entries) or len(changed) > _CHANGED_NUMBERS_MAX
+    return Changes(
+        before.changed_at, rows, has_other_drugs=bool(changed), changed_numbers=None if concerns_all else changed
+    )
+
+
+def _list_device_labelers(table: DrugTableContents) -> set[str]:
+    """Return the labelers whose unlisted products ``load_by_ndc`` takes for devices."""
+    if all(entry.source in ("example", "bulk") for entry in table.entries.values()):
+        return set()
+    lengths = [digits - _AFTER_LABELER_DIGITS for digits in (NDC_DIGITS, NDC_DIGITS + 1)]
+    labelers = {labeler.zfill(length) for labeler in _load_builtin_labelers() for length in lengths}
+    labelers.update(ndc for ndc in table.entries if len(ndc) in lengths)
+    for ndc, entry in (*table.entries.items(), *table.covered.items()):
+        if rules_out_devices(entry.source, entry.drug.schedule):
+            labelers -= {ndc[:length] for length in lengths}
+    return labelers
 
 
 async def write_changes(tx: Transaction, changes: Changes, *, now: datetime) -> bool:
     """Store the differences. Return False, and store nothing, if another change came first.
 
-    If a drug has changed, the treatments and clinical alerts of all patients are recalculated.
+    If a drug has changed, the treatments and clinical alerts of its patients are recalculated.
     """
     # This updates the table's version, but only if it is still the one from which the changes were computed.
     if not await tx.run("drugs.take_turn", changed_at=format_db_timestamp(now), seen=changes.seen):
@@ -298,7 +332,10 @@ async def write_changes(tx: Transaction, changes: Changes, *, now: datetime) -> 
         await tx.insert_all(statement, rows)
     # The recount is a background job that recalculates what is derived from each patient's fills.
     if changes.has_other_drugs:
-        await request_recount(tx)
+        if changes.changed_numbers is None:
+            await request_recount(tx)
+        else:
+            await changed_drugs.add(tx, changes.changed_numbers)
         await request_check_of_programs(tx)
     return True
 
@@ -336,7 +373,17 @@ async def count_dispensed(tx: Transaction, *, received_from: date, received_to: 
     rows = await tx.rows(
         "drugs.dispensed", received_from=received_from.isoformat(), received_to=received_to.isoformat()
     )
-    return [Dispensed(tuple(row["products"].split()), row["fills"], row["last_filled_on"]) for row in rows]
+    return list(map(_read_dispensed, rows))
+
+
+async def count_submitted(tx: Transaction, *, received_from: date, received_to: date) -> list[Dispensed]:
+    """Count like ``count_dispensed``, but without imported records, and for each day on its own."""
+    days = [received_from + timedelta(days=offset) for offset in range((received_to - received_from).days + 1)]
+    return [_read_dispensed(row) for day in days for row in await tx.rows("drugs.submitted", day=day.isoformat())]
+
+
+def _read_dispensed(row: Row) -> Dispensed:
+    return Dispensed(tuple(row["products"].split()), row["fills"], row["last_filled_on"])
 
 
 def _by_number(rows: Iterable[Row]) -> dict[str, DrugEntry]:

@@ -20,6 +20,9 @@ END: Final = "g"
 """This sorts after every patient key, because keys are hexadecimal."""
 _RECORD_COLUMNS: Final = len(PatientRecord._fields)
 
+_UNPROJECTED_RECORDS_MAX = 100_000
+"""More records than this await the projection only after an import or an outage, and one statement cannot search them all."""
+
 
 class Window(NamedTuple):
     """The first and last day of a quarter, and the months whose fills can count for it."""
@@ -102,7 +105,9 @@ def _identify_fill(record: PatientRecord) -> number_holders.FillId:
 
 
 async def has_unprojected(tx: Transaction, *, passed_seq: int, from_on: date, last_on: date) -> bool:
-    """Return whether a message after ``passed_seq`` has a record filled since ``from_on`` and written by ``last_on``."""
+    """Return whether a message after ``passed_seq`` may have a record filled since ``from_on`` and written by ``last_on``."""
+    if await tx.row("measures.unread_beyond", passed_seq=passed_seq, skipped=_UNPROJECTED_RECORDS_MAX):
+        return True
     days = {"from_on": from_on.isoformat(), "last_on": last_on.isoformat()}
     return await tx.row("measures.unread", passed_seq=passed_seq, **days) is not None
 

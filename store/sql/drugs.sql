@@ -110,3 +110,11 @@ SELECT CASE WHEN ingredients = '' THEN product_id ELSE ingredients END AS produc
     max(filled_on) AS last_filled_on
 FROM dispensations WHERE received_on >= :received_from AND received_on <= :received_to AND state = 'active'
 GROUP BY 1
+
+-- name: submitted
+-- The subquery hides the day from PostgreSQL's planner, which would scan the whole table for the day of an import.
+SELECT CASE WHEN ingredients = '' THEN product_id ELSE ingredients END AS products, count(*) AS fills,
+    max(filled_on) AS last_filled_on
+FROM dispensations
+WHERE received_on = (SELECT CAST(:day AS TEXT)) AND CASE WHEN said_at LIKE '0%' THEN 1 ELSE 0 END = 0 AND state = 'active'
+GROUP BY 1

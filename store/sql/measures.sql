@@ -42,6 +42,9 @@ SELECT n.number, n.dispenser,
     (SELECT count(*) FROM number_holders AS h WHERE h.number = n.number AND h.dispenser <> n.dispenser) AS other_holders
 FROM dispenser_numbers AS n WHERE n.number = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))))
 
+-- name: unread_beyond
+SELECT seq FROM dispensations WHERE seq > :passed_seq ORDER BY seq LIMIT 1 OFFSET :skipped
+
 -- name: unread
 -- A record of these days that the projection has not read in its present version. The order makes PostgreSQL use the index.
 SELECT seq FROM (

@@ -39,7 +39,7 @@ SMALL_TABLES = {
     "one row for each of the few dispensers that may be a program": "program_numbers treatment_statuses",
     "at most 50,000 rows a queue, and mostly none": "backlog",
     "catalogs, which do not grow with use": "covered_drugs drugs other_products publishers unmonitored_products",
-    "emptied within seconds or days": "flow journal_changes journal_notes sign_ins sweeps_begun",
+    "emptied within seconds or days": "changed_drugs flow journal_changes journal_notes sign_ins sweeps_begun",
 }
 
 NOT_QUEUES = {
@@ -107,7 +107,7 @@ BOUNDED = {
     "one entry of an index, or one for each of a pharmacy's numbers": "lists.open_errors_of_pharmacy:submission_pharmacies "
     "mail_failures.requeue_bounced:outbox other_numbers.in_use:dispensations reported_days.voided:dispensations",
     "what the projection has not reached, up to a limit": "fills.unread:dispensations unread.beyond:dispensations "
-    "unread.born_on:dispensations unread.persons:dispensations fills.unread_messages:inbox",
+    "unread.born_on:dispensations unread.persons:dispensations fills.unread_messages:inbox measures.unread:dispensations",
     "the states of open registrations": "lists_registrations.waiting:registrations",
     "stops at the first row, or reads none": "inbox.claim:deferred patients.decide:patient_aliases unread.beyond:inbox "
     "unread.beyond:origins unread.born_on:inbox unread.born_on:origins unread.persons:inbox unread.persons:origins",
@@ -151,7 +151,7 @@ BOUNDED = {
     "one page, which passes over few rows or only over open ones": "accounts.passwords_expiring:accounts "
     "alerts.posted:patient_alerts credentials.lapsed_unnoticed:credentials credentials.lapsing_on:credentials "
     "exports.delegates:delegate_links exports.queries:patient_queries exports.reviews:reviews "
-    "history.looks:history_requests logins.forget_before:login_failures proposals.mixes:patient_proposals "
+    "history.looks:history_requests logins.forget_before:login_failures "
     "registrations.waiting_on_applicants:registrations standing.over:suspensions "
     "standing.eligibility_to_look_at:eligibility_reports",
     "a job's page of the state's accounts, licenses or pharmacies, of which there are tens of thousands": ""
@@ -180,9 +180,8 @@ BOUNDED = {
     "one page, which passes over the open proposals of the other group": "proposals.current_first:patient_proposals",
     "some days of one pharmacy, whose number the job limits": "catch_up.dispenser_patients:dispensations",
     "a range of one month's patients, whose size the job limits": "measures.records:patient_records "
-    "treatments.drop_page:patient_records",
-    "what the projection has not reached or has just passed": "measures.unread:dispensations stream.late:inbox "
-    "unread.forget_read:unread_persons",
+    "treatments.drop_page:patient_records catch_up.records:patient_records",
+    "what the projection has not reached or has just passed": "stream.late:inbox unread.forget_read:unread_persons",
     "the senders that were rejected for a pharmacy in one month": "unauthorized_submissions.since:unauthorized_submissions",
     "the submissions that wait for a pharmacy now": "submissions.awaiting_registration:deferred",
     "the period of a daily email or an alert": "alerts.noticed:clinical_alerts dead_letters.unauthorised:dead_letters "
@@ -192,7 +191,8 @@ BOUNDED = {
     "a job reads what waits or is open now": "bounces.marked_count:bounced_addresses "
     "deferred.lease:deferred deferred.overdue:deferred deferred.postpone:deferred proposals.counts:patient_proposals",
     "the few entries with which an audit key begins": "key_uses.audit:audit",
-    "the period that an operator asks for": "audit.of_actor:audit drugs.dispensed:dispensations",
+    "what pharmacies have sent on one day, without imports": "drugs.submitted:dispensations",
+    "only an operator's command runs it, and that has no time limit": "audit.of_actor:audit drugs.dispensed:dispensations",
     "an operator's filtered listing, which stops when its page is full": "alerts.listed:patient_alerts "
     "dead_letters.listed:dead_letters outbox.listed:outbox submissions.listed:submissions",
     "only a legacy function runs it": "history.between:history_requests treatments.drop_month:patient_records "

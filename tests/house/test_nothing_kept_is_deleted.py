@@ -27,7 +27,7 @@ MADE_ANEW = frozenset(
     {
         "clinical_alerts", "dispenser_numbers", "dispenser_submitters", "drug_strengths", "missed_reviews", "patient_aliases",
         "patient_records", "projection_late", "stale_patients", "treatments", "unread_persons", "further_contacts",
-        "reporting_gaps", "ended_alerts", "patient_corrections", "dispenser_recounts",
+        "reporting_gaps", "ended_alerts", "patient_corrections", "dispenser_recounts", "changed_drugs",
     }
 )  # fmt: skip
 """Tables that are computed from others. They may be computed again."""
