@@ -22,6 +22,7 @@ from messages.values.suggestions import ask_if_meant, suggest_names
 from messages.values.typed import read_date
 from store.contract import Conflict, Store, is_postgres
 from store.engines import age
+from store.engines.command_reads import unlimited_reads
 from workers.cli.commands import COMMANDS, GUESSES
 from workers.cli.journaling import journal_changes
 from workers.cli.usage_errors import describe_invalid_request, describe_usage_error
@@ -188,7 +189,7 @@ async def store_to_change(settings: Settings, *, dry_run: bool = False) -> Async
 
 @asynccontextmanager
 async def open_store_of_any_version(settings: Settings) -> AsyncIterator[Store]:
-    """Open a store that exists, whichever release made its tables. Never create one.
+    """Open a store that exists, whichever release made its tables. Never create one. Its reads have no time limit.
 
     Raises:
         Misconfigured: there is no store yet.
@@ -201,7 +202,8 @@ async def open_store_of_any_version(settings: Settings) -> AsyncIterator[Store]:
     async with open_store(settings) as store:
         if not await store.read(age.applied_migrations):
             raise Misconfigured("The database has no tables yet. Create them with `pmp migrate`.")
-        yield store
+        with unlimited_reads():
+            yield store
 
 
 def require_broker_url(settings: Settings) -> str:

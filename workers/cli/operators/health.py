@@ -5,6 +5,7 @@ from __future__ import annotations
 from handlers.operations import status_snapshot
 from handlers.program.roles import load_roles
 from messages.errors import PmpError, StoreFull
+from store.engines.command_reads import unlimited_reads
 from workers.cli.app import AsJson, load_site_settings, open_existing_store
 from workers.cli.output import print_json, print_line
 from workers.factory import now
@@ -24,7 +25,12 @@ async def health(*, json: AsJson = False) -> int:
         settings = load_site_settings()
         roles = load_roles(settings.roles_file)
         async with open_existing_store(settings) as store:
-            snapshot = await store.read(lambda tx: status_snapshot.take_snapshot(tx, settings.programme, now(), roles))
+            with unlimited_reads(
+                is_unlimited=False
+            ):  # A monitoring system needs an answer, and asks again every minute.
+                snapshot = await store.read(
+                    lambda tx: status_snapshot.take_snapshot(tx, settings.programme, now(), roles)
+                )
             snapshot = await WriteProbe(store).complete(snapshot)  # A database that takes no writes stores no alerts.
     except StoreFull as error:
         code = _CRITICAL
