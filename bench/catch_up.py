@@ -1,13 +1,15 @@
-"""Measure how long a new fill waits for its alert while a changed threshold has every patient recomputed."""
+"""Measure what a recomputation of patients costs, and how long a new fill waits for its alert meanwhile."""
 
 from __future__ import annotations
 
 import asyncio
+import json
 import random
 import time
+from pathlib import Path
 from statistics import mean
 
-from bench.comparison import in_turn
+from bench.comparison import Reading, compare, in_turn
 from bench.figures import Row, Size
 from bench.installation import Installation, Template, templates
 from bench.load import FILE_KIND, dea_number, fill
@@ -21,6 +23,21 @@ _FILLS = 20
 _PAUSE_SECONDS_MAX = 1.0
 """An idle scheduler looks for work once a second, so the fills arrive at random points of that second."""
 _CHANGED_THRESHOLD = {"PMP_PROGRAMME__ALERT_DAILY_MME": "100"}
+
+
+async def recomputation(stage: Stage, size: Size) -> list[Row]:
+    """Return the cost on PostgreSQL of a full recomputation, and of the one after a week's new products, in one round."""
+    if size.drugs is None:
+        raise Misconfigured("This benchmark needs --drugs.")
+    products, result = size.drugs / "product.txt", stage.folder / "recomputation.json"
+    program = ("-P", str(Path(__file__).with_name("recompute.py")))
+
+    async def measure(template: Template, _: int) -> list[Reading]:
+        await template.stage.complete(template.where, str(products), str(result), program=program)
+        return [Reading(*figure) for figure in json.loads(result.read_text()).items()]
+
+    async with templates(stage.as_installed(), "postgres", size.growth_rows // FILLS_PER_PERSON) as versions:
+        return await compare("postgres, recomputation", versions, 1, measure)
 
 
 async def wait_during_catch_up(stage: Stage, size: Size) -> list[Row]:
