@@ -74,6 +74,7 @@ class CheckedSubmission:
         self._voids = 0
         self._voids_in_error = 0
         self.is_void_of_failed_file = False
+        self.unmatched_counts = [0] * len(sources)  # Each pharmacy's revisions and voids that matched nothing.
         self._unknown_revision_lines: set[int] = set()
         self._doubled_lines = {fault.line for fault in read.report.faults if fault.check == "R32"}
         # The late records of each pharmacy. They need no correction, so the report gives them only one line.

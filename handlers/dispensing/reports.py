@@ -140,8 +140,12 @@ async def mail_reports(
     sender_address = context.programme.submitters.get(context.envelope.sender)
     advice = await ContactAdvice.load(context, [address for address in recipients if address != sender_address])
     for address, pharmacy_indexes in recipients.items():
+        unmatched_count = sum(checked.unmatched_counts[index] for index in pharmacy_indexes)
+        unmatched: dict[str, JsonValue] = {"unmatched_count": unmatched_count} if unmatched_count else {}
         if _is_one_fill(context, full_report):
-            context.notify("submission.fill_report", address, _describe_fill(context, read, full_report, counts))
+            context.notify(
+                "submission.fill_report", address, _describe_fill(context, read, full_report, counts) | unmatched
+            )
             continue
         file_variables = _describe_file(context, file_name, full_report.transaction) | advice.variables_for(address)
         zero_reports = _list_zero_reports(read, checked, pharmacy_indexes)
@@ -160,7 +164,7 @@ async def mail_reports(
             # A void has a single set of counts, for the whole transaction.
             own_counts = counts if report.form == "void" else [counts[index] for index in pharmacy_indexes]
             variables = file_variables | fault_variables | {"status": report.status, "text": report.text}
-            variables |= _describe_counts(report, own_counts) | _list_flags(report, checked)
+            variables |= _describe_counts(report, own_counts) | _list_flags(report, checked) | unmatched
             variables.setdefault(
                 "transaction", read.control_number
             )  # A zero report without a file has only our number.
