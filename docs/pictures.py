@@ -1,4 +1,4 @@
-"""Take the pictures of the console, on a made-up site at 3 a.m., and of the portal: ``python -m docs.pictures``."""
+"""Take the pictures of the console, on made-up sites, and of the portal: ``python -m docs.pictures``."""
 
 from __future__ import annotations
 
@@ -6,13 +6,16 @@ import asyncio
 import tempfile
 from collections import Counter
 from collections.abc import Sequence
-from datetime import UTC, date, datetime
+from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
+from store.contract import Transaction
 from tests.helpers.console import browser, served_console, signed_in
 from tests.helpers.databases import rows, sqlite_store
+from tests.helpers.running import runs_well
 from tests.helpers.site_at_night import at_night
+from tests.helpers.traffic import add_peaks, add_throughput
 from tests.portal.chromium import fill, press
 from tests.portal.served import served_site
 from workers.operator_tools.rehearsal import Rehearsal
@@ -36,6 +39,7 @@ async def take() -> None:
             await store.write(lambda tx: at_night(tx, NOW))
             ((cause,),) = await rows(store, "SELECT DISTINCT cause FROM dead_letters WHERE kind = 'review.recorded'")
             await page.goto("/")
+            await page.set_viewport_size({"width": 1100, "height": 656})
             await page.screenshot(path=FOLDER / "now.png")
             await page.goto(f"/failures/{cause}")
             await page.click("button:has-text('Dry run')")
@@ -44,6 +48,25 @@ async def take() -> None:
             await page.set_viewport_size({"width": 1100, "height": 680})
             await page.goto("/outgoing")
             await page.screenshot(path=FOLDER / "outgoing.png")
+
+
+async def take_overview() -> None:
+    """Take the README's picture of Overview: an afternoon on which a queue is catching up."""
+    now = NOW + timedelta(hours=11)
+
+    async def add_traffic(tx: Transaction) -> None:
+        await runs_well(tx, now, waiting={"pmp.dispensation": (3214, 370), "pmp.files": (4, 8), "pmp.ticket": (1, 2)})
+        await add_throughput(tx, now, days=1)
+        await add_peaks(tx, now, days=1, backlog=(3790, 5210, 6480, 7420, 5630, 2950, 840))
+
+    with tempfile.TemporaryDirectory() as folder:
+        async with (
+            sqlite_store(Path(folder) / "pmp.db") as store, served_console(store, clock=lambda: now) as site,
+            browser() as opened, signed_in(opened, site, viewport={"width": 1240, "height": 1052}) as page,
+        ):  # fmt: skip
+            await store.write(add_traffic)
+            await page.goto("/")
+            await page.screenshot(path=FOLDER / "overview.png")
 
 
 async def take_portal() -> None:
@@ -63,4 +86,5 @@ async def take_portal() -> None:
 
 if __name__ == "__main__":
     asyncio.run(take())
+    asyncio.run(take_overview())
     asyncio.run(take_portal())

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import ParamSpec, TypeVar
+from typing import Final, ParamSpec, TypeVar
 
 from starlette.responses import Response
 
@@ -21,9 +22,12 @@ from messages.envelope import Envelope, Key
 from messages.errors import Malformed, Permanent
 from messages.files.gunzip import GZIP_START, gunzip
 from messages.message import Message
+from messages.values.date_display import format_time
 from store._legacy import in_background, is_bulk
 from store.contract import Row, Store
 from store.messaging import inbox
+from store.operations.flow import SlotCount
+from store.operations.overview import DAY
 from workers.broker.connection import to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.cli.senders.watch import _STATE
@@ -258,3 +262,58 @@ def find_name(*, before: Sequence[str], after: Sequence[str]) -> tuple[str, str]
         raise Mistake(UNCLEAR_COLUMNS)
     name = read_names(*cells, is_last_first=len(cells) == 2)[0]
     return name.last, name.first
+
+
+_BAR_DURATION: Final = timedelta(minutes=15)
+_BAR_COUNT: Final = 96
+_BAR_SPACING: Final = 10
+_HEIGHT = 80
+_FAILED_HEIGHT = 24
+"""This and the two values above are in the units of the chart's SVG."""
+
+
+def build_chart(traffic: Iterable[SlotCount], context: ConsoleContext) -> Mapping[str, object]:
+    """Return the bar chart of the last 24 hours. Failures have their own scale, because they would otherwise be invisible.
+
+    Each input row has the ``number`` of messages of one kind with one outcome, in the five minutes that begin at ``slot``.
+    """
+    now = context.now
+    handled = Counter[int]()
+    failed = Counter[int]()
+    for row in traffic:
+        is_incoming = "." in row.kind or row.kind == "unknown"  # Outgoing kinds, such as "mail", have no dot.
+        if not is_incoming:
+            continue
+        if row.outcome in ("waiting", "duplicate"):
+            continue  # A message counts only once, when it has its final outcome.
+        index = _BAR_COUNT - 1 - int((now - row.slot) / _BAR_DURATION)
+        if row.outcome == "dead":  # It became a dead letter.
+            failed[index] += row.number
+        else:
+            handled[index] += row.number
+    labels = [_format_time(now - DAY, context), _format_time(now - DAY / 2, context), SafeText("Now")]
+    largest = max(handled.values(), default=0)
+    summary = (
+        f"Processed or rejected: {sum(handled.values()):,} (peak: {largest:,} in 15 minutes). Failures: {sum(failed.values()):,}."
+        if handled or failed
+        else "No messages were processed in the last 24 hours."
+    )
+    return {
+        "handled": _lay_out_bars(handled, _HEIGHT),
+        "failed": _lay_out_bars(failed, _FAILED_HEIGHT),
+        "labels": labels,
+        "summary": SafeText(summary),
+    }
+
+
+def _lay_out_bars(counts: Mapping[int, int], height: int) -> Sequence[Mapping[str, int]]:
+    largest = max(counts.values(), default=1)
+    bars = []
+    for index, count in sorted(counts.items()):
+        bar_height = max(1, round(count / largest * height))
+        bars.append({"x": index * _BAR_SPACING, "y": height - bar_height, "height": bar_height})
+    return bars
+
+
+def _format_time(timestamp: datetime, context: ConsoleContext) -> SafeText:
+    return SafeText(format_time(timestamp.astimezone(context.site.programme.policy.zone)))

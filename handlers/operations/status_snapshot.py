@@ -34,6 +34,8 @@ class Snapshot:
     pauses: Sequence[Pause]
     needs: Sequence[OperatorAlert]
     """The operator alerts that are firing."""
+    is_halted: bool = False
+    """Whether the database accepts no writes. The first alert then says why."""
 
 
 _EFFECTS_OF_NO_WRITES: Final = frozenset(
@@ -97,7 +99,7 @@ def put_root_cause_first(cause: OperatorAlert, snapshot: Snapshot) -> Snapshot:
     unrelated = [
         alert for alert in snapshot.needs if alert.name not in _EFFECTS_OF_NO_WRITES and alert.text != cause.text
     ]
-    return replace(snapshot, needs=[cause, *unrelated])
+    return replace(snapshot, needs=[cause, *unrelated], is_halted=True)
 
 
 async def find_disk_full_error(tx: Transaction, now: datetime) -> str | None:

@@ -48,11 +48,15 @@ class SlotCount:
     number: int
 
 
+def find_slot(at: datetime, length: timedelta = SLOT) -> datetime:
+    """Return the beginning of the slot that contains this time."""
+    return at - (at - _EPOCH) % length
+
+
 async def write_heartbeat(tx: Transaction, process: Process, counts: Counts) -> None:
     """Store that a process runs, and what it did since the last call. Delete what is too old."""
     now = process.seen_at
-    time_into_slot = (now - _EPOCH) % SLOT
-    slot = format_db_timestamp(now - time_into_slot)
+    slot = format_db_timestamp(find_slot(now))
     # In the order of the key, so that two processes on PostgreSQL never wait for each other.
     rows = [(slot, kind, outcome, number) for (kind, outcome), number in sorted(counts.items()) if number]
     # This upsert adds the numbers to those that the slot already has.
@@ -82,7 +86,8 @@ async def list_processes(tx: Transaction, *, since: datetime) -> Sequence[Proces
 
 async def list_slot_counts(tx: Transaction, *, since: datetime) -> Sequence[SlotCount]:
     """Return the message counts of each slot since this time, oldest first."""
-    return [build_from_row(SlotCount, row) for row in await tx.rows("flow.since", since=format_db_timestamp(since))]
+    rows = await tx.rows("flow.since", since=format_db_timestamp(since))
+    return [SlotCount(parse_timestamp(slot), kind, outcome, number) for slot, kind, outcome, number in rows]
 
 
 def sum_by_outcome(rows: Sequence[SlotCount]) -> Mapping[str, int]:

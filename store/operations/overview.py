@@ -18,6 +18,7 @@ from store.operations import (
     flow,
     integrity_checks,
     message_checks,
+    queue_samples,
     retention,
     sweep_progress,
     unprocessed,
@@ -28,6 +29,7 @@ from store.operations.failures import Failure
 from store.operations.flow import Process, SlotCount
 from store.operations.integrity_checks import IntegrityResult
 from store.operations.message_checks import Offender, Offenders
+from store.operations.queue_samples import QueueSample
 from store.operations.sweep_progress import Progress
 from store.operations.unprocessed import SenderBacklog
 from store.operations.unsent import UnsentReason, list_reasons, list_recheck_replies
@@ -55,6 +57,17 @@ class OutboxCount:
     oldest_at: datetime | None
     newest_at: str = field(default="", compare=False)
     """Of emails that did not leave: when that last happened."""
+    scheduled: int = field(default=0, compare=False)
+    """How many of them are meant to be sent later."""
+
+
+@dataclass(frozen=True, slots=True)
+class Unprojected:
+    """The stored submissions that the projection has not read yet."""
+
+    messages: int = 0
+    oldest_at: datetime | None = None
+    is_rebuilding: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +140,8 @@ class Status:
     """Why the outgoing messages that await an operator's decision were not sent."""
     recheck_replies: tuple[str, ...] = ()
     """The mail server's reply to each rejected email that will be tried again, newest first. They raise no alert."""
+    samples: Mapping[str, QueueSample] = field(default_factory=dict)
+    unprojected: Unprojected = field(default_factory=Unprojected)
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,7 +256,8 @@ async def status(tx: Transaction, now: datetime) -> Status:
     component_failures = await failures.list_current(tx, after=now - DAY)
     processes = await flow.list_processes(tx, since=now - DAY)
     traffic = await flow.list_slot_counts(tx, since=now - DAY)
-    outbox_counts = await _count_outbox(tx)
+    outbox_counts = await _count_outbox(tx, now)
+    (unprojected,) = await tx.rows("overview.unprojected", most=COUNTED_MAX)
     deferred_groups = await _group_deferred(tx, now)
     return Status(
         seen_at=now,
@@ -259,6 +275,8 @@ async def status(tx: Transaction, now: datetime) -> Status:
         progress=await sweep_progress.list_recent(tx, now),
         unsent_reasons=await list_reasons(tx, limit=COUNTED_MAX),
         recheck_replies=tuple(await list_recheck_replies(tx, limit=COUNTED_MAX)),
+        samples=await queue_samples.load(tx),
+        unprojected=build_from_row(Unprojected, unprojected),
     )
 
 
@@ -271,8 +289,8 @@ async def _load_last_runs(tx: Transaction, now: datetime) -> tuple[LastRun, ...]
     return tuple(runs)
 
 
-async def _count_outbox(tx: Transaction) -> tuple[OutboxCount, ...]:
-    rows = await tx.rows("overview.outbox", most=COUNTED_MAX)
+async def _count_outbox(tx: Transaction, now: datetime) -> tuple[OutboxCount, ...]:
+    rows = await tx.rows("overview.outbox", most=COUNTED_MAX, now=format_db_timestamp(now))
     return tuple(build_from_row(OutboxCount, row, count=row["number"], newest_at="") for row in rows)
 
 
@@ -336,7 +354,7 @@ async def count_unsent_emails(
         refused_since=format_db_timestamp(refused_since),
         refused_until=format_db_timestamp(refused_until),
     )
-    return [build_from_row(OutboxCount, row, channel="mail", count=row["number"]) for row in rows]
+    return [build_from_row(OutboxCount, row, channel="mail", count=row["number"], scheduled=0) for row in rows]
 
 
 async def reconcile(tx: Transaction, keys: AuditKeys | None = None, *, places_max: int = 50) -> Reconciliation:

@@ -9,11 +9,12 @@ SELECT to_regclass('operator_acts')::text AS name WHERE to_regclass('operator_ac
 -- How many outgoing messages were not sent, and since when the oldest waits. After a try that failed it waits since its beginning.
 -- Counting stops at :most, because each part of the query then reads only the beginning of an index. Nobody waits for an answer
 -- that was refused, or for an undeliverable email. Emails that wait for the daily quota have an alert of their own,
--- and so have those that are kept after a bounce. If the server defers an email because of its address (4.1.x), and has accepted
--- another since that email was written, the server works.
-SELECT channel, state, count(*) AS number, min(waits_since) AS oldest_at FROM (
-    SELECT * FROM (SELECT channel, state, CASE WHEN reply IS NULL OR reply LIKE 'retrying: %' THEN due_at
-        WHEN reply LIKE '4__ 4.1.%' AND created_at < (
+-- and so have those that are kept after a bounce. If the server defers an email because of its address (4.1.x) or a full mailbox
+-- (4.2.2), and has accepted another since that email was written, the server works.
+SELECT channel, state, count(*) AS number, min(waits_since) AS oldest_at,
+    count(CASE WHEN state = 'due' AND waits_since > :now THEN 1 END) AS scheduled FROM (
+    SELECT * FROM (SELECT channel, state, CASE WHEN reply IS NULL OR reply LIKE 'retrying: %' OR reply LIKE 'delayed: limit %' THEN due_at
+        WHEN (reply LIKE '4__ 4.1.%' OR reply LIKE '4__ 4.2.2%') AND created_at < (
             SELECT settled_at FROM outbox WHERE channel = 'mail' AND state = 'sent' AND settled_at IS NOT NULL
             ORDER BY settled_at DESC LIMIT 1) THEN due_at
         ELSE created_at END AS waits_since FROM outbox
@@ -26,6 +27,15 @@ SELECT channel, state, count(*) AS number, min(waits_since) AS oldest_at FROM (
     UNION ALL SELECT * FROM (SELECT channel, state, due_at FROM outbox WHERE state IN ('refused', 'unknown', 'held')
         AND coalesce(reply, '') NOT LIKE 'undeliverable: %' AND NOT (state = 'refused' AND channel = 'answer') LIMIT :most) AS undecided
 ) AS not_sent GROUP BY channel, state ORDER BY oldest_at, channel, state
+
+-- name: unprojected
+-- The submissions beyond the projection's cursor. Counting stops at :most, because an import leaves millions.
+SELECT count(*) AS messages, min(stored_at) AS oldest_at,
+    (SELECT count(rebuild_to) FROM projections WHERE name = 'treatments') AS is_rebuilding
+FROM (SELECT coalesce(settled_at, received_at) AS stored_at FROM inbox
+    WHERE seq > (SELECT passed_seq FROM projections WHERE name = 'treatments')
+        AND (kind LIKE 'dispensation.%' OR kind IN ('import.fills', 'import.reviews', 'import.withdrawal'))
+    ORDER BY seq LIMIT :most) AS counted
 
 -- name: deferred
 -- How many messages wait, and when the next is due. One that is behind another in its line has no time of its own.

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from handlers.program.policy import Policy
 from handlers.sweeps import IntervalSweep, sweeps
 from store.contract import Transaction, format_db_timestamp
 from store.dispensing import drugs
 from store.dispensing.drugs import Drug
-from store.operations import flow
+from store.operations import flow, queue_samples
 from store.operations.flow import Process
+from workers.broker.topology import plan_topology
 
+QUEUES = [queue.name for queue in plan_topology().queues]
 ROLES = ("worker", "relay", "scheduler")
 
 
@@ -22,9 +24,17 @@ def process(
     return Process(machine, roles, "0.1.0", now, now, {queue: now} if "worker" in roles else {})
 
 
-async def runs_well(tx: Transaction, now: datetime) -> None:
-    """Nothing needs a person."""
+async def sample_queue(tx: Transaction, now: datetime, queue: str, count: int = 0, wait_seconds: int = 0) -> None:
+    """Store what a worker has just seen of a queue."""
+    watermark = now - timedelta(seconds=wait_seconds)
+    await queue_samples.put(tx, queue, message_count=count, watermark=watermark, sampled_at=now)
+
+
+async def runs_well(tx: Transaction, now: datetime, waiting: dict[str, tuple[int, int]] | None = None) -> None:
+    """Nothing needs a person. ``waiting`` has the length and the wait in seconds of the queues that are not empty."""
     await flow.write_heartbeat(tx, process(now), {("ticket.opened", "done"): 3})
+    for queue in QUEUES:
+        await sample_queue(tx, now, queue, *(waiting or {}).get(queue, ()))
     await drugs.put_all(tx, [Drug("999010099", "Made-up", "V", "", "over_48_hours", for_animals=True)], now=now)
     at, today = format_db_timestamp(now), Policy().local_date(now).isoformat()
     for name, sweep in sweeps().items():

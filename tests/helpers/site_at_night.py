@@ -18,6 +18,7 @@ from store.messaging.outbox import OutgoingMessage, SendingOutcome
 from store.operations import flow, paused
 from store.operations.audit import Operator
 from store.operations.flow import Process
+from tests.helpers import running
 
 QUEUES = ("pmp.dispensation", "pmp.review", "pmp.ticket", "pmp.account", "pmp.registration")
 BUG = Reason(
@@ -36,6 +37,9 @@ async def at_night(tx: Transaction, now: datetime, *, failures: int = 1_204) -> 
     await _failures(tx, now, failures)
     await _mails(tx, now)
     await _pharmacies(tx, now)
+    await running.sample_queue(tx, now, "pmp.files", 46, wait_seconds=19 * 60)
+    for queue in set(running.QUEUES) - {"pmp.files"}:
+        await running.sample_queue(tx, now, queue)
     operator = Operator("ana")
     await paused.pause(
         tx, "pmp.files", operator=operator, reason="The disk is nearly full.", now=now - timedelta(minutes=20)

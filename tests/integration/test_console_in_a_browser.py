@@ -67,7 +67,7 @@ async def test_from_the_alarm_to_the_replay_by_keyboard_and_without_scripts(fail
         running = asyncio.create_task(run_relay())
         page = await (await opened.new_context(java_script_enabled=False)).new_page()
         await page.goto(await create_sign_in_link(failed.store, site.settings))
-        assert await page.inner_text("h1") == "1 active alert"
+        assert await page.inner_text("h1") == "Up to date, except for 3 failed messages"
         await press(page, "Review dead letters")
         assert await page.inner_text("h1") == "3 ticket.opened messages failed"
         await press(page, "Dry run (3 messages)")
@@ -78,7 +78,7 @@ async def test_from_the_alarm_to_the_replay_by_keyboard_and_without_scripts(fail
         await press(page, "Replay one message")
         assert "succeeded" in await page.inner_text(".notice")
         await press(page, "Replay 2 messages")
-        while await page.inner_text("h1") != "No active alerts":
+        while "No active alerts" not in await page.inner_text("main"):
             await asyncio.sleep(0.1)
             await page.goto(f"http://{site.settings.console_listen}/")
         assert len(failed.counted.tickets()) == 3
@@ -95,7 +95,7 @@ async def test_every_page_is_accessible(tmp_path: Path) -> None:
     ):  # fmt: skip
         await store.write(lambda tx: at_night(tx, real_time(), failures=3))
         ((cause,),) = await rows(store, "SELECT cause FROM dead_letters WHERE no = 1")
-        for path in [path for method, path, _, _ in ROUTES if method == "GET"]:
+        for path in ["/?queue=pmp.files", *(path for method, path, _, _ in ROUTES if method == "GET")]:
             known = path.replace("{name}", "failures").replace("{cause}", cause).replace("{seq:int}", "1")
             answer = await page.goto(known)
             assert answer is not None and answer.status == 200, path
@@ -104,3 +104,24 @@ async def test_every_page_is_accessible(tmp_path: Path) -> None:
                 await page.emulate_media(color_scheme=scheme)
                 assert await violations(page) == [], (path, scheme)
                 assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), path
+
+
+@pytest.mark.tool
+async def test_overview_follows_a_queue_and_says_when_it_cannot(tmp_path: Path) -> None:
+    now = real_time()
+    async with (
+        sqlite_store(tmp_path / "pmp.db") as store, served_console(store, clock=lambda: now) as site,
+        browser() as opened, signed_in(opened, site) as page,
+    ):  # fmt: skip
+        await store.write(lambda tx: runs_well(tx, now, {"pmp.ticket": (10_407, 300)}))
+        await page.goto("/")
+        assert await page.inner_text("h1") == "pmp.ticket is behind: 10,407 messages waiting for up to 5 min"
+        await page.click("summary")
+        await store.write(lambda tx: runs_well(tx, now))
+        site.snapshots.forget()
+        await page.evaluate("refresh()")
+        assert await page.inner_text("h1") == "Up to date"
+        assert (await page.is_visible("#idle"), await page.is_visible("#outdated")) == (True, False)
+        await page.context.set_offline(True)
+        await page.evaluate("refresh()")
+        assert await page.is_visible("#outdated")

@@ -72,7 +72,7 @@ async def list_alerts(store):
 
 async def test_a_lost_standby_is_named_until_it_returns_and_no_commits_pile_up(server, store, monkeypatch):
     monitor = Browser(health_app(store, dict, None))
-    monkeypatch.setattr(standby, "_LOST_SECONDS", 0)
+    monkeypatch.setattr(standby, "_ABSENT_SECONDS", 0)
     await require_standby(server, "away")
     with monkeypatch.context() as patch, pytest.raises(StoreAway):
         patch.setattr(postgres, "_COMMIT_SECONDS", 0.5)

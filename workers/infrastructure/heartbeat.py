@@ -1,6 +1,6 @@
 """Record in the database every 30 seconds that this process is running, and how many messages it has handled.
 
-The operator console and the operator alerts read these heartbeats.
+The operator console and the operator alerts read these heartbeats. A worker's heartbeat also extends the queues' history.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from importlib import metadata
 from typing import Final
 
 from messages.errors import PmpError
-from store.contract import Store
-from store.operations import flow
+from store.contract import Store, Transaction
+from store.operations import flow, queue_history
 from workers.infrastructure import metrics
 
 BEAT_SECONDS: Final = 30.0
@@ -64,7 +64,13 @@ class Heartbeat:
             queues=self._last_consumed,  # Each queue has the last time at which it was being consumed.
             is_stopped=self._is_stopped,
         )
-        await self.store.write(lambda tx: flow.write_heartbeat(tx, process, counts - self._stored))
+
+        async def write(tx: Transaction) -> None:
+            await flow.write_heartbeat(tx, process, counts - self._stored)
+            if process.queues:
+                await queue_history.record(tx, process.queues, now)
+
+        await self.store.write(write)
         self._stored = counts
         return 0
 

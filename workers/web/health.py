@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 
 import prometheus_client
 from starlette.applications import Starlette
@@ -17,9 +17,9 @@ from messages.errors import PmpError
 from store.contract import Store
 from store.operations import overview
 from workers import factory
-from workers.broker.queue_depths import Depth
+from workers.operator_tools import places
 from workers.operator_tools.write_probe import WriteProbe
-from workers.web.snapshot import PROBE_SECONDS, SnapshotCache
+from workers.web.snapshot import PROBE_SECONDS, BrokerCounter, CountQueues, SnapshotCache
 
 _PATIENCE_SECONDS = 2.0
 """How long an endpoint waits for the database or for RabbitMQ."""
@@ -35,15 +35,18 @@ LAST_SWEEP_GAUGE = prometheus_client.Gauge(
 QUEUE_GAUGE = prometheus_client.Gauge(
     "pmp_queue_messages", "Number of messages in a RabbitMQ queue. Omitted while it is unknown.", ["queue"]
 )
-
-_CountQueues = Callable[[], Awaitable[Sequence[Depth]]]
+_QUEUE_WAIT_GAUGE = prometheus_client.Gauge(
+    "pmp_queue_wait_seconds",
+    "Upper bound on the longest wait in a RabbitMQ queue. Omitted while it is unknown.",
+    ["queue"],
+)
 
 
 def health_app(
     store: Store,
     consuming: Callable[[], Mapping[str, bool]],
     snapshots: SnapshotCache | None,
-    count_queues: _CountQueues | None = None,
+    count_queues: CountQueues | None = None,
     find_obstacle: Callable[[], str | None] = lambda: None,
 ) -> Starlette:
     """Return the web application with the three endpoints.
@@ -55,7 +58,7 @@ def health_app(
         count_queues: asks RabbitMQ for the lengths of the queues. It is also set only in the web role.
         find_obstacle: returns another reason why the process is not ready, if there is one.
     """
-    queue_lengths = _QueueLengths(count_queues) if count_queues else None
+    broker = BrokerCounter(count_queues)
     probe = WriteProbe(store, patience_seconds=PROBE_SECONDS)
 
     async def check_database() -> None:
@@ -75,47 +78,40 @@ def health_app(
         return PlainTextResponse("Ready.\n")
 
     async def metrics(_: Request) -> Response:
-        updates = []
-        if snapshots is not None:
-            updates.append(_update_database_gauges(snapshots))
-        if queue_lengths is not None:
-            updates.append(queue_lengths.update_gauge())
-        await asyncio.gather(*updates)
+        snapshot, counts = await asyncio.gather(_update_database_gauges(snapshots), broker.count(_PATIENCE_SECONDS))
+        _update_queue_gauges(snapshot, counts)
         return Response(prometheus_client.generate_latest(), media_type=prometheus_client.CONTENT_TYPE_LATEST)
 
     return Starlette(routes=[Route("/live", live), Route("/ready", ready), Route("/metrics", metrics)])
 
 
-class _QueueLengths:
-    """Reports the lengths of the queues. Scrapes share one request, so a silent RabbitMQ collects no connections."""
-
-    def __init__(self, count_queues: _CountQueues) -> None:
-        self._count_queues = count_queues
-        self._request: asyncio.Task[Sequence[Depth]] | None = None
-
-    async def update_gauge(self) -> None:
-        """Set the length of each queue that RabbitMQ counts in time, and remove the others."""
-        if self._request is None or self._request.done():
-            self._request = asyncio.create_task(self._count_or_skip())
-        request = self._request
-        await asyncio.wait([request], timeout=_PATIENCE_SECONDS)
-        QUEUE_GAUGE.clear()
-        for queue in request.result() if request.done() else ():
-            if queue.depth is not None:
-                QUEUE_GAUGE.labels(queue.name).set(queue.depth)
-
-    async def _count_or_skip(self) -> Sequence[Depth]:
-        try:
-            return await self._count_queues()
-        except PmpError:
-            return ()
-
-
-async def _update_database_gauges(snapshots: SnapshotCache) -> None:
-    failure = await _call_database(lambda: _update_gauges(snapshots))
-    if failure is not None:  # A missing value is better than a stale one.
+async def _update_database_gauges(snapshots: SnapshotCache | None) -> Snapshot | None:
+    """Return the snapshot that the gauges show now, if there is one."""
+    if snapshots is None:
+        return None
+    try:
+        snapshot = await asyncio.wait_for(snapshots.latest(), _PATIENCE_SECONDS)
+    except (PmpError, TimeoutError):  # A missing value is better than a stale one.
         for gauge in (ALERT_GAUGE, UNFINISHED_GAUGE, OLDEST_AGE_GAUGE):
             gauge.clear()
+        return None
+    _update_gauges(snapshot)
+    return snapshot
+
+
+def _update_queue_gauges(snapshot: Snapshot | None, broker: places.BrokerCounts) -> None:
+    """Set what is known about each queue, and remove the rest. Without the database, RabbitMQ still gives the lengths."""
+    QUEUE_GAUGE.clear()
+    _QUEUE_WAIT_GAUGE.clear()
+    for depth in broker.queues:
+        if depth.depth is not None:
+            QUEUE_GAUGE.labels(depth.name).set(depth.depth)
+    # A failed request may be the fault of the management API alone, so it does not discredit the samples.
+    for queue in places.assess(snapshot, places.BrokerCounts(broker.queues)).queues if snapshot else ():
+        if queue.count is not None:
+            QUEUE_GAUGE.labels(queue.name).set(queue.count)
+        if queue.wait is not None:
+            _QUEUE_WAIT_GAUGE.labels(queue.name).set(queue.wait.total_seconds())
 
 
 async def _call_database(operation: Callable[[], Awaitable[object]]) -> str | None:
@@ -130,8 +126,7 @@ async def _call_database(operation: Callable[[], Awaitable[object]]) -> str | No
     return None
 
 
-async def _update_gauges(snapshots: SnapshotCache) -> None:
-    snapshot = await snapshots.latest()
+def _update_gauges(snapshot: Snapshot) -> None:
     firing_alerts = {alert.name for alert in snapshot.needs}
     for alert_name, alert_help in HELP.items():
         ALERT_GAUGE.labels(alert_name, alert_help.urgency).set(alert_name in firing_alerts)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
@@ -12,7 +13,10 @@ from handlers.operations.operator_alerts import OperatorAlert
 from handlers.operations.status_snapshot import Snapshot
 from handlers.program.policy import Policy
 from handlers.program.roles import Roles
+from messages.errors import PmpError
 from store.contract import Store, Transaction
+from workers.broker.queue_depths import Depth
+from workers.operator_tools.places import BrokerCounts
 from workers.operator_tools.write_probe import WriteProbe
 
 _CACHE_LIFETIME = timedelta(seconds=2)
@@ -21,6 +25,38 @@ _SLOW_ALERTS_LIFETIME = timedelta(minutes=5)
 """These alerts are about the last weeks, so they can appear or end this much later."""
 PROBE_SECONDS = 1.0
 """How long to wait for the trial write that detects a full disk. Monitoring must get its response within two seconds."""
+
+CountQueues = Callable[[], Awaitable[Sequence[Depth]]]
+
+
+class BrokerCounter:
+    """Asks RabbitMQ for the lengths of the queues. Callers share one request, so a silent RabbitMQ collects no connections."""
+
+    def __init__(self, count_queues: CountQueues | None) -> None:
+        self._count_queues = count_queues
+        self._request: asyncio.Task[BrokerCounts] | None = None
+        self._latest = BrokerCounts()
+        self._answered_at = 0.0
+
+    async def count(self, patience_seconds: float, *, reuse_seconds: float = 0) -> BrokerCounts:
+        """Return RabbitMQ's answer. If it is slow, return the previous one, unless that is older than ``reuse_seconds``."""
+        if self._count_queues is None:
+            return BrokerCounts()
+        if self._request is None or self._request.done():
+            self._request = asyncio.create_task(self._ask(self._count_queues))
+        request = self._request
+        await asyncio.wait([request], timeout=patience_seconds)
+        if request.done():
+            return request.result()
+        return self._latest if time.monotonic() - self._answered_at < reuse_seconds else BrokerCounts()
+
+    async def _ask(self, count_queues: CountQueues) -> BrokerCounts:
+        try:
+            self._latest = BrokerCounts(await count_queues())
+        except PmpError:
+            self._latest = BrokerCounts(is_unreachable=True)
+        self._answered_at = time.monotonic()
+        return self._latest
 
 
 @dataclass(slots=True)

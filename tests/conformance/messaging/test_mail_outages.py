@@ -176,7 +176,13 @@ async def test_an_email_that_the_server_defers_until_its_deadline_needs_no_opera
 
 @pytest.mark.parametrize(
     ("status", "others_are_sent", "alerts"),
-    [("4.1.2", True, set()), ("4.1.2", False, {"mail_stands_still"}), ("4.3.0", True, {"mail_stands_still"})],
+    [
+        ("4.1.2", True, set()),
+        ("4.1.2", False, {"mail_stands_still"}),
+        ("4.2.2", True, set()),
+        ("4.2.2", False, {"mail_stands_still"}),
+        ("4.3.0", True, {"mail_stands_still"}),
+    ],
 )
 async def test_dead_domains_that_are_deferred_raise_no_alert_at_a_quiet_hour(site, status, others_are_sent, alerts):
     async def defer(mail, before_final):

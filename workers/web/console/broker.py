@@ -12,6 +12,7 @@ from store.operations.paused import RELAYS
 from workers.broker.findings import remedy
 from workers.broker.queue_depths import Depth, depths
 from workers.factory import build_management_client, examine_broker
+from workers.operator_tools import places
 from workers.web.console import safe_text
 from workers.web.console.request_context import BrokerCheck, ConsoleContext
 
@@ -49,6 +50,7 @@ async def broker_page(context: ConsoleContext) -> Response:
         title,
         why=failure,
         queues=queues,
+        places={place.name: place for place in places.assess(snapshot, places.BrokerCounts(queues)).queues},
         pauses=pauses_by_component,
         relays=RELAYS,
         parts=queue_names,

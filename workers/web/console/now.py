@@ -1,10 +1,10 @@
-"""The console's home page, Overview: operator alerts, the last 24 hours of traffic, and the processes. Also each alert's help."""
+"""The console's home page, Overview: whether the site keeps up, its alerts, queues and history. Also each alert's help."""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime, timedelta
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from functools import partial
 from typing import Final
 
 from starlette.responses import Response
@@ -13,23 +13,26 @@ from handlers.operations.alert_help import HELP
 from handlers.operations.operator_alerts import OperatorAlert, list_running_processes
 from handlers.operations.projection_status import read_projection_status
 from handlers.sweeps import sweeps
-from messages.values.date_display import format_time
-from store.operations.flow import SlotCount, sum_by_outcome
-from store.operations.overview import DAY
+from store.operations import queue_history
+from store.operations.flow import sum_by_outcome
+from workers.operator_tools import places
+from workers.web.console._charts import PERIODS, Chart, load_charts
+from workers.web.console._queue_rows import build_rows
 from workers.web.console.request_context import ConsoleContext
-from workers.web.console.safe_text import SafeText, pluralize
+from workers.web.console.safe_text import SafeText
 from workers.web.console.search import backlog_url
 
 _COUNTED_WORK_MAX: Final = 50_000
 """The page is refreshed every few seconds, so it counts less of the projection's work than `pmp status` does."""
-_BAR_DURATION: Final = timedelta(minutes=15)
-_BAR_COUNT: Final = 96
-_BAR_SPACING: Final = 10
-_HEIGHT = 80
-_FAILED_HEIGHT = 24
-"""This and the two values above are in the units of the chart's SVG."""
+_CHART_LIFETIME: Final = timedelta(seconds=15)
+"""The history changes only with a heartbeat."""
+_BROKER_SECONDS: Final = 2.0
+_BROKER_REUSE_SECONDS: Final = 30.0
+"""A silent RabbitMQ takes ten seconds to count as unreachable, so a later refresh shows that answer."""
 _ALERT_BUTTONS: Mapping[str, tuple[str, str]] = {
     "nobody_consumes": ("View queues", "/broker"),
+    "broker_away": ("View RabbitMQ", "/broker"),
+    "queues_missing": ("View queues", "/broker"),
     "many_failures": ("View the cause", "/failures"),
     "failures": ("Review dead letters", "/failures"),
     "mail_stands_still": ("View the outbox", "/outgoing"),
@@ -43,11 +46,28 @@ _ALERT_BUTTONS: Mapping[str, tuple[str, str]] = {
 
 
 async def now_page(context: ConsoleContext) -> Response:
-    """Show the operator alerts first, and then the traffic and the processes."""
-    snapshot = await context.site.snapshots.latest()
-    alerts = snapshot.needs
+    """Show whether the site keeps up, or one of its queues."""
+    site = context.site
+    snapshot = await site.snapshots.latest()
+    broker = places.BrokerCounts()
+    if places.needs_broker_counts(snapshot):
+        broker = await site.broker.count(_BROKER_SECONDS, reuse_seconds=_BROKER_REUSE_SECONDS)
+    assessment = places.assess(snapshot, broker)
+    hour_began_at = PERIODS["hour"].list_steps(context.now)[0]
+    peaks = await site.store.read(lambda tx: queue_history.list_peaks(tx, since=hour_began_at))
+    rows = {row.place.name: row for row in build_rows(snapshot, assessment.queues, peaks)}
+
+    queue = context.request.query_params.get("queue", queue_history.ALL_QUEUES)
+    period = context.request.query_params.get("period", "hour")
+    if period not in PERIODS or (queue and queue not in rows):
+        return await context.page("missing", "Page not found", status=404)
+    page = partial(
+        context.page, period=period, charts=await _load_charts(context, queue, period), pauses=snapshot.pauses
+    )
+    if queue:
+        return await page("queue", queue, row=rows[queue])
+
     status = snapshot.status
-    traffic = status.passed  # The message counts of the last 24 hours, in five-minute slots.
     # ``status.seen_at`` is when the snapshot was taken, and ``process.seen_at`` is the time of the last heartbeat.
     recent_processes = [
         process for process in status.processes if status.seen_at - process.seen_at < timedelta(hours=1)
@@ -55,26 +75,34 @@ async def now_page(context: ConsoleContext) -> Response:
     projection = await context.site.store.read(
         lambda tx: read_projection_status(tx, context.site.programme.policy, limit=_COUNTED_WORK_MAX)
     )
-    return await context.page(
+    return await page(
         "now",
-        _format_title(len(alerts)),
-        needs=alerts,
+        assessment.sentences[0],
+        assessment=assessment,
+        rows=rows.values(),
+        undecided=places.count_undecided(snapshot),
+        jobs=sweeps(),
         goes_to=_alert_button,
-        checks=len(HELP),  # Each type of alert has one help text, so this is the number of conditions that are checked.
+        help=HELP,
         overview=status,
-        passed=sum_by_outcome(traffic),
+        passed=sum_by_outcome(status.passed),
         backlog_address=backlog_url,
         projection=list(map(SafeText, projection.describe())),
-        chart=build_chart(traffic, context),
         running=list_running_processes(status),
         processes=recent_processes,
     )
 
 
-def _format_title(alert_count: int) -> str:
-    if not alert_count:
-        return "No active alerts"
-    return pluralize(alert_count, "active alert")
+async def _load_charts(context: ConsoleContext, queue: str, period: str) -> Sequence[Chart]:
+    site = context.site
+    now = context.now
+    drawn_at, charts = site.charts.get((queue, period), (None, ()))
+    if drawn_at is None or abs(now - drawn_at) > _CHART_LIFETIME:
+        charts = await site.store.read(
+            lambda tx: load_charts(tx, queue, PERIODS[period], now, site.programme.policy.zone)
+        )
+        site.charts[queue, period] = now, charts
+    return charts
 
 
 def _alert_button(alert: OperatorAlert) -> tuple[SafeText, SafeText]:
@@ -85,53 +113,6 @@ def _alert_button(alert: OperatorAlert) -> tuple[SafeText, SafeText]:
     if alert.about and path == "/failures":
         path = f"{path}/{alert.about}"  # For these alerts, ``about`` is the ID of the failures' cause.
     return SafeText(label), SafeText(path)
-
-
-def build_chart(traffic: Iterable[SlotCount], context: ConsoleContext) -> Mapping[str, object]:
-    """Return the bar chart of the last 24 hours. Failures have their own scale, because they would otherwise be invisible.
-
-    Each input row has the ``number`` of messages of one kind with one outcome, in the five minutes that begin at ``slot``.
-    """
-    now = context.now
-    handled = Counter[int]()
-    failed = Counter[int]()
-    for row in traffic:
-        is_incoming = "." in row.kind or row.kind == "unknown"  # Outgoing kinds, such as "mail", have no dot.
-        if not is_incoming:
-            continue
-        if row.outcome in ("waiting", "duplicate"):
-            continue  # A message counts only once, when it has its final outcome.
-        index = _BAR_COUNT - 1 - int((now - row.slot) / _BAR_DURATION)
-        if row.outcome == "dead":  # It became a dead letter.
-            failed[index] += row.number
-        else:
-            handled[index] += row.number
-    labels = [_format_time(now - DAY, context), _format_time(now - DAY / 2, context), SafeText("Now")]
-    largest = max(handled.values(), default=0)
-    summary = (
-        f"Processed or rejected: {sum(handled.values()):,} (peak: {largest:,} in 15 minutes). Failures: {sum(failed.values()):,}."
-        if handled or failed
-        else "No messages were processed in the last 24 hours."
-    )
-    return {
-        "handled": _lay_out_bars(handled, _HEIGHT),
-        "failed": _lay_out_bars(failed, _FAILED_HEIGHT),
-        "labels": labels,
-        "summary": SafeText(summary),
-    }
-
-
-def _lay_out_bars(counts: Mapping[int, int], height: int) -> Sequence[Mapping[str, int]]:
-    largest = max(counts.values(), default=1)
-    bars = []
-    for index, count in sorted(counts.items()):
-        bar_height = max(1, round(count / largest * height))
-        bars.append({"x": index * _BAR_SPACING, "y": height - bar_height, "height": bar_height})
-    return bars
-
-
-def _format_time(timestamp: datetime, context: ConsoleContext) -> SafeText:
-    return SafeText(format_time(timestamp.astimezone(context.site.programme.policy.zone)))
 
 
 async def help_page(context: ConsoleContext) -> Response:

@@ -1,4 +1,4 @@
-"""The form that pauses and resumes a component, on the console pages RabbitMQ and Scheduled jobs."""
+"""The form that pauses and resumes a component, on the console pages Overview, RabbitMQ and Scheduled jobs."""
 
 from __future__ import annotations
 
@@ -14,6 +14,8 @@ async def pause(context: ConsoleContext) -> Response:
     component = context.field("part")
     decision = context.decision()
     path = "/schedule" if component in sweeps() else "/broker"
+    if context.field("from") == "overview":
+        path = "/"
     if decision is None:  # The operator gave no reason for the audit trail.
         return context.refuse(path)
     is_resuming = context.field("do") == "resume"

@@ -23,15 +23,17 @@ from messages.values.date_display import format_time
 from store.contract import Store, parse_timestamp
 from store.operations.audit import Operator
 from workers.broker.findings import Finding
+from workers.broker.queue_depths import depths
 from workers.operator_tools.operator_actions import Decision
 from workers.operator_tools.rehearsal import Rehearsal
 from workers.server_common.templates import load_templates
 from workers.settings import Settings
 from workers.settings.web import Right
 from workers.web.console import safe_text
+from workers.web.console._charts import Chart
 from workers.web.console.safe_text import SafeText
 from workers.web.console.sessions import Session, Sessions
-from workers.web.snapshot import SnapshotCache
+from workers.web.snapshot import BrokerCounter, SnapshotCache
 
 _FORM_BYTES_MAX = 64 * 1024
 _NUMBER_DIGITS_MAX = 18
@@ -55,6 +57,7 @@ _FILTERS: Final[Mapping[str, Callable[..., object]]] = {
     "kind": safe_text.kind,
     "identifier": safe_text.identifier,
     "number": safe_text.number,
+    "capped": safe_text.capped_number,
     "counted": safe_text.pluralize,
     "span": safe_text.duration,
     "exactly": safe_text.exact_time,
@@ -104,11 +107,17 @@ class ConsoleState:
     examined: BrokerCheck | None = None
     """The last check of RabbitMQ."""
     templates: Environment = field(init=False)
+    broker: BrokerCounter = field(init=False)
+    charts: dict[tuple[str, str], tuple[datetime, Sequence[Chart]]] = field(default_factory=dict, init=False)
+    """The charts of each queue and period, with the time at which they were drawn."""
     _tasks: set[asyncio.Task[None]] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         self.templates = load_templates("workers.web.console", _FILTERS, safe_text.finalize)
         self.templates.globals["programme_name"] = SafeText(self.settings.programme_name)
+        url = self.settings.amqp_url.get_secret_value()
+        # The management API is left out, because its failure would look like RabbitMQ's.
+        self.broker = BrokerCounter(partial(depths, url, None) if url else None)
 
     @property
     def cookie(self) -> str:

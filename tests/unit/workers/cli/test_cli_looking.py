@@ -27,7 +27,8 @@ def test_status_as_json(store: Path, pmp: Pmp) -> None:
     assert code == 0
     assert list(shown) == [
         "needs", "queues", "last_day", "outbox", "waiting", "failures", "sweeps", "troubles", "processes",
-        "backlog", "rebuild_percent", "catch_up", "new_work", "inbox", "deferred", "dead_letters",
+        "backlog", "summary", "places", "pauses",
+        "rebuild_percent", "catch_up", "new_work", "inbox", "deferred", "dead_letters",
     ]  # fmt: skip
     assert shown["inbox"]["waiting"]["count"] == shown["deferred"]["count"] == 1
     assert shown["deferred"]["next_due_at"] > shown["deferred"]["oldest_at"]
@@ -88,6 +89,13 @@ def test_status_tells_a_scheduled_message_from_one_that_is_due(store: Path, pmp:
     assert "Outbox: 2 rejected emails to be retried." in pmp("status")[1]
 
 
+def test_status_adds_up_the_emails_that_are_being_sent(store: Path, pmp: Pmp) -> None:
+    change(
+        store, "UPDATE outbox SET channel = 'mail', state = CASE no % 2 WHEN 0 THEN 'claimed' ELSE 'handed_over' END"
+    )
+    assert "Outbox: 2 emails being sent." in pmp("status")[1]
+
+
 def test_status_begins_with_one_sentence(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
     """It says whether everything runs and how much needs a person. Empty queues and finished sweeps need --all."""
 
@@ -98,13 +106,13 @@ def test_status_begins_with_one_sentence(site: Path, pmp: Pmp, monkeypatch: pyte
     monkeypatch.setattr("workers.broker.queue_depths.depths", shown)
     in_store(site, lambda tx: runs_well(tx, datetime.now(UTC)))
     out = pmp("status")[1]
-    assert out.startswith("The system is running, with no active alerts.\n")
+    assert out.startswith("Up to date.\n\nThe system is running, with no active alerts.\n")
     assert ("pmp.ticket" in out, "retention" in out) == (False, False)
     out = pmp("status", "--all")[1]
     assert ("pmp.ticket" in out, "retention" in out, "app1:1" in out) == (True, True, True)
     change(site, 'UPDATE processes SET queues = \'{"pmp.ticket": "2026-01-01T00:00:00.000000Z"}\'')
     out = pmp("status")[1]
-    assert out.startswith(
+    assert out.partition("\n\n")[2].startswith(
         "The system is not fully operational, and 1 alert needs attention:\n- No worker has consumed from any queue for"
     )
 

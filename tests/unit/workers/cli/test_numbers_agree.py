@@ -29,7 +29,8 @@ async def test_past_attempts_are_not_shown_as_messages_that_wait_or_need_an_oper
     printed = " ".join(capsys.readouterr().out.split())
 
     figures = dict(re.findall(r"<dt>(.*?)</dt><dd>([\d,]+)", overview))
-    dead_letters, waiting = figures["Open dead letters"], figures["Waiting for a retry or another message"]
+    stages = dict(re.findall(r">([\w ]+)</a>\s*<strong>([\d,]+)", overview))
+    dead_letters, waiting = stages["Dead letters"], stages["Retries"]
     assert 5 < int(dead_letters) < 100
     assert 0 < int(waiting) < 1000
     assert f'Dead letters <span class="n">{dead_letters}<' in overview
@@ -39,4 +40,10 @@ async def test_past_attempts_are_not_shown_as_messages_that_wait_or_need_an_oper
     assert f"Now: {dead_letters} open dead letters, {waiting} messages waiting" in printed
     failures = figures["Failures, including failed replays"]
     assert f"{figures['Processed']} processed, {figures['Rejected']} rejected, {failures} failures" in printed
-    assert printed.count(" waiting") == 1
+    assert "40,000" not in printed
+
+    answer = "pmp.files is paused: 46 messages waiting for up to 19 min"
+    assert (f"<h1>{answer}</h1>" in overview, printed.startswith(answer), stages["Queues"]) == (True, True, "46")
+    assert "Paused: pmp.files, by ana, 20 min ago. Reason: The disk is nearly full." in printed
+    assert 'pmp_queue_messages{queue="pmp.files"} 46.0' in metrics
+    assert 'pmp_queue_wait_seconds{queue="pmp.files"} 1140.0' in metrics

@@ -147,7 +147,7 @@ async def test_the_facts_count_messages_from_their_first_try_and_know_a_clean_st
         now[0] += timedelta(minutes=1)
         ((cause,),) = await rows(store, "SELECT cause FROM dead_letters")
         pages = await every_page(site_of(store, load_settings(), clock=lambda: now[0]), [cause], ())
-    assert "Processed or rejected: 3 (" in pages["/"]
+    assert "Peak: 0.6, around 7:05 AM EDT" in pages["/"], "Three messages were finished in five minutes."
     assert re.search(r'>7 min</td>\s*<td data-label="Last seen">Stopped ', pages["/"])
     assert pages["/"].count("Last heartbeat") == 1
     assert "First attempt: 7:09 AM EDT" in pages[f"/failures/{cause}"]

@@ -2,6 +2,7 @@
 // A library such as htmx would need a looser Content Security Policy.
 const pause = document.getElementById("pause");
 const updates = document.getElementById("updates");
+const outdated = document.getElementById("outdated");
 let isPaused = false;
 
 function show() {
@@ -13,14 +14,15 @@ async function refresh() {
   if (isPaused || document.hidden) return;
   let page;
   try {
-    const answer = await fetch(location.href, { headers: { "X-Refresh": "1" } });
+    const answer = await fetch(location.href, { headers: { "X-Refresh": "1" }, signal: AbortSignal.timeout(20000) });
     if (!answer.ok && answer.status !== 400) throw new Error(answer.status);
     page = new DOMParser().parseFromString(await answer.text(), "text/html");
   } catch {
-    updates.textContent = "The console is not responding, so this page may be out of date.";
+    outdated.hidden = false;
     return;
   }
-  show();
+  outdated.hidden = true;
+  document.title = page.title;
   for (const old of document.querySelectorAll("[data-live]")) {
     const fresh = page.getElementById(old.id);
     if (fresh && !old.contains(document.activeElement) && fresh.innerHTML !== old.innerHTML) {

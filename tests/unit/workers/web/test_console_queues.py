@@ -1,0 +1,83 @@
+"""Overview shows each queue with its outlook, its history and its controls."""
+
+import re
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from store.operations import queue_history
+from tests.helpers.console import site_of
+from tests.helpers.running import QUEUES, runs_well, sample_queue
+from tests.helpers.web import Browser
+from tests.unit.workers.web.console_desk import Desk, desk
+from workers.web.console._charts import draw
+from workers.web.console.app import console_app
+from workers.web.console.sessions import RIGHTS
+
+__all__ = ["desk"]  # a fixture
+NOW = datetime(2026, 3, 2, 15, 4, tzinfo=UTC)
+
+
+async def watch(desk, *lengths, rights=RIGHTS):
+    """Return a desk at which pmp.review has had these lengths, a minute apart, and has not been empty for an hour."""
+
+    async def sample(tx):
+        await runs_well(tx, NOW - timedelta(hours=1))
+        for back, length in reversed(list(enumerate(reversed(lengths)))):
+            at = NOW - timedelta(minutes=back)
+            for name in QUEUES:
+                await sample_queue(tx, at, name, length if name == "pmp.review" else 0, 3600)
+            await queue_history.record(tx, QUEUES, at)
+
+    await desk.site.store.write(sample)
+    site = site_of(desk.site.store, desk.site.settings, clock=lambda: NOW)
+    return Desk(site, Browser(console_app(site), cookie=f"pmp={site.sessions.begin('ana', frozenset(rights))}"))
+
+
+@pytest.mark.parametrize(
+    ("lengths", "outlook"),
+    [
+        ((100, 9000, 9000, 8000), "Catching up, about 8 min to go"),
+        ((7000, 8000), "Not catching up"),
+        ((8000, 8000), "Not catching up"),
+    ],
+)
+async def test_a_queue_that_is_behind_comes_first_with_its_outlook(desk, lengths, outlook):
+    page = (await (await watch(desk, *lengths)).browser.get("/")).text
+    shown, _, folded = page.partition("<details>")
+    names = re.findall(r'<td><a href="/\?queue=pmp\.(\w+)"', shown)
+    assert names == ["review", "registration", "approval", "dispensation", "files", "ticket"]
+    assert outlook in shown
+    assert f"{len(QUEUES) - len(names)} other idle queues" in folded
+
+
+@pytest.mark.parametrize(("period", "label"), [("hour", "9:20 AM"), ("day", "6:00 PM"), ("week", "Feb 2")])
+async def test_the_charts_show_the_site_or_one_queue_in_local_time(desk, period, label):
+    browser = (await watch(desk, 9000, 8000)).browser
+    for queue, has_peak in (("", True), ("pmp.review", True), ("pmp.ticket", False)):
+        page = (await browser.get(f"/?queue={queue}&period={period}")).text
+        assert ("Peak: 9,000, around 10:00 AM EST" in page, ">10,000</text>" in page) == (has_peak, has_peak)
+        assert f'"middle">{label}' in page
+
+
+def test_a_time_without_samples_is_a_gap_and_zero_is_a_line():
+    plot = draw([0, None, 5, 10], top=10)
+    assert (plot.line, plot.gaps) == ("M0 100H25M50 50H75V0H100", "M25 100H50V0H25Z")
+
+
+@pytest.mark.parametrize("query", ["queue=Juniper", "period=Juniper"])
+async def test_an_unknown_queue_or_period_is_not_found_and_not_repeated(desk, query):
+    response = await (await watch(desk, 1)).browser.get(f"/?{query}")
+    assert (response.status, "Juniper" in response.text) == (404, False)
+
+
+async def test_a_queue_is_paused_and_resumed_from_its_page_with_the_permission_to_act(desk):
+    operator = await watch(desk, 5)
+    for action, state in (("pause", "paused"), ("resume", "behind")):
+        page = (await operator.browser.get("/?queue=pmp.review")).text
+        form = dict(re.findall(r'name="(\w+)" value="([^"]+)"', page)) | {"why": "Maintenance."}
+        assert form["do"] == action
+        assert f"<h1>pmp.review is {state}: 5 messages" in await operator.said("/pause", form)
+    viewer = (await watch(desk, 5, rights=["look"])).browser
+    assert "#why-1" not in (await viewer.get("/")).text
+    assert (await viewer.post("/pause", form)).status == 403

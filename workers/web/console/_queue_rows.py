@@ -1,0 +1,86 @@
+"""Build Overview's row for each queue: its state, its rate, its last hour, and whether it is catching up."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from itertools import takewhile
+from typing import Final, NamedTuple
+
+from handlers.operations.status_snapshot import Snapshot
+from handlers.program.dates import format_duration
+from store.operations.flow import SLOT, find_slot
+from store.operations.queue_history import Peak
+from store.operations.queue_samples import QueueSample
+from workers.broker.topology import FILES, find_queue
+from workers.operator_tools.places import Place
+from workers.web.console._charts import PERIODS, Plot, draw, format_rate
+from workers.web.console.safe_text import SafeText
+
+_MAIN_QUEUES: Final = ("pmp.registration", "pmp.approval", "pmp.dispensation", FILES, "pmp.ticket")
+_MINUTE: Final = timedelta(minutes=1)
+_TREND_MIN: Final = timedelta(seconds=15)
+"""A queue must have been shrinking for two samples, because one batch is no trend."""
+_SCALE_MIN: Final = 100
+"""With this, a handful of messages does not look like a mountain."""
+
+
+class QueueRow(NamedTuple):
+    """One queue."""
+
+    place: Place
+    rate: SafeText
+    """The messages per minute, over the last five to ten minutes."""
+    outlook: SafeText
+    plot: Plot
+    is_idle: bool
+    is_folded: bool
+
+
+def build_rows(snapshot: Snapshot, queues: Sequence[Place], peaks: Sequence[Peak]) -> list[QueueRow]:
+    """Return the troubled queues, then those of the four main families, and then the others."""
+    now = snapshot.status.seen_at
+    counted_from = find_slot(now) - SLOT
+    taken = Counter[str]()
+    for traffic in takewhile(lambda traffic: traffic.slot >= counted_from, reversed(snapshot.status.passed)):
+        if "." in traffic.kind or traffic.kind == "unknown":  # The channel "mail" is not the family of that name.
+            taken[find_queue(traffic.kind)] += traffic.number
+    history = defaultdict(list)
+    for peak in peaks:
+        history[peak.queue].append(peak)
+    slots = PERIODS["hour"].list_steps(now)
+    rows = []
+    for queue in sorted(queues, key=_rank):
+        lengths = {peak.slot: peak.message_count for peak in history[queue.name]}
+        is_idle = queue.state == "current" and not queue.count and not taken[queue.name]
+        rate = format_rate(taken[queue.name] / ((now - counted_from) / _MINUTE))
+        outlook = (
+            _predict(snapshot.status.samples[queue.name], history[queue.name], now) if queue.state == "behind" else ""
+        )
+        plot = draw([lengths.get(slot) for slot in slots], max([_SCALE_MIN, *lengths.values()]))
+        is_folded = is_idle and queue.name not in _MAIN_QUEUES
+        rows.append(QueueRow(queue, SafeText(rate), SafeText(outlook), plot, is_idle, is_folded))
+    return rows
+
+
+def _rank(queue: Place) -> tuple[bool, int, int, str]:
+    is_well = queue.state == "current"
+    position = _MAIN_QUEUES.index(queue.name) if queue.name in _MAIN_QUEUES else len(_MAIN_QUEUES)
+    return is_well, 0 if is_well else -(queue.count or 0), position, queue.name
+
+
+def _predict(sample: QueueSample, history: Sequence[Peak], now: datetime) -> str:
+    """Say when a queue will be empty if it keeps shrinking as it has since its recent peak."""
+    recent = [peak for peak in history if peak.slot >= find_slot(sample.sampled_at - _MINUTE)]
+    if not recent or now - sample.sampled_at > _MINUTE:
+        return ""
+    peak = max(recent, key=lambda peak: (peak.message_count, peak.peaked_at))
+    decrease = peak.message_count - sample.message_count
+    elapsed = sample.sampled_at - peak.peaked_at
+    if decrease <= 0:
+        return "Not catching up"
+    if elapsed < _TREND_MIN:
+        return ""
+    remaining = max(elapsed * sample.message_count / decrease, _MINUTE)
+    return f"Catching up, about {format_duration(remaining)} to go"
