@@ -39,7 +39,7 @@ SMALL_TABLES = {
     "one row for each of the few dispensers that may be a program": "program_numbers treatment_statuses",
     "at most 50,000 rows a queue, and mostly none": "backlog",
     "catalogs, which do not grow with use": "covered_drugs drugs other_products publishers unmonitored_products",
-    "emptied within seconds or days": "changed_drugs flow journal_changes journal_notes sign_ins sweeps_begun",
+    "emptied within seconds or days": "changed_drugs flow journal_changes journal_notes queue_history sign_ins sweeps_begun",
 }
 
 NOT_QUEUES = {
@@ -176,7 +176,7 @@ BOUNDED = {
     "held_messages.of_owners:inbox held_messages.submissions:inbox",
     "the messages that the projection has not reached": "imported_history.next_submission:inbox imported_history.born_on:inbox",
     "`pmp status` and the console count the work that waits now": "remaining_work.count:inbox "
-    "remaining_work.count:stale_patients remaining_work.count:patient_proposals",
+    "overview.unprojected:inbox remaining_work.count:stale_patients remaining_work.count:patient_proposals",
     "one page, which passes over the open proposals of the other group": "proposals.current_first:patient_proposals",
     "some days of one pharmacy, whose number the job limits": "catch_up.dispenser_patients:dispensations",
     "a range of one month's patients, whose size the job limits": "measures.records:patient_records "
