@@ -195,6 +195,7 @@ BOUNDED = {
     "only an operator's command runs it, and that has no time limit": "audit.of_actor:audit drugs.dispensed:dispensations",
     "an operator's filtered listing, which stops when its page is full": "alerts.listed:patient_alerts "
     "dead_letters.listed:dead_letters outbox.listed:outbox submissions.listed:submissions",
+    "an operator's preview of a job, which has no time limit": "job_emails.queued_between:outbox",
     "only a legacy function runs it": "history.between:history_requests treatments.drop_month:patient_records "
     "treatments.drop_unfounded:missed_reviews treatments.next_untreated:patient_records",
     "one page of a table, in the order of its key": "message_checks.dead_letters:dead_letters",
