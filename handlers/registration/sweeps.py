@@ -112,7 +112,7 @@ async def _invite(context: Context, holder: UnregisteredHolder) -> None:
     context.notify("registration.invited", holder.email, {"name": holder.name}, occasion=occasion, is_per_address=False)
 
 
-@every(minutes=INTERVAL_MINUTES["access_check"], is_slow=True)
+@every(minutes=INTERVAL_MINUTES["access_check"])
 async def access_check(context: Context) -> AsyncIterator[None]:
     """Update "Access to verify" for the Dashboard after a ban begins or ends (rule 21)."""
     await repeat_outdated_check(context)

@@ -62,11 +62,11 @@ async def test_urgent_tickets_are_the_first_task_until_they_are_answered(portal)
         await open_ticket(portal, category, category)
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
     urgent, other = admin.main.all("section")[:2]
-    assert urgent.text.startswith("Tickets awaiting the help desk (2)")
-    assert other.text.startswith("Tickets awaiting the help desk (2)")
+    assert urgent.text.startswith("Tickets awaiting the help desk (1)")
+    assert other.text.startswith("Tickets awaiting the help desk (3)")
     ranked = re.compile(r"A (\w+) matter .*? (\w+) Waiting: Today")
-    assert ranked.findall(urgent.text) == [("critical", "Urgent"), ("high", "Urgent")]
-    assert ranked.findall(other.text) == [("medium", "New"), ("low", "New")]
+    assert ranked.findall(urgent.text) == [("critical", "Urgent")]
+    assert ranked.findall(other.text) == [("high", "New"), ("medium", "New"), ("low", "New")]
     assert (urgent.get("id"), other.get("id")) == ("tickets-awaiting-the-help-desk", "")
     await portal.does(TicketAnswered, ticket_id="critical", actor=ADMINISTRATOR, answer="We are on it.")
     assert re.findall(r"A (\w+) matter", (await admin.open("/admin/today")).text) == ["high", "medium", "low"]
@@ -76,7 +76,7 @@ async def test_urgent_tickets_are_the_first_task_until_they_are_answered(portal)
     ("urgent_count", "other_count", "has_more_urgent"), [(1, 6, False), (5, 1, False), (6, 2, True)]
 )
 async def test_each_heading_of_a_long_section_counts_its_own_tasks(portal, urgent_count, other_count, has_more_urgent):
-    for number, category in enumerate(["high"] * urgent_count + ["low"] * other_count):
+    for number, category in enumerate(["critical"] * urgent_count + ["low"] * other_count):
         await open_ticket(portal, f"T-{number}", category)
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
     urgent, other = admin.main.all("section")[:2]
