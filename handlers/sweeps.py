@@ -24,6 +24,7 @@ from functools import cache
 from types import MappingProxyType
 
 from handlers.context import Context
+from handlers.program.job_waits import PenaltyGate
 from handlers.registry import feature_modules
 from messages.errors import StoreUnusable, Transient
 from store.messaging.outbox import OutgoingMessage
@@ -45,6 +46,12 @@ class ReadingContext(Context):
     changes: list[Change] = field(default_factory=list)
     error: Exception | None = None
     """Why the first person was skipped, if any. The run fails with it after all other work."""
+    gate: PenaltyGate = field(default_factory=PenaltyGate)
+
+
+def get_gate(context: Context) -> PenaltyGate:
+    """Return what decides whether a penalty must wait for a queue. A change has its own context, so pass the gate to it."""
+    return context.gate if isinstance(context, ReadingContext) else PenaltyGate()
 
 
 def can_skip(error: Exception) -> bool:
@@ -84,7 +91,7 @@ class Sweep:
     catches_up: bool = False
     """Whether it also runs for missed days. An interrupted run does not count as a missed day, and is always completed first."""
     waits_for_reports: bool = False
-    """Whether it is due only after the pharmacy submissions that arrived before its scheduled time are processed."""
+    """Whether it waits for the submissions that arrived before its time. An entry in ``AWAITED_QUEUES`` takes precedence."""
 
 
 @dataclass(frozen=True, slots=True)

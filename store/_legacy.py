@@ -46,6 +46,8 @@ from store.history.report_keys import oldest_reports
 from store.history.requests import ReportCopy, Request, request_from_row
 from store.messaging import bounces, mail_failures
 from store.operations.audit import Operator, record_operator_action
+from store.operations.unprocessed import has_backlog_for
+from store.operations.waiting import find_last_reading, waiting_since
 from store.paging import SortColumn, paged
 from store.patients.blocking_keys import load_span_records
 from store.patients.identities import Identity
@@ -804,3 +806,27 @@ async def load_voids(tx: Transaction, sender: str, transaction_control: str, con
 async def was_closed_by_user(tx: Transaction, case: Case) -> bool:
     """Return whether the case is closed, and its own user closed it."""
     return await tx.row("cases.closed_by_user", **case._asdict()) is not None
+
+
+async def find_unprocessed_start(tx: Transaction) -> tuple[datetime | None, bool]:
+    """Return the time from which submissions may be unprocessed, and whether a pause is holding any back."""
+    waiting = await waiting_since(tx)
+    return waiting.since, bool(waiting.paused_queues)
+
+
+async def may_have_waiting_records(tx: Transaction, dispenser: str, cutoff: datetime) -> bool:
+    """Return whether one of a dispenser's submitters has a backlog, or the broker has anything paused or from before a time."""
+    waiting = await waiting_since(tx)
+    is_behind = any(wait.since < cutoff and not wait.is_in_backlog for wait in waiting.waits)
+    return is_behind or bool(waiting.paused_queues) or await has_backlog_for(tx, dispenser)
+
+
+async def is_caught_up(tx: Transaction, cutoff: datetime, now: datetime | None = None) -> bool:
+    """Return whether every submission from before this time is processed. With ``now``, a time in the future proves nothing."""
+    waiting = await waiting_since(tx)
+    return not waiting.list_before(cutoff, now) if now else (waiting.since or cutoff) >= cutoff
+
+
+async def are_workers_down(tx: Transaction, since: datetime) -> bool:
+    """Return whether no worker has read any queue since this time."""
+    return (await find_last_reading(tx) or since) < since

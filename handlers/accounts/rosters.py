@@ -12,8 +12,9 @@ from functools import partial
 from typing import Final
 
 from handlers.context import Context
+from handlers.program.schedule import compute_due_time
 from handlers.rights.users import can_have_delegates
-from handlers.sweeps import change
+from handlers.sweeps import change, get_gate
 from store.accounts import delegates, last_uses, roster_reminders
 from store.accounts.delegates import Roster
 from store.accounts.roster_reminders import Reminded
@@ -75,6 +76,9 @@ async def _take_next_step(context: Context, roster: Roster, reminded: Reminded) 
     if reminded.reminders < REMINDERS_MAX:
         scheduled_on = reminded.last_on + elapsed_intervals * interval
         await change(context, partial(_remind, roster=roster, scheduled_on=scheduled_on))
+        return
+    deadline = compute_due_time("delegate_roster", reminded.last_on + interval, context.policy.zone)
+    if not reminded.is_listed and get_gate(context).postpone(deadline):
         return
     supervisor_id = roster.supervisor_id
     searches_since = context.policy.day_begins(context.today - timedelta(days=SEARCH_DAYS))

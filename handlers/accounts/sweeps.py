@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
 from datetime import date, datetime, time, timedelta
 from functools import partial
 
@@ -28,7 +29,8 @@ from handlers.accounts.validity import (
 from handlers.context import Context
 from handlers.program.expiration_limits import is_implausible
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
-from handlers.sweeps import ChoreSweep, change, daily, every, skipping_failure
+from handlers.sweeps import ChoreSweep, change, daily, every, get_gate, skipping_failure
+from messages.credential import SANCTIONS
 from store.accounts import accounts, credentials, entry_links, license_holds, logins, reset_links, sessions, suspensions
 from store.accounts.credentials import UNDATED, CredentialHolder, HeldCredential, Kind
 from store.operations import sweep_runs
@@ -67,7 +69,7 @@ async def credential_expiry(context: Context) -> AsyncIterator[None]:
     async for lapsed in credentials.lapsed_without_suspension(context.tx, context.today):
         for credential in lapsed:
             with skipping_failure(context):
-                if assess_validity(context, credential) != "lapsed":
+                if assess_validity(context, credential) != "lapsed" or _postpone_suspension(context, credential):
                     continue
                 if not holds.is_listed_expiration(context, credential):
                     await change(context, partial(_suspend_unless_renewed, lapsed=credential))
@@ -81,6 +83,11 @@ async def credential_expiry(context: Context) -> AsyncIterator[None]:
     # This comes last, so that an account whose role needs another credential instead is not reinstated in between.
     async for _ in _end_unneeded_suspensions(context):
         yield
+
+
+def _postpone_suspension(context: Context, lapsed: HeldCredential) -> bool:
+    """Return whether a timely renewal may still be in a queue. A sanction never waits."""
+    return lapsed.status not in SANCTIONS and get_gate(context).postpone(context.policy.day_begins(lapsed.lapses_on))
 
 
 async def _warn_of_coming_expirations(context: Context) -> AsyncIterator[None]:
@@ -149,11 +156,22 @@ async def _judge_pending_rows(context: Context) -> AsyncIterator[None]:
     pending = await license_holds.get_pending(context.tx)
     if pending is None or context.now - pending.hold_at < _LIST_COMPLETE_AFTER:
         return
-    settle_row = _hold_row if await holds.must_hold(context, pending) else partial(holds.release, hold="pending")
+    is_held = await holds.must_hold(context, pending)
+    settle_row = _hold_row if is_held else partial(holds.release, hold="pending")
     async for keys in license_holds.iter_keys(context.tx, "pending", page=_PAGE_ROWS):
         for key in keys:
-            await change(context, partial(settle_row, key=key, arrived_by=pending.hold_at))
+            if is_held or not await _postpone_row(context, key):
+                await change(context, partial(settle_row, key=key, arrived_by=pending.hold_at))
         yield
+
+
+async def _postpone_row(context: Context, key: str) -> bool:
+    """Return whether a pending row would begin a suspension that must wait. A reinstatement never does."""
+    for account_id in await license_holds.list_open_accounts(context.tx, key):
+        for credential in await credentials.list_for_account(context.tx, account_id):
+            if credential.kind == "csp" and holds.is_listed_expiration(context, replace(credential, hold="")):
+                return _postpone_suspension(context, credential)
+    return False
 
 
 async def _hold_row(context: Context, key: str, arrived_by: datetime) -> None:

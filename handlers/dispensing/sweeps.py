@@ -33,7 +33,7 @@ from store.dispensing import dispensers, unauthorized_submissions
 from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period
 
 
-@daily(DAILY_TIMES["error_reminders"], waits_for_reports=True)
+@daily(DAILY_TIMES["error_reminders"])
 async def error_reminders(context: Context) -> AsyncIterator[None]:
     """Send daily reminders about uncorrected errors for one week, in a single email per address (rule 47)."""
     errors_by_address = await group_errors_by_recipient(context)
@@ -60,7 +60,7 @@ async def treatment_marks(context: Context) -> AsyncIterator[None]:
         yield
 
 
-@daily(DAILY_TIMES["overdue_dispensers"], waits_for_reports=True)
+@daily(DAILY_TIMES["overdue_dispensers"])
 async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
     """Remind dispensers of their missing days: three times at first, and then weekly while more go missing (rule 42)."""
     rejections = await unauthorized_submissions.list_open(context.tx, context.today)

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import NamedTuple
 
 from store.contract import Transaction
 from store.operations.clocks import is_from_future
-from store.operations.waiting import waiting_since
-
-_USUAL_WAIT_MAX = timedelta(minutes=30)
-"""A pharmacy may report until the next business day (rule 40), so a shorter wait adds nothing to what is always unknown."""
+from store.operations.waiting import USUAL_WAIT_MAX, waiting_since
 
 
 class Completeness(NamedTuple):
@@ -32,6 +29,6 @@ async def assess_completeness(tx: Transaction, unsearched_from: datetime | None,
     waiting = await waiting_since(tx)
     complete_to = min(timestamp for timestamp in (now, unsearched_from, waiting.since) if timestamp is not None)
     is_wait_unknown = waiting.since is not None and is_from_future(waiting.since, now)  # A clock was wrong.
-    is_wait_long = now - complete_to > _USUAL_WAIT_MAX
+    is_wait_long = now - complete_to > USUAL_WAIT_MAX
     is_doubtful = unsearched_from is not None or bool(waiting.paused_queues) or is_wait_unknown or is_wait_long
     return Completeness(complete_to, is_doubtful)

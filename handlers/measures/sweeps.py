@@ -52,7 +52,7 @@ async def _find_due_quarter(context: Context) -> Quarter | None:
     return None
 
 
-@daily(DAILY_TIMES["prescriber_figures"], waits_for_reports=True)
+@daily(DAILY_TIMES["prescriber_figures"])
 async def prescriber_figures(context: Context) -> AsyncIterator[None]:
     """Email prescribers their statistics on the 15th day after each quarter, if the setting `figures_email` is on (rule 128).
 

@@ -7,6 +7,7 @@ Monitoring systems run that command every minute.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import date, datetime, time, tzinfo
 from typing import Final
 
 DAILY_TIMES: Final[Mapping[str, str]] = {
@@ -62,3 +63,8 @@ PER_PERSON_JOBS: Final = frozenset(
     }
 )
 """The jobs whose changes are independent of each other, so that the scheduler can skip one that fails."""
+
+
+def compute_due_time(job: str, day: date, zone: tzinfo) -> datetime:
+    """Return when a daily job is due on a day."""
+    return datetime.combine(day, time.fromisoformat(DAILY_TIMES[job]), tzinfo=zone)

@@ -15,7 +15,7 @@ from handlers.registration.role_waits import load_role_wait, restart_role_wait
 from handlers.registration.transitions import load_with_new_state
 from handlers.registration.waits import DailyReview, follow_up
 from handlers.secrets.held_messages import load_held_registrations
-from handlers.sweeps import change, daily, every, skipping_failure
+from handlers.sweeps import change, daily, every, get_gate, skipping_failure
 from store.accounts import change_requests, credentials, delegates
 from store.accounts.credentials import UnregisteredHolder
 from store.registration import registrations
@@ -24,7 +24,7 @@ _INVITATIONS_MAX = 3
 """After these, a prescriber without an account is only on the administrators' list."""
 
 
-@daily(DAILY_TIMES["registration_ageing"], waits_for_reports=True)
+@daily(DAILY_TIMES["registration_ageing"])
 async def registration_ageing(context: Context) -> AsyncIterator[None]:
     """Send reminders about incomplete registrations, role changes and delegate requests, and expire old ones (rule 12)."""
     # A daily job starts with the clock at midnight. Its changes are dated at the scheduled time instead.
@@ -57,7 +57,7 @@ async def _review_registration(context: Context, review: DailyReview, registrati
         await review.review(load)
     else:
         await change(context, partial(_refresh_state, registration_id=registration_id))
-        await change(context, partial(follow_up, load=load, held=review.held))
+        await change(context, partial(follow_up, load=load, held=review.held, gate=get_gate(context)))
 
 
 async def _refresh_state(context: Context, registration_id: str) -> None:

@@ -17,10 +17,12 @@ from functools import partial
 from typing import Final
 
 from handlers.context import Context
+from handlers.program.job_waits import PenaltyGate
 from handlers.program.policy import Policy
+from handlers.program.schedule import compute_due_time
 from handlers.registration.states import compute_registration_expiry, compute_wait_start
 from handlers.secrets.held_messages import POSTPONEMENT_MAX, HeldMessages
-from handlers.sweeps import change
+from handlers.sweeps import change, get_gate
 from store.registration import waits
 from store.registration.waits import WaitRecord
 
@@ -122,10 +124,10 @@ class DailyReview:
             self._catch_up_count += 1
             if self._catch_up_count > _CATCH_UPS_PER_DAY:
                 return
-        await change(self.context, partial(follow_up, load=load, held=self.held))
+        await change(self.context, partial(follow_up, load=load, held=self.held, gate=get_gate(self.context)))
 
 
-async def follow_up(context: Context, load: LoadWait, held: HeldMessages) -> None:
+async def follow_up(context: Context, load: LoadWait, held: HeldMessages, gate: PenaltyGate | None = None) -> None:
     """Send the reminder of a wait or expire it, if that is due."""
     wait = await load(context)
     if wait is None:
@@ -136,7 +138,7 @@ async def follow_up(context: Context, load: LoadWait, held: HeldMessages) -> Non
     if action is None:
         return
     if isinstance(action, _Expiration):
-        if wait.expire and not _is_postponed(context, wait, action.expires_on, held):
+        if wait.expire and not _is_postponed(context, wait, action.expires_on, held, gate or PenaltyGate()):
             await wait.expire(context)
         return
     if isinstance(action, Reminder):
@@ -206,8 +208,10 @@ def _find_unsent_reminder(wait: Wait, began_on: date, reminded_on: date | None, 
     return None if reminded_day >= number or is_replaced else number
 
 
-def _is_postponed(context: Context, wait: Wait, expires_on: date, held: HeldMessages) -> bool:
-    """Return whether a message about the requester arrived in time, and we have yet to process it."""
+def _is_postponed(context: Context, wait: Wait, expires_on: date, held: HeldMessages, gate: PenaltyGate) -> bool:
+    """Return whether a message about the requester may have arrived in time, and we have yet to process it."""
+    if gate.postpone(compute_due_time("registration_ageing", expires_on, context.policy.zone)):
+        return True
     if context.today >= expires_on + POSTPONEMENT_MAX:
         return False
     received_times = held.of_registration(wait.requester_id, wait.requester_email)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from store.contract import Transaction, parse_optional_timestamp, parse_timestamp
 from store.operations.clocks import is_from_future
 
+USUAL_WAIT_MAX: Final = timedelta(minutes=30)
+"""A pharmacy may report until the next business day (rule 40), so a shorter wait adds nothing to what is always unknown."""
 SUBMISSION_QUEUES: Final = frozenset({"pmp.dispensation", "pmp.files"})
 """Only these have a backlog and checkpoints. Ask for both together."""
 

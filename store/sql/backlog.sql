@@ -115,14 +115,5 @@ INSERT INTO queue_marks (queue, read_to, is_held) VALUES (:queue, :read_to, 1)
 ON CONFLICT (queue) DO UPDATE SET is_held = 1,
     read_to = CASE WHEN queue_marks.read_to > excluded.read_to THEN excluded.read_to ELSE queue_marks.read_to END
 
--- name: waiting
-SELECT (SELECT min(received_at) FROM backlog) AS received_at, (SELECT min(read_to) FROM queue_marks) AS read_to,
-    (SELECT count(*) FROM paused p
-     WHERE EXISTS (SELECT 1 FROM queue_marks m WHERE m.queue = p.part AND m.is_held = 1)
-        OR EXISTS (SELECT 1 FROM backlog b WHERE b.queue = p.part)) AS held
-
--- name: newest_mark
-SELECT max(read_to) AS read_to FROM queue_marks WHERE is_held = 0
-
 -- name: marks
 SELECT queue, read_to FROM queue_marks

@@ -109,7 +109,9 @@ class RunningSystem:
             # A queue that has no checkpoint yet counts as processed, but its first checkpoint may be of an earlier day.
             while not (await self.store.read(unprocessed.load_watermarks)).keys() >= {RECORDS_QUEUE, FILES}:
                 await asyncio.sleep(0.05)
-            while not await self.store.read(lambda tx: unprocessed.is_caught_up(tx, midnight)):
+            while await self.store.read(unprocessed.oldest_at) or (
+                min((await self.store.read(unprocessed.load_watermarks)).values()) < midnight
+            ):
                 await asyncio.sleep(0.05)
 
     def _on_its_way(self) -> Sequence[object]:

@@ -26,16 +26,18 @@ from typing import assert_never
 import structlog
 
 from handlers.context import Context, Programme
-from handlers.program.schedule import JOBS_AWAITING_WORKERS
+from handlers.program.job_waits import must_wait_for_workers
 from handlers.sweeps import AnySweep, Chore, ChoreSweep, IntervalSweep, Sweep, run_in_pages, sweeps
 from messages.errors import StoreTooSlow, StoreUnusable, Transient
 from store.contract import Store, Transaction, format_db_timestamp
 from store.engines.long_reads import long_reads
+from store.engines.reading import SnapshotPerQuery
 from store.messaging import decisions, outbox
-from store.operations import audit, failures, sweep_progress, sweep_runs, unprocessed
+from store.operations import audit, failures, postponements, sweep_progress, sweep_runs
 from store.operations.audit import AuditEntry
 from store.operations.recording import Recording, email_changes
 from workers.infrastructure.service_loop import FailureTracker, run_together, run_until_stopped
+from workers.scheduler import _waits
 from workers.scheduler.isolation import CompletedElsewhere, StepWriter
 from workers.scheduler.progress import ProgressStore
 from workers.scheduler.steps import Step, plan_steps
@@ -45,8 +47,6 @@ log = structlog.get_logger("pmp.scheduler")
 _CLOCK_SKEW_MAX = timedelta(minutes=10)
 """A stored run that lies further in the future was made by a machine with a wrong clock, and does not count."""
 _POLL_SECONDS = 20.0
-_OUTAGE_AFTER = timedelta(minutes=3)
-"""Workers store every minute that they have emptied a queue, so this much silence is an outage."""
 _DECIDING_JOBS = frozenset(
     {"credential_expiry", "delegate_roster", "invitations", "license_lists", "registration_ageing", "suspensions_ended"}
 )
@@ -113,41 +113,37 @@ class Scheduler:
         """Run every due sweep that has not run yet, or ``only`` some of them, one at a time. Return their names.
 
         Daily sweeps run in the order of their scheduled times. So after a late start, each finds the same state as usual.
-        With ``waits_for_reports``, a sweep about missing submissions waits until the received ones are processed,
-        and those in ``JOBS_AWAITING_WORKERS`` wait during an outage.
+        With ``waits_for_reports``, a sweep or its penalties wait for the messages that could change its decisions.
         """
         interval_sweeps, daily_sweeps = _split_by_schedule(sweeps().values() if only is None else only)
         completed = []
         for interval_sweep in interval_sweeps:
-            # A job that waits still uses up its slot, so that it is not reported as overdue. Its next run finds all that is due.
-            is_waiting = waits_for_reports and await self._must_wait_for_workers(interval_sweep, self.clock())
-            current = replace(interval_sweep, notices=_do_nothing) if is_waiting else interval_sweep
+            current = await self._prepare_interval_sweep(interval_sweep, waits=waits_for_reports)
             if await self._try_sweep(current, partial(self._run_current_interval, current)):
                 completed.append(interval_sweep.name)
         local_now = self.clock().astimezone(self.programme.policy.zone)
         for sweep in sorted(daily_sweeps, key=lambda sweep: sweep.at):
-            if sweep.at > local_now.time():
-                break
             # The previous sweep may have been cut off, and this one may rely on its results.
             if stopping is not None and stopping.is_set():
                 break
-            if waits_for_reports and await self._must_wait_for_messages(sweep, local_now):
-                continue
-            if await self._try_sweep(sweep, partial(self.run_sweep, sweep, local_now.date(), stopping)):
+            run = partial(self._run_if_due, sweep, local_now, stopping, waits=waits_for_reports)
+            if await self._try_sweep(sweep, run):
                 completed.append(sweep.name)
         return completed
 
-    async def run_sweep(self, sweep: AnySweep, on: date, stopping: asyncio.Event | None = None) -> int | None:
+    async def run_sweep(
+        self, sweep: AnySweep, on: date, stopping: asyncio.Event | None = None, *, waits: bool = False
+    ) -> int | None:
         """Run a sweep for a date. Return the number of notifications, or of deleted rows for a cleanup.
 
         Return None if it has already run for that date. An interval sweep always runs. It covers everything that became due by
-        the end of that day and has no notification yet.
+        the end of that day and has no notification yet. With ``waits``, a daily sweep's penalties wait for its queues.
         """
         stopping = stopping or asyncio.Event()
         with long_reads():
             match sweep:
                 case Sweep():
-                    count = await self._run_daily_sweep(sweep, on, stopping)
+                    count = await self._run_daily_sweep(sweep, on, stopping, waits=waits)
                 case IntervalSweep():
                     count = 0
                     async for step in self._plan_steps(self.store, sweep, on, self._end_of_day_or_now(on)):
@@ -186,19 +182,26 @@ class Scheduler:
                 if step.error is not None:
                     raise step.error
 
-    async def _must_wait_for_messages(self, sweep: Sweep | ChoreSweep, local_now: datetime) -> bool:
-        """Return whether a daily sweep could blame someone whose message waits in our own queues (rule 42)."""
-        due_at = datetime.combine(local_now.date(), sweep.at, tzinfo=local_now.tzinfo)
-        if isinstance(sweep, Sweep) and sweep.waits_for_reports:
-            return not await self.store.read(lambda tx: unprocessed.is_caught_up(tx, due_at, self.clock()))
-        return await self._must_wait_for_workers(sweep, due_at)
+    async def _prepare_interval_sweep(self, sweep: IntervalSweep, *, waits: bool) -> IntervalSweep:
+        """Return what to run. A job that waits still uses up its slot, so that it is not reported as overdue."""
+        now = self.clock()
+        if waits and await must_wait_for_workers(SnapshotPerQuery(self.store), sweep.name, now, now):
+            return replace(sweep, notices=_do_nothing)
+        return _waits.add_gate(sweep, await _waits.load_gate(self.store, sweep.name, now, waits=waits))
 
-    async def _must_wait_for_workers(self, sweep: AnySweep, due_at: datetime) -> bool:
-        """Return whether the sweep waits for an outage that began before it was due."""
-        if sweep.name not in JOBS_AWAITING_WORKERS:
-            return False
-        since = min(due_at, self.clock() - _OUTAGE_AFTER)
-        return await self.store.read(lambda tx: unprocessed.are_workers_down(tx, since))
+    async def _run_if_due(
+        self, sweep: Sweep | ChoreSweep, local_now: datetime, stopping: asyncio.Event | None, *, waits: bool
+    ) -> int | None:
+        """Run a daily sweep for today. Before its time, only penalties that it postponed yesterday can be due."""
+        on = local_now.date()
+        due_at = datetime.combine(on, sweep.at, tzinfo=local_now.tzinfo)
+        if sweep.at > local_now.time():
+            on -= timedelta(days=1)
+            if await _waits.find_postponement(self.store, sweep.name, on) is None:
+                return None
+        elif waits and isinstance(sweep, Sweep) and await _waits.must_wait(self.store, sweep, due_at, self.clock()):
+            return None
+        return await self.run_sweep(sweep, on, stopping, waits=waits)
 
     async def _try_sweep(self, sweep: AnySweep, run: Callable[[], Awaitable[int | None]]) -> bool:
         """Run a sweep unless it is paused, and return whether it ran. A failing sweep backs off, so that the others can run."""
@@ -225,9 +228,14 @@ class Scheduler:
         now = due_by if isinstance(sweep, IntervalSweep) else self.programme.policy.day_begins(on)
         return plan_steps(sweep, store, self.programme, now)
 
-    async def _run_daily_sweep(self, sweep: Sweep, on: date, stopping: asyncio.Event) -> int | None:
+    async def _run_daily_sweep(self, sweep: Sweep, on: date, stopping: asyncio.Event, *, waits: bool) -> int | None:
+        gate = await _waits.load_gate(self.store, sweep.name, self.clock(), waits=waits)
+        sweep = _waits.add_gate(sweep, gate)
         if await self.store.read(lambda tx: sweep_runs.has_run(tx, sweep.name, on)):
-            return None
+            postponed = await _waits.find_postponement(self.store, sweep.name, on)
+            if postponed is None or gate.list_blockers(postponed.deadline_at):
+                return None
+            return await self._repeat_run(sweep, postponed)
         if sweep.catches_up:
             # Such a sweep covers the days since its last complete run, so interrupted runs are finished first.
             interrupted_days = await self.store.read(lambda tx: sweep_runs.list_interrupted_dates(tx, sweep.name, on))
@@ -236,6 +244,26 @@ class Scheduler:
                 if stopping.is_set():
                     return None
         return await self._run_for_day(sweep, on, stopping)
+
+    async def _repeat_run(self, sweep: Sweep, postponed: postponements.Postponement) -> int:
+        """Run a sweep again for the penalties that it has postponed. As after a crash, nothing else takes effect twice."""
+        on = postponed.run_on
+        total = 0
+
+        async def write_step(step: Step) -> int:
+            nonlocal total
+            total += await self.store.write(partial(self._write_step, sweep=sweep, on=on, step=step))
+            return total
+
+        writer = StepWriter(sweep.name, write_step)
+        try:
+            async for step in self._plan_steps(self.store, sweep, on, self.clock()):
+                await writer.write(step)
+        except Exception:  # The last step may have ended the postponement, although someone was skipped.
+            await self.store.write(lambda tx: postponements.put(tx, postponed))
+            raise
+        await self.store.write(partial(self._record_success, sweep=sweep))
+        return total
 
     async def _run_for_day(
         self, sweep: Sweep, on: date, stopping: asyncio.Event, *, is_retried: bool = True

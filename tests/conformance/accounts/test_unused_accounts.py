@@ -21,6 +21,7 @@ from tests.helpers.account_life import rows_of
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.people import DELEGATE, OPENED, link, open_account
+from tests.helpers.queue_delays import poll
 from tests.unit.handlers.bench import HandlerBench, example_programme
 from workers.factory import open_store
 from workers.settings import load_settings
@@ -99,6 +100,14 @@ async def test_after_three_ignored_reminders_the_supervisor_is_listed_until_they
     )
     assert await clinic.sections() == ([], [])
     assert await clinic.run_job(579, 580, 610, 640, 670) == [580, 610, 640]
+
+
+async def test_the_listing_waits_for_a_confirmation_in_the_queue_and_the_reminders_do_not(clinic):
+    for day in (0, 30, 60, 90):
+        await poll(clinic.bench, "delegate_roster", clinic.go_to(day).now, {"pmp.delegate": OPENED})
+    assert await clinic.sections() == ([], [])
+    await poll(clinic.bench, "delegate_roster", clinic.bench.now)
+    assert await clinic.sections() == ([], ["SAM"])
 
 
 async def test_a_reminder_that_was_never_written_does_not_count_as_ignored(clinic):

@@ -11,6 +11,7 @@ from messages.envelope import Envelope
 from store.contract import format_db_timestamp
 from store.messaging import deferred, inbox, outbox
 from store.operations import clocks, failures, flow, integrity_checks, sweep_runs, unprocessed
+from store.operations.waiting import waiting_since
 from tests.helpers.clock import Clock
 from tests.helpers.databases import change, rows
 from workers.infrastructure.clock_check import ClockCheck
@@ -68,7 +69,7 @@ async def test_a_sweep_that_ran_some_hours_early_needs_nobody(store):
 
 async def test_a_mark_from_the_future_does_not_say_that_a_queue_is_read(store):
     await store.write(lambda tx: unprocessed.set_watermark(tx, "pmp.files", NOW + HOURS))
-    assert not await store.read(lambda tx: unprocessed.is_caught_up(tx, NOW, NOW))
+    assert (await store.read(waiting_since)).list_before(NOW, NOW)
     assert (await store.read(lambda tx: assess_completeness(tx, None, NOW))).is_doubtful
     await store.write(lambda tx: unprocessed.flag_held(tx, "pmp.files", NOW))
     assert await store.read(unprocessed.load_watermarks) == {"pmp.files": NOW}

@@ -1,0 +1,116 @@
+"""Declare what each scheduled job waits for, so that nobody is penalized for a delay in our queues (rules 12, 21, 42)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Final
+
+from handlers.program.schedule import JOBS_AWAITING_WORKERS
+from store.contract import Transaction
+from store.operations import queue_samples
+from store.operations.waiting import QueueWait, Waiting, find_last_reading, waiting_since
+
+_OUTAGE_AFTER: Final = timedelta(minutes=3)
+"""Workers report on their queues at least every minute, so this much silence is an outage."""
+
+
+@dataclass(frozen=True, slots=True)
+class AwaitedQueues:
+    """The queues whose messages could change a job's decision."""
+
+    queues: tuple[str, ...] = ()
+    limit: timedelta = timedelta(days=7)
+    """The longest wait for these queues while workers run."""
+    penalty: str | None = None
+    """What waits, in words for an operator, while the rest of the job runs on time. If None, the whole job waits."""
+    submissions: bool = False
+    """Whether the whole job also waits for pharmacies' submissions, without a limit."""
+    submissions_until_sampled: bool = False
+    """The same, but only while one of its own queues has no watermark, or no worker runs."""
+
+
+_RENEWALS: Final = AwaitedQueues(
+    ("pmp.account", "pmp.credential", "pmp.import"),
+    limit=timedelta(hours=24),  # A forgotten pause must not preserve an expired license.
+    penalty="suspensions for expired credentials",
+)
+AWAITED_QUEUES: Final[Mapping[str, AwaitedQueues]] = {
+    "credential_expiry": _RENEWALS,
+    "license_lists": _RENEWALS,
+    "registration_ageing": AwaitedQueues(
+        ("pmp.account", "pmp.approval", "pmp.delegate", "pmp.registration"),
+        penalty="expirations",
+        submissions_until_sampled=True,
+    ),
+    "delegate_roster": AwaitedQueues(("pmp.delegate",), penalty="the listing of unconfirmed rosters"),
+    "error_reminders": AwaitedQueues(("pmp.dispenser",), submissions=True),
+    "overdue_dispensers": AwaitedQueues(("pmp.dispenser",), submissions=True),
+    "prescriber_figures": AwaitedQueues(submissions=True),
+}
+"""``tests/house/test_waits_classified.py`` says why each other job and queue is missing here."""
+
+
+@dataclass(slots=True)
+class PenaltyGate:
+    """Decides which penalties of one run must wait. Without arguments, none does."""
+
+    waiting: Waiting = field(default_factory=Waiting)
+    now: datetime | None = None
+    limit_reached_for: datetime | None = None
+    """The latest deadline that has been awaited for long enough."""
+    earliest_postponed: datetime | None = None
+
+    def is_within_limit(self, since: datetime) -> bool:
+        """Return whether a wait that began at this time may continue."""
+        return self.limit_reached_for is None or since > self.limit_reached_for
+
+    def list_blockers(self, deadline: datetime) -> list[QueueWait]:
+        """Return the queues for which a penalty with this deadline waits."""
+        return self.waiting.list_before(deadline, self.now) if self.now and self.is_within_limit(deadline) else []
+
+    def postpone(self, deadline: datetime) -> bool:
+        """Return whether a penalty with this deadline must wait. If so, the scheduler repeats the run later."""
+        if not self.list_blockers(deadline):
+            return False
+        self.earliest_postponed = min(deadline, self.earliest_postponed or deadline)
+        return True
+
+
+async def load_gate(tx: Transaction, awaited: AwaitedQueues, now: datetime) -> PenaltyGate:
+    """Return the gate for a run that begins now. The limit starts over at the end of an outage."""
+    samples = (await queue_samples.load(tx)).values()
+    running_since = min((sample.sampled_since for sample in samples if sample.assess(now) != "unknown"), default=now)
+    cutoff = now - awaited.limit
+    return PenaltyGate(await waiting_since(tx, awaited.queues), now, cutoff if running_since <= cutoff else None)
+
+
+async def list_job_blockers(
+    tx: Transaction, awaited: AwaitedQueues, due_at: datetime, now: datetime
+) -> list[QueueWait]:
+    """Return the queues for which a whole daily job waits."""
+    gate = await load_gate(tx, awaited, now)
+    own_waits = gate.waiting.list_before(due_at, now)
+    if awaited.penalty is None:
+        # Each day brings a new deadline, so the limit counts from the beginning of the queue's delay.
+        blockers = [wait for wait in own_waits if gate.is_within_limit(wait.since)]
+    else:
+        # A queue that keeps up passes the job's time with its next sample. Awaiting that saves a second run.
+        blockers = [wait for wait in own_waits if abs(now - wait.since) <= queue_samples.BEHIND_AFTER]
+    is_sampled = len(gate.waiting.waits) == len(awaited.queues)
+    if awaited.submissions or (
+        awaited.submissions_until_sampled and (not is_sampled or await _is_outage(tx, due_at, now))
+    ):
+        blockers += (await waiting_since(tx)).list_before(due_at, now)
+    return blockers
+
+
+async def must_wait_for_workers(tx: Transaction, job: str, due_at: datetime, now: datetime) -> bool:
+    """Return whether a job waits for the end of an outage that began before it was due."""
+    return job in JOBS_AWAITING_WORKERS and await _is_outage(tx, due_at, now)
+
+
+async def _is_outage(tx: Transaction, due_at: datetime, now: datetime) -> bool:
+    read_at = await find_last_reading(tx)
+    return read_at is not None and read_at < min(due_at, now - _OUTAGE_AFTER)
