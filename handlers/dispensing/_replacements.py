@@ -3,14 +3,18 @@
 An ASAP file groups records by patient, so the correction of a wrong patient can have its two records in either order. If the
 void describes the stored record and not the new one, the meaning is clear. Otherwise the submission's order holds, so that a
 record that is sent and then voided stays void.
+
+Software that repeats earlier days sends a fill for Ann, its revision to Bob, and Bob's void again. Ann's record then looks like
+a replacement, and only the stored history shows that it is a repetition.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
-from itertools import dropwhile, groupby
-from typing import Final
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain, dropwhile, groupby, pairwise, zip_longest
+from operator import attrgetter
+from typing import Final, NamedTuple
 
 from handlers.dispensing._comparison import VERSIONS_COMPARED_MAX, SentRecord, identify_fill, identify_part
 from handlers.dispensing.apply_checks import StoredRun, list_records
@@ -20,62 +24,140 @@ from store.contract import Transaction
 from store.dispensing import stored_fills
 from store.dispensing.dispensations import Content
 from store.dispensing.record_batch import BATCH_RECORDS
+from store.dispensing.stored_fills import StoredVersion
+from store.fill_rows import RecordKey
 
 _DETAILS: Final = (
     "PAT03", "PAT09", "PAT11", "PAT12", "PAT13", "PAT14", "PAT15", "PAT16", "PAT17", "PAT19",
     "DSP04", "DSP11", "DSP12", "DSP17", "PRE05", "PRE06",
 )  # fmt: skip
 """Further fields that a pharmacy may correct: the patient's ID, names and address, the date sold, and so on."""
+_DATE_SOLD: Final = "DSP17"
+_LATEST_VERSIONS_MAX: Final = 200
+"""This covers a correction that is repeated every night for a month. One file may give a record 50,000 versions."""
+
+
+class _Void(NamedTuple):
+    """A void that follows a new record with its key."""
+
+    record: SentRecord
+    earlier: Sequence[SentRecord]
+    """The records with its key since the previous such void."""
+    following: SentRecord | None
+    """The next record with its key."""
+
+    def prefers_any(self, versions: Iterable[Content], *, to: Content) -> bool:
+        """Return whether the void describes one of these versions, and does so better than it describes another record."""
+        void = self.record.content
+        meant = (version for version in versions if MINOR_FIELDS.issuperset(list_differing_fields(void, version)))
+        return any(_is_closer(void, version, to) for version in meant)
 
 
 async def order_replacements(tx: Transaction, runs: list[StoredRun]) -> list[StoredRun]:
     """Return the runs in the order in which they must take effect."""
     if not {"new", "void"} <= {run.status for run in runs}:
         return runs
-    candidates = list(_find_records_before_voids(runs))
+    candidates = list(_find_voids_after_new_records(runs))
     void_lines: dict[int, int] = {}  # By the line of each record that must follow that void.
     for start in range(0, len(candidates), BATCH_RECORDS):
         void_lines |= await _select_replacements(tx, candidates[start : start + BATCH_RECORDS])
     return _move_after_voids(runs, void_lines) if void_lines else runs
 
 
-def _find_records_before_voids(runs: Sequence[StoredRun]) -> Iterator[tuple[SentRecord, list[SentRecord]]]:
-    """Yield each void that follows a new record with its key, together with the records since the previous such void."""
+def _find_voids_after_new_records(runs: Sequence[StoredRun]) -> Iterator[_Void]:
     voided_fills = {identify_fill(content) for run in runs if run.status == "void" for content in run.contents}
-    earlier_by_key = defaultdict(list)
+    records_by_key = defaultdict(list)
     for record in list_records(runs, only_fills=voided_fills):
-        key = identify_fill(record.content), identify_part(record.content)
-        if record.status != "void":
-            earlier_by_key[key].append(record)
-        elif any(earlier.status == "new" for earlier in earlier_by_key[key]):
-            yield record, earlier_by_key.pop(key)
+        records_by_key[identify_fill(record.content), identify_part(record.content)].append(record)
+    for records in records_by_key.values():
+        earlier = []
+        for record, following in zip_longest(records, records[1:]):
+            if record.status != "void":
+                earlier.append(record)
+            elif any(other.status == "new" for other in earlier):
+                yield _Void(record, earlier, following)
+                earlier = []
 
 
-async def _select_replacements(
-    tx: Transaction, candidates: Sequence[tuple[SentRecord, Sequence[SentRecord]]]
-) -> dict[int, int]:
-    fills = await stored_fills.load_fills(tx, {void.content.identity for void, _ in candidates})
+async def _select_replacements(tx: Transaction, voids: Sequence[_Void]) -> dict[int, int]:
+    fills = await stored_fills.load_fills(tx, {void.record.content.identity for void in voids})
     histories = await stored_fills.load_histories(tx, (record for records in fills.values() for record in records))
     void_lines: dict[int, int] = {}
-    for void, earlier in candidates:
-        # Earlier versions count too, because the pharmacy may send the same correction again.
-        stored = [
-            version.content
-            for record in fills[void.content.identity]
-            if identify_part(record.content) == identify_part(void.content)
-            for version in (record, *histories[record.content.identity][:VERSIONS_COMPARED_MAX])
-            if version.is_active
-        ]
-        replacements = _list_replacements(void.content, earlier, stored)
-        void_lines.update((record.line, void.line) for record in replacements)
+    for void in voids:
+        content = void.record.content
+        own_histories = {
+            record.content.identity: histories[record.content.identity][-_LATEST_VERSIONS_MAX:]
+            for record in fills[content.identity]
+            if identify_part(record.content) == identify_part(content)
+        }
+        void_lines.update((record.line, void.record.line) for record in _list_replacements(void, own_histories))
     return void_lines
 
 
-def _list_replacements(void: Content, earlier: Sequence[SentRecord], stored: Sequence[Content]) -> list[SentRecord]:
+def _list_replacements(void: _Void, histories: Mapping[RecordKey, Sequence[StoredVersion]]) -> list[SentRecord]:
     """Return the first new record that a void is not meant for, and the records like it that follow."""
-    meant = [content for content in stored if MINOR_FIELDS.issuperset(list_differing_fields(void, content))]
-    others = [record for record in earlier if any(_is_closer(void, content, record.content) for content in meant)]
-    return list(dropwhile(lambda record: record.status != "new", others))
+    # Earlier versions count too, because the pharmacy may send the same correction again.
+    versions = {
+        version.content.original: version.content for version in chain(*histories.values()) if version.is_active
+    }
+    others = [record for record in void.earlier if void.prefers_any(versions.values(), to=record.content)]
+    for index, record in enumerate(others[:VERSIONS_COMPARED_MAX]):
+        if record.status == "new" and not _is_repetition(record, void, histories.get(record.content.identity, ())):
+            return others[index:]
+    return []
+
+
+def _is_repetition(new: SentRecord, void: _Void, history: Sequence[StoredVersion]) -> bool:
+    """Return whether a new record only repeats a step that led to the void, and so must stay before it."""
+    periods = _split_at_voids(history)
+    period = next((period for period in reversed(periods) if _list_since(new.content, period)), None)
+    if period is None:
+        return False
+    since = _list_since(new.content, period)
+    was_corrected = void.prefers_any((version.content for version in since), to=new.content)
+    if was_corrected and period is periods[-1] and not history[-1].is_active:
+        return True  # Nothing has happened since its correction was voided.
+    if period is not periods[-1] and void.following and _repeats(void.following, periods[-1][0]):
+        return True  # The void's real replacement follows it.
+    # Otherwise it is a repetition if the submission itself goes on to correct it.
+    later = (record for record in void.earlier[-VERSIONS_COMPARED_MAX:] if record.line > new.line)
+    return any(
+        _revises(record, new, void, history)
+        if record.status == "revise"
+        else any(_repeats(record, one) for one in since)
+        for record in later
+        if void.prefers_any([record.content], to=new.content)
+    )
+
+
+def _revises(revision: SentRecord, new: SentRecord, void: _Void, history: Sequence[StoredVersion]) -> bool:
+    """Return whether a revision is meant for the new record before it.
+
+    A file that is sorted by status can have a replacement, the old record's revision at pickup, and its void. When such a
+    revision first comes, it changes a version that the void already describes.
+    """
+    changed = next((before for before, version in pairwise(history) if _repeats(revision, version)), history[-1])
+    return not (changed.is_active and void.prefers_any([changed.content], to=new.content))
+
+
+def _split_at_voids(history: Iterable[StoredVersion]) -> list[list[StoredVersion]]:
+    """Return the versions of each period in which a record was active."""
+    return [list(versions) for is_active, versions in groupby(history, attrgetter("is_active")) if is_active]
+
+
+def _list_since(content: Content, versions: Iterable[StoredVersion]) -> list[StoredVersion]:
+    return list(dropwhile(lambda version: not _agree(content, version.content), versions))
+
+
+def _repeats(record: SentRecord, version: StoredVersion) -> bool:
+    if record.status != version.status or not version.is_active or not _agree(record.content, version.content):
+        return False
+    return read_original(record.content.original)(_DATE_SOLD) == read_original(version.content.original)(_DATE_SOLD)
+
+
+def _agree(one: Content, other: Content) -> bool:
+    """Return whether no field has different values in two records."""
+    return one.original == other.original or not _is_closer(one, one, other)
 
 
 def _is_closer(void: Content, stored: Content, new: Content) -> bool:

@@ -9,7 +9,7 @@ from base64 import b64encode
 from collections import Counter
 from dataclasses import dataclass, replace
 from datetime import date, timedelta, timezone
-from itertools import count
+from itertools import chain, count
 
 from bench.load import dea_number
 from messages.dispensation import (
@@ -26,7 +26,7 @@ from tests.helpers.pharmacy_files import dispensing, file, json_record, register
 
 HABITS = (
     "new_before_void", "corrects_as_new", "revises_at_pickup", "revises_keys", "pads_numbers", "resends_days",
-    "resends_month", "voids_files", "is_in_the_west", "uses_the_form", "uses_json",
+    "resends_month", "voids_files", "is_in_the_west", "uses_the_form", "uses_json", "repeats_three_days",
 )  # fmt: skip
 _CODES = {"new": "00", "revise": "01", "void": "02"}
 _RESULT_CHECKS = {"R32", "R33", "R34"}
@@ -61,6 +61,8 @@ class Pharmacy:
         self.fills = {}
         self.findings, self.tally, self.diary = [], Counter(), []
         self._files, self._voided = [], set()
+        self._recent = []
+        """The records of the last three submissions, as they were sent."""
         self._width = 0
         self._first_widths = {}
         self._told = set()
@@ -83,12 +85,24 @@ class Pharmacy:
         choices = {
             self._dispense: None, self._correct: None, self._return_to_stock: None, self._pick_up: "revises_at_pickup",
             self._change_vendor: "pads_numbers", self._resend_day: "resends_days", self._resend_month: "resends_month",
-            self._void_file: "voids_files", self._repair_file: "voids_files",
+            self._void_file: "voids_files", self._repair_file: "voids_files", self._revise_and_return: None,
         }  # fmt: skip
         actions = [self._correct, *(action for action, habit in choices.items() if habit in {None, *self.habits})]
         for _ in range(_STEPS):
             self.bench.now += timedelta(minutes=self.chance.choice((5, 50, 240)))
             await (self.chance.choice(actions) if self.fills else self._dispense)()
+        await self._repeat_records()
+
+    async def _repeat_records(self):
+        """Send the latest records again under new numbers, first file by file and then together."""
+        before = await self._read_reports()
+        latest = self._recent[-self.chance.randint(2, 3) :]
+        for files in (latest, [list(chain(*latest))]):
+            for dispensings in filter(None, files):
+                self.bench.now += timedelta(minutes=5)
+                await self.bench.send(_as_message(self._write(dispensings)[1]), sender=self.sender)
+            if (after := await self._read_reports()) != before:
+                self._complain(f"repeating {len(latest)} submissions in {len(files)} files changed {before} to {after}")
 
     def _new_fills(self):
         numbers = [next(self._numbers) for _ in range(2)]
@@ -128,8 +142,16 @@ class Pharmacy:
         fill = self._any_fill()
         await self._report([("void", fill)], {fill.number: None})
 
+    async def _revise_and_return(self):
+        old = self._any_fill()
+        fill = replace(old, patient=1 - old.patient)
+        await self._report([("revise", fill)], {fill.number: fill}, ways=["file"])
+        self.bench.now += timedelta(minutes=5)
+        await self._report([("void", fill)], {fill.number: None}, ways=["file"])
+
     async def _change_vendor(self):
         self._width = 7 - self._width
+        self._recent = []
         await self._resend_month()
 
     async def _resend_month(self):
@@ -151,6 +173,7 @@ class Pharmacy:
         kept = {number: self.fills.pop(number) for number in meant if number in self.fills}
         await self._check(f"void of {transaction}", [void], dict.fromkeys(meant), is_repeat=transaction in self._voided)
         self._voided.add(transaction)
+        self._recent = []
         if kept:
             self.bench.now += timedelta(minutes=5)
             await self._report([("new", fill) for fill in kept.values()], kept, ways=["file"])
@@ -158,7 +181,7 @@ class Pharmacy:
     async def _repair_file(self):
         """Send a broken file, void it, and send the repaired file with its header unchanged."""
         fills = self._new_fills()
-        transaction, body = self._write([("new", fill) for fill in fills.values()], {})
+        transaction, body = self._write(self._as_asap([("new", fill) for fill in fills.values()], {}))
         await self.bench.send(_as_message(body.replace(b"PHA*", b"XYZ*")), sender=self.sender)
         self.bench.now += timedelta(minutes=5)
         await self.bench.send(_as_message(write_void("4.2B", transaction, self._header_time())), sender=self.sender)
@@ -178,10 +201,13 @@ class Pharmacy:
             ways += ["list", "single"] if "uses_json" in self.habits else []
             ways += ["form"] if "uses_the_form" in self.habits and statuses != ["new", "void"] else []
         way = self.chance.choice(ways)
-        transaction, body = self._write(records, fields)
+        dispensings = self._as_asap(records, fields)
+        repeated = list(chain(*self._recent[-2:])) if way == "file" and "repeats_three_days" in self.habits else []
+        self._recent = [*self._recent[-2:], dispensings] if way in ("file", "list") else []
+        transaction, body = self._write(repeated + dispensings)
         as_json = [self._as_json(status, fill) for status, fill in records]
         if way == "file":
-            self._files.append((transaction, body, meant, set(statuses) == {"new"}))
+            self._files.append((transaction, body, meant, set(statuses) == {"new"} and not repeated))
             messages = [_as_message(body)]
         elif way == "form":
             upload = {"contact": self.contact, "content": b64encode(body).decode(), "is_from_form": True}
@@ -202,7 +228,7 @@ class Pharmacy:
         last_name = _SYLLABLES[no % 13] + _SYLLABLES[no // 13 % 13].lower() + "by"
         return ("Robin", "Dana")[index], last_name, date(1935, 1, 1) + timedelta(days=409 * no % 25_000)
 
-    def _write(self, records, fields):
+    def _as_asap(self, records, fields):
         dispensings = []
         for status, fill in records:
             first_name, last_name, born_on = self._patient(fill.patient)
@@ -211,6 +237,9 @@ class Pharmacy:
                 "DSP05": f"{fill.filled_on:%Y%m%d}", "DSP09": str(fill.quantity), "DSP10": str(fill.days_supply),
             }  # fmt: skip
             dispensings.append(dispensing(str(fill.number).zfill(self._width), _CODES[status], **values, **fields))
+        return dispensings
+
+    def _write(self, dispensings):
         transaction = f"T{self.seed}-{next(self._transactions)}"
         pharmacy = {"PHA01": "", "PHA02": "", "PHA03": self.dea}
         return transaction, file(transaction, *dispensings, created_at=self._header_time(), **pharmacy)
