@@ -25,15 +25,14 @@ from handlers.dispensing._file_voids import (
 )
 from handlers.dispensing._replacements import order_replacements
 from handlers.dispensing._resent_files import ResentFile
+from handlers.dispensing._unmatched import report_unmatched
 from handlers.dispensing.apply_checks import CheckedSubmission, StoredRun, list_records
 from handlers.dispensing.follow_up import update_deadlines, update_open_errors
 from handlers.dispensing.former_numbers import locate_runs
 from handlers.dispensing.json_records import parse_record_list
 from handlers.dispensing.parsing import ParsedSubmission, read_file
 from handlers.dispensing.register_checks import (
-    UNKNOWN_VOIDED,
     PharmacyRegistration,
-    get_unknown_revision_finding,
     load_checks_and_registrations,
     stores_unknown_revisions,
 )
@@ -340,7 +339,7 @@ async def _store_runs(
     has_corrections = any(run.status != "new" for run in checked.runs)
     insert_min = _INSERT_RECORDS_MIN if has_corrections else 0
     doubtful: list[Content] = []
-    outdated: list[SentRecord] = []
+    results: list[tuple[SentRecord, StepResult]] = []
     for is_insert, runs in groupby(checked.runs, lambda run: run.status == "new" and len(run.contents) >= insert_min):
         if is_insert:
             for run in runs:
@@ -348,20 +347,16 @@ async def _store_runs(
                     context.tx, run.contents, now=context.now, seq=context.seq, counts=counts[run.pharmacy]
                 )
         else:
-            results = await _apply_runs(context, rules, checked, list(runs), counts)
-            doubtful += (record.content for record, result in results if not result.is_as_sent)
-            outdated += (record for record, result in results if result.is_outdated)
-    return doubtful, outdated
+            results += await _apply_runs(context, rules, list(runs), counts)
+    await report_unmatched(context, rules, checked, results)
+    doubtful += (record.content for record, result in results if not result.is_as_sent)
+    return doubtful, [record for record, result in results if result.is_outdated]
 
 
 async def _apply_runs(
-    context: AnyContext,
-    rules: CheckRules,
-    checked: CheckedSubmission,
-    runs: Sequence[StoredRun],
-    counts: Sequence[Counts],
+    context: AnyContext, rules: CheckRules, runs: Sequence[StoredRun], counts: Sequence[Counts]
 ) -> list[tuple[SentRecord, StepResult]]:
-    """Apply runs of any status, and report the corrections that match no stored record (rule 49)."""
+    """Apply runs of any status, and count their results (rule 49)."""
     steps = (
         dispensations.build_step(content, cast("Status", run.status), context.seq, run_number)
         for run_number, run in enumerate(runs)
@@ -371,13 +366,10 @@ async def _apply_runs(
         context.tx, steps, now=context.now, seq=context.seq, stores_unknown=stores_unknown_revisions(rules)
     )
     results = list(zip(list_records(runs), step_results, strict=True))
-    for (content, status, pharmacy, line), (verdict, is_outdated, _) in results:
+    for record, result in results:
         # The record of an outdated correction exists, so it counts as a duplicate and not as missing or rejected.
-        is_duplicate = is_outdated and verdict in (None, "voids_not_found")
-        counts[pharmacy].add("duplicates" if is_duplicate else verdict)
-        if not is_outdated and status != "new" and verdict not in ("revised", "voided"):
-            finding = UNKNOWN_VOIDED if status == "void" else get_unknown_revision_finding(content)
-            checked.note_unknown(pharmacy, finding, content, line)
+        is_duplicate = result.is_outdated and result.verdict in (None, "voids_not_found")
+        counts[record.pharmacy].add("duplicates" if is_duplicate else result.verdict)
     return results
 
 

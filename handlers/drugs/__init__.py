@@ -25,5 +25,5 @@ Read the main modules in this order:
 2. ``amounts.py``, ``ingredients.py`` and ``forms.py`` parse strengths, ingredients and dosage forms.
 3. ``table.py`` reads the files, ``products.py`` and ``derived_fields.py`` classify each row, and ``changes.py`` stores the
    result.
-4. ``doses.py`` computes daily doses with the factors in ``mme.toml``.
+4. ``doses.py`` computes daily doses with the factors in ``mme.toml``, and ``plausibility.py`` recognizes likely typos.
 """

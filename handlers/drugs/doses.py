@@ -190,17 +190,28 @@ def _compute_patch_dose(opioid: str, strength: Amount, count: Decimal, days: int
 
 
 def _count_patches_worn(count: Decimal, days: int, days_per_patch: int) -> int | None:
-    """Return how many patches are worn at once, or None if that is implausible.
+    """Return how many patches are worn at once, or None if that is implausible."""
+    patches_worn = _infer_patches_worn(count, days, days_per_patch)
+    return patches_worn if 0 < patches_worn <= MAX_PATCHES_WORN else None
+
+
+def _infer_patches_worn(count: Decimal, days: int, days_per_patch: int) -> int:
+    """Return how many patches the quantity implies at once, or 0 if they are too few for the days.
 
     A patch that is changed early releases no more in an hour. So 15 fentanyl patches for 30 days are one at a time, changed
     every 48 hours, and 20 are two at a time.
     """
     coverage = count * days_per_patch / days
     rounded_coverage = int(coverage + _PATCH_ROUNDING_ALLOWANCE)
-    patches_worn = max(1, min(rounded_coverage, int(count)))
-    if coverage < _MIN_PATCH_COVERAGE or patches_worn > MAX_PATCHES_WORN:
-        return None
-    return patches_worn
+    return 0 if coverage < _MIN_PATCH_COVERAGE else max(1, min(rounded_coverage, int(count)))
+
+
+def count_daily_units(drug: Drug, count: Decimal, days: int) -> Decimal:
+    """Return the units that are taken in a day, or the patches that are worn at once, however many they are."""
+    if not drug.amounts or drug.amounts[0].per != "h":
+        return count / days
+    substance = find_substances(drug.composition.ingredient)[0]
+    return Decimal(_infer_patches_worn(count, days, _DAYS_PER_PATCH.get(substance.name, 1)))
 
 
 @lru_cache(maxsize=20_000)

@@ -165,6 +165,7 @@ def about_patient(
         is_animal: Whether the patient is an animal.
     """
     cautions = [caution for caution in report.cautions if caution not in missing]
+    cautions += _warn_of_quantities(report.fills, assessed)
     cautions += _warn_of_unknown_doses(cautions, assessed, numbers)
     cautions += missing
     if is_animal:
@@ -173,6 +174,20 @@ def about_patient(
         text = f"The report period ends on {format_date(span.last_on)}. Any fills after that date are not included."
         cautions.append(Caution(code="past_period", text=text))
     return tuple(cautions)
+
+
+def _warn_of_quantities(fills: Sequence[Fill], results: Sequence[RuleAssessment]) -> list[Caution]:
+    lines = tuple(fill.no for fill in fills if "quantity_doubted" in fill.marks)
+    dose_results = (result for result in results if result.rule == "daily_mme")
+    affects_mme = any(supply.quantity_doubt for result in dose_results for supply in result.unassessed)
+    if not (lines or affects_mme):
+        return []
+    effect = "The daily MME may be higher than shown. " if affects_mme else ""
+    text = (
+        f"The dose is unknown for {_format_lines(lines)}, because the reported quantity is not plausible for the days' supply. "
+        f"{effect}Contact the pharmacy to verify."
+    )
+    return [Caution(code="unknown_dose", text=text, fills=lines)]
 
 
 def _warn_of_unknown_doses(
@@ -202,7 +217,7 @@ def _find_unexplained_supplies(
     unexplained = {}
     for result in results:
         for supply in result.unassessed:
-            has_own_caution = supply.is_unknown  # Every unknown drug gets one.
+            has_own_caution = supply.is_unknown or supply.quantity_doubt is not None
             is_explained_by_flag = line_numbers.get(supply.key) in flagged_lines and not lacks_dose(supply)
             if not (has_own_caution or is_explained_by_flag):
                 unexplained[supply.key] = supply

@@ -170,6 +170,8 @@ def _collect_flags(fill: Dispensed) -> tuple[str, ...]:
         flags.append("days_supply_unknown")
     if fill.supply.is_doubted:  # The days' supply is implausibly long.
         flags.append("days_supply_doubted")
+    if fill.supply.quantity_doubt:
+        flags.append("quantity_doubted")
     if fill.supply.same_as:
         flags.append("possible_duplicate")
     if fill.supply.is_repeat:  # Its possible duplicate counts for both.

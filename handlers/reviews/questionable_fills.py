@@ -1,8 +1,8 @@
 """Find the opioid fills whose records may hide a higher dose, and calculate that dose (rule 29).
 
-A supply is questionable if its days' supply is implausibly long, or if it was taken for a duplicate report but may be a
-second fill. A patient report says "unable to determine" for such fills. A prescriber who opens no report gets an alert
-that gives the reason.
+A supply is questionable if its quantity is excessive, if its days' supply is implausibly long, or if it was taken for a
+duplicate report but may be a second fill. A patient report says "unable to determine" for such fills. A prescriber who opens
+no report gets an alert that gives the reason.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def find_worst_case_supplies(supplies: Collection[Supply]) -> dict[RecordKey, Su
     flagged_by_key = {supply.key: supply for supply in flag_repeats(opioids)}
     worst_cases = {}
     for supply in opioids:
-        worst_case = _concentrate_dose(supply)
+        worst_case = _concentrate_dose(_take_quantity_literally(supply))
         record = flagged_by_key[supply.key]
         # ``same_as`` is the key of the record that counts instead.
         if record.is_repeat and record.same_as and _may_be_another_fill(record, flagged_by_key[record.same_as]):
@@ -36,6 +36,13 @@ def find_worst_case_supplies(supplies: Collection[Supply]) -> dict[RecordKey, Su
         if worst_case is not supply:
             worst_cases[supply.key] = worst_case
     return worst_cases
+
+
+def _take_quantity_literally(supply: Supply) -> Supply:
+    doubt = supply.quantity_doubt
+    if doubt is None or not doubt.literal_mme or supply.is_treatment:
+        return supply
+    return replace(supply, dose=Dose(mme=doubt.literal_mme))
 
 
 def _concentrate_dose(supply: Supply) -> Supply:

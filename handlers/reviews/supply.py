@@ -24,10 +24,16 @@ from typing import Final, Literal
 from handlers.drugs.derived_fields import complete_drug, is_identified, is_methadone, is_treatment_medicine
 from handlers.drugs.doses import Dose, daily_dose
 from handlers.drugs.ingredients import load_mme_factors
+from handlers.drugs.plausibility import (
+    Portion,
+    QuantityDoubt,
+    find_quantity_doubt,
+    is_supply_too_long,
+    list_compound_opioids,
+)
 from handlers.patients.keys import is_animal
 from handlers.patients.originals import Original, read_ingredients, read_original
 from handlers.reviews.treatments import DAY, add_days
-from messages.asap.values import canonical_quantity
 from messages.history_report import UNKNOWN_DAYS_MAX
 from store.contract import Row, parse_timestamp
 from store.dispensing.drugs import Drug, DrugLookup
@@ -43,24 +49,16 @@ LOOKBACK_DAYS: Final = 365 + SOLD_DAYS_MAX
 _FIRST_DAY: Final = date(1900, 1, 1)
 _LAST_DAY: Final = date(2999, 12, 31)
 """Fill dates are clamped to this range, because date arithmetic near the year 1 or 9999 can overflow."""
-_STRICT_DAYS_MAX: Final = 100
-"""A longer opioid or Schedule II supply is questionable. 21 CFR 1306.12 allows 90 days, and packs of 100 are common."""
-_SCHEDULED_DAYS_MAX: Final = 186
-"""A longer supply of another scheduled drug is questionable. Its prescription expires after six months (21 CFR 1306.22)."""
 _DOUBTED_DAYS: Final = 30
 """A questionable supply counts for the customary month. Its other days prove nothing."""
 _STATUS_FIELD: Final = "DSP01"
 _PRODUCT_TYPE_FIELD: Final = "DSP07"
 _UNIT_FIELD: Final = "DSP11"
 _DATE_SOLD_FIELD: Final = "DSP17"
-_INGREDIENT_QUANTITY_FIELD: Final = "CDI04"
-_INGREDIENT_UNIT_FIELD: Final = "CDI05"
 _NO_DOSE: Final = Dose(mme=None, buprenorphine_mg=None)
 _NEW_RECORD: Final = RecordVersion()
 _REVISION_CODES: Final = ("01", "REVISE")
 """DSP01 of a revision, in a file and in JSON."""
-_GRAMS: Final = "03"
-"""The code for grams in DSP11, the unit of the quantity."""
 _SCHEDULES: Final = MappingProxyType({"01": "I", "02": "II", "03": "III", "04": "IV", "05": "V"})
 
 # This says how a fill identifies its product: by National Drug Code (NDC), by another code, as a compound, or as cannabis.
@@ -120,6 +118,8 @@ class Supply:
     """When the record was last reported, and whether it was reported as a revision."""
     is_superseded: bool = False
     """Whether ``same_as`` is a revision of this record with another quantity. This one then counts on no day."""
+    quantity_doubt: QuantityDoubt | None = None
+    """It is set if the dose is unknown because the quantity is implausible."""
     days: int = field(init=False)
     """The days' supply that is believed: the reported one, or 30 if that is questionable."""
     ends_on: date = field(init=False)
@@ -128,7 +128,7 @@ class Supply:
 
     def __post_init__(self) -> None:
         days = self.days_supply
-        if days > _STRICT_DAYS_MAX and any(_is_too_long(drug, days) for drug in self.drugs):
+        if is_supply_too_long(self.drugs, days):
             days = _DOUBTED_DAYS
         object.__setattr__(self, "days", days)
         object.__setattr__(self, "ends_on", self.starts_on + DAY * max(days - self.days_cut - 1, 0))
@@ -156,6 +156,7 @@ class Supply:
             self.same_as,
             paced_days=self.paced_days,
             version=self.version,
+            quantity_doubt=self.quantity_doubt,
         )
 
     def as_dispensed(self) -> Supply:
@@ -269,15 +270,6 @@ class Supply:
         return first_on <= day <= last_on
 
 
-def _is_too_long(drug: Drug, days: int) -> bool:
-    """Return whether this days' supply is implausible for the drug. A depot injection or an implant may last for months."""
-    if drug.route == "injection":
-        return False
-    if drug.schedule == "II" or drug.drug_class == "opioid":
-        return days > _STRICT_DAYS_MAX
-    return bool(drug.schedule) and days > _SCHEDULED_DAYS_MAX
-
-
 def _is_methadone(drugs: Sequence[Drug]) -> bool:
     opioids = [drug for drug in drugs if drug.drug_class == "opioid"]
     return bool(opioids) and all(map(is_methadone, opioids))
@@ -337,11 +329,16 @@ def build_supply(
     is_known = bool(ndcs) and all(ndc in drug_table for ndc in ndcs) and all(map(is_identified, drugs))
 
     dose = _NO_DOSE
+    portions: tuple[Portion, ...] = ()
+    unit = fields(_UNIT_FIELD)
     if kind == "compound":
+        portions = list_compound_opioids(record.key, unit, ndcs, read_ingredients(text), drug_table.monitored)
         if is_known:
-            dose = _calculate_compound_dose(record, read_ingredients(text), fields(_UNIT_FIELD), drug_table)
+            dose = _calculate_compound_dose(portions, record.days_supply)
     elif drugs:
-        dose = _calculate_opioid_dose(drugs[0], record.quantity, fields(_UNIT_FIELD), record.days_supply)
+        portions = (Portion(drugs[0], record.quantity, unit),)
+        dose = _calculate_opioid_dose(drugs[0], record.quantity, unit, record.days_supply)
+    quantity_doubt = None if dose.mme else find_quantity_doubt(portions, record.days_supply)
     is_from_program = TREATMENT_MARK in flags
     if is_from_program and _is_methadone(drugs):
         dose = _convert_to_treatment_dose(dose)
@@ -363,6 +360,7 @@ def build_supply(
         is_unknown=not is_known and kind != "cannabis",
         is_from_program=is_from_program,
         version=RecordVersion(reported_at, is_revision=is_revision, is_first=revision == 1),
+        quantity_doubt=quantity_doubt,
     )
 
 
@@ -427,28 +425,8 @@ def _calculate_opioid_dose(drug: Drug, quantity: str, unit: str, days: int) -> D
     return daily_dose(drug, quantity, unit, days) if drug.drug_class == "opioid" else _NO_DOSE
 
 
-def _calculate_compound_dose(
-    record: PatientRecord, ingredients: Sequence[Original], unit: str, known: DrugLookup
-) -> Dose:
-    """Add up the opioids that went into a compound, if their quantities are certain.
-
-    The quantities are uncertain for a cream, which is not swallowed, and for a partial fill, whose ingredients may be those of
-    the whole prescription. They are also uncertain if an ingredient has no unit or repeats the quantity of the mixture.
-    """
-    if unit == _GRAMS or record.partial_fill or len(ingredients) != len(record.products):
-        return _NO_DOSE
-    doses = []
-    for ndc, ingredient in zip(record.products, ingredients, strict=True):
-        if ndc not in known.monitored:
-            continue
-        drug = complete_drug(known.monitored[ndc])
-        if drug.drug_class != "opioid":
-            continue
-        quantity = canonical_quantity(ingredient(_INGREDIENT_QUANTITY_FIELD))
-        ingredient_unit = ingredient(_INGREDIENT_UNIT_FIELD)
-        if drug.route != "oral" or not ingredient_unit or quantity in ("", record.quantity):
-            return _NO_DOSE
-        doses.append(daily_dose(drug, quantity, ingredient_unit, record.days_supply))
+def _calculate_compound_dose(opioids: Sequence[Portion], days: int) -> Dose:
+    doses = [daily_dose(*opioid, days) for opioid in opioids]
     amounts = [dose.mme for dose in doses if dose.mme is not None]
     if not amounts or len(amounts) != len(doses):
         return _NO_DOSE

@@ -375,7 +375,7 @@ def _build_registrant(pharmacy: Pharmacy, number: str, registration: PharmacyReg
 def _flag_contents(
     run: Run, checks: RegisterChecks, registration: PharmacyRegistration, exemptions: Sequence[str | None]
 ) -> Iterator[Content]:
-    """Yield the records of a run with the same flags and warnings as a pharmacy's own would get, except "late" (check R31).
+    """Yield the records of a run with the flags and warnings of a pharmacy's own, except "late" and checks R31 and R35.
 
     ``exemptions`` has the reason why each row of the batch is exempt from reporting, if the extract says so.
     """
@@ -383,7 +383,7 @@ def _flag_contents(
         if run.status == "void":
             yield content._replace(state="voided", marks=IMPORTED)
             continue
-        flag, findings = checks.record(content, detail, registration, is_new=False)  # Only new records get check R31.
+        flag, findings = checks.record(content, detail, registration, is_new=False, is_imported=True)
         if exemptions and (exemption := exemptions[position]):
             flag = EXEMPT + exemption
         warnings = content.warnings

@@ -21,7 +21,7 @@ _ERROR_MESSAGES: Final = {
         "If the drug is not a controlled substance, an NPI or a veterinary license number is sufficient."
     ),
     "R29": (
-        "No record was found with this prescription number, date filled, fill number and quantity. "
+        "No record was found with this prescription number, date filled, fill number, partial fill number and quantity. "
         "It may have been voided already, or reported with different leading zeros."
     ),
     "R30": "A record with this prescription number, date filled, fill number and quantity is already on file.",
@@ -31,7 +31,8 @@ _WARNING_MESSAGES: Final = _ERROR_MESSAGES | {
     "R25": "The state or ZIP code is not valid for a US address. For an international address, please add the country.",
     "R32": (
         "Another record with this prescription number, fill number, prescriber and drug is already on file. "
-        "If either record is incorrect, please void it."
+        "If either record is incorrect, please void it. "
+        "If both were dispensed, void the later fill, and enter it with its own fill number or partial fill number."
     ),
 }
 
@@ -53,4 +54,6 @@ def format_form_error(fault: _Fault) -> str:
         return fault.message  # It names the record to void, and says nothing about files.
     form_messages = _WARNING_MESSAGES if fault.severity == "warning" else _ERROR_MESSAGES
     first_sentence = fault.message.partition(". ")[0].removesuffix(".")
+    if fault.check == "R35":
+        return f"{first_sentence}. Please check your entry against the prescription, and correct it if it is wrong."
     return form_messages.get(fault.check) or f"{first_sentence}."

@@ -42,6 +42,8 @@ class StepResult(NamedTuple):
     """Whether a newer message overrides this revision or void."""
     is_as_sent: bool = False
     """Whether the step was simply inserted, repeats the text of the active record, or has revised it."""
+    was_voided: bool = False
+    """Whether this revision or void found a record that was already voided."""
 
 
 async def apply_steps(
@@ -141,7 +143,9 @@ class _Round:
             placed = await batch.place(record, version, by_seq=self._seq)
             return StepResult("duplicates" if placed.was_active else "stored")
         if not record.is_active or is_imported(record.last_message.at):
-            batch.supersede(record, version)
+            # A void and its replacement that are sent again must not make a timely record late.
+            was_in_time = is_from_this_message and has_same_text and not record.content["marks"]
+            batch.supersede(record, _remove_late_flag(version) if was_in_time else version)
             return StepResult("stored")
         if not is_from_this_message:
             if not has_same_text:
@@ -169,7 +173,7 @@ class _Round:
             result = await batch.place(record, version, by_seq=self._seq, only_if_active=not self._stores_unknown)
         if result.was_active:
             return StepResult("revised", result.is_outdated, is_as_sent=is_in_order)
-        return StepResult("stored" if self._stores_unknown else None, result.is_outdated)
+        return StepResult("stored" if self._stores_unknown else None, result.is_outdated, was_voided=True)
 
     async def _void(self, step: Step) -> StepResult:
         """Void a record. The void of an unknown one is stored too, because the record may arrive later and must then be void."""
@@ -183,7 +187,9 @@ class _Round:
             batch.supersede(record, step.version)
         else:
             result = await batch.place(record, step.version, by_seq=self._seq)
-        return StepResult("voided" if result.was_active else "voids_not_found", result.is_outdated)
+        if result.was_active:
+            return StepResult("voided", result.is_outdated)
+        return StepResult("voids_not_found", result.is_outdated, was_voided=True)
 
     async def _find_target(self, step: Step) -> StoredRecord | None:
         """Return the record that a revision or void refers to: its own, or else the only one with an equivalent key."""

@@ -55,8 +55,7 @@ class AlertEvidence(NamedTuple):
         is_doubtful: It holds only if records that are probably one person's are counted together.
         fills: ``earlier`` if it rests only on fills that an earlier release has already evaluated, ``continued`` if a later
             fill has joined those, and otherwise ``new``.
-        has_doubted_fill: It holds only if an implausible days' supply means a month, or if two records with one prescription
-            number are two fills.
+        has_doubted_fill: It holds only if a questionable fill has the higher dose that it may hide.
         risk: The period and the dose of the alert. Without it, the alert concerns only the day on which it is raised.
     """
 

@@ -57,6 +57,15 @@ async def test_a_whole_supply_under_the_same_number_may_be_another_fill(clinic, 
     assert await raised(clinic) == alerts
 
 
+@pytest.mark.parametrize("correction", [[("void", 6000), ("new", 60)], [("revise", 60)]])
+async def test_a_corrected_quantity_ends_the_alert(clinic, correction):
+    number = await clinic.fill(p.OXYCODONE_5, 6000, 30, -5)
+    assert await raised(clinic) == [doubted(-5)]  # 6,000 * 7.5 / 30 = 1,500
+    for status, tablets in correction:
+        await clinic.fill(p.OXYCODONE_5, tablets, 30, -5, prescription_number=number, status=status)
+    assert await raised(clinic) == []
+
+
 async def test_a_refill_that_keeps_its_fill_number_follows_the_supply_before(clinic):
     number = await clinic.fill(p.OXYCODONE_10, 120, 30, -30)
     await clinic.fill(p.OXYCODONE_10, 120, 30, -2, prescription_number=number)

@@ -7,7 +7,9 @@ from datetime import timedelta
 
 import pytest
 
+from handlers.reviews import questionable_fills, threshold_crossings
 from store.dispensing import drugs
+from store.statements import migrations
 from tests.helpers.databases import change
 from tests.releases.stores import story
 from tests.releases.stores.copies import upgraded
@@ -28,9 +30,9 @@ async def _mailed_next_morning(site):
     return [mail.facts["alert_count"] for mail in mails]
 
 
-async def _fill(site, number, person, ndc):
+async def _fill(site, number, person, ndc, **fields):
     today = site.clock.now.date().isoformat()
-    fill = story.record(number, person, ndc, written_on=today, filled_on=today)
+    fill = story.record(number, person, ndc, written_on=today, filled_on=today, **fields)
     body = {"transaction": number, "created_at": site.clock.now.isoformat(), "records": [fill]}
     assert (await site.send("dispensation.records_submitted", body, sender="gateway"))["status"] == "accepted"
 
@@ -98,3 +100,20 @@ async def test_an_upgraded_site_knows_the_new_diabetes_labelers_without_loading_
     async with upgraded("format6", empty_store_url, tmp_path) as site:
         knowledge = await site.store.read(lambda tx: drugs.look_up_drugs(tx, products))
         assert {ndc for ndc, drug in knowledge.monitored.items() if drug.is_device} == products
+
+
+async def test_an_excessive_quantity_is_emailed_only_if_it_came_after_the_upgrade(
+    empty_store_url, tmp_path, monkeypatch
+):
+    policy = {"mails_per_recipient_hour": 1000, "alert_daily_mme": 1000}
+    async with upgraded("format12", empty_store_url, tmp_path, programme=policy) as site:
+        with monkeypatch.context() as earlier_release:  # The frozen database has no such fill.
+            earlier_release.setattr(threshold_crossings, "_ALERTS_EDITION", "7")
+            earlier_release.setattr(questionable_fills, "_take_quantity_literally", lambda supply: supply)
+            await _fill(site, "RX50", *story.FILLS["RX1"], quantity="6000")
+            await site.project()
+        await change(site.store, next(sql for name, sql in migrations("sqlite") if "excessive_quantities" in name))
+        assert await _mailed_next_morning(site) == []
+        assert await site.rows("SELECT is_quiet FROM clinical_alerts WHERE has_doubted_fill = 1") == [(1,)]
+        await _fill(site, "RX51", *story.FILLS["RX5"], quantity="6000")
+        assert await _mailed_next_morning(site) == [1]

@@ -31,6 +31,7 @@ _FLAG_TEXTS: Final = {
     "written_on_unknown": "date written unknown",
     "days_supply_unknown": "days' supply unknown",
     "days_supply_doubted": "questionable days' supply",
+    "quantity_doubted": "questionable quantity",
 }
 _REPORTING_FLAGS: Final = ("late", "not_reportable", "exempt")
 _PLAIN_ROUTES: Final = ("", "oral")

@@ -1,0 +1,111 @@
+"""Decide whether a fill's quantity and days' supply can be true, for intake, patient reports and alerts (rules 29, 47, 93).
+
+A quantity is questionable if ``doses.py`` rejects it, although it gives a dose for one unit a day of the same product. A dose
+that cannot be computed for any quantity, such as an injection's, is therefore no sign of a typo.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from decimal import Decimal
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from handlers.drugs.derived_fields import complete_drug
+from handlers.drugs.doses import UNIT_NAMES, count_daily_units, daily_amounts, daily_dose, get_quantity_unit
+from messages.asap.values import canonical_quantity
+from store.dispensing.drugs import Drug
+from store.fill_rows import RecordKey, read_fill_key
+
+_STRICT_DAYS_MAX: Final = 100
+"""A longer opioid or Schedule II supply is questionable. 21 CFR 1306.12 allows 90 days, and packs of 100 are common."""
+_SCHEDULED_DAYS_MAX: Final = 186
+"""A longer supply of another scheduled drug is questionable. Its prescription expires after six months (21 CFR 1306.22)."""
+_USUAL_DAILY_UNITS_MAX: Final = 24
+"""Few fills have more than one tablet or milliliter an hour. This number affects only the speed."""
+
+
+class Portion(NamedTuple):
+    """The reported quantity of a product, or of a compound's ingredient."""
+
+    drug: Drug
+    quantity: str
+    unit: str
+
+
+class QuantityDoubt(NamedTuple):
+    """Why a quantity does not fit its days' supply."""
+
+    is_excessive: bool
+    """Whether it is too large. Otherwise it is too few patches."""
+    literal_mme: Decimal
+    """The daily MME if an excessive quantity is true. It is 0 for buprenorphine, and for drugs other than opioids."""
+
+
+def is_supply_too_long(drugs: Iterable[Drug], days: int) -> bool:
+    """Return whether a days' supply is implausible for one of these drugs. A depot injection or implant may last for months."""
+    return days > _STRICT_DAYS_MAX and any(_is_too_long(complete_drug(drug), days) for drug in drugs)
+
+
+def _is_too_long(drug: Drug, days: int) -> bool:
+    if drug.route == "injection":
+        return False
+    return drug.schedule == "II" or drug.drug_class == "opioid" or (bool(drug.schedule) and days > _SCHEDULED_DAYS_MAX)
+
+
+@lru_cache(maxsize=20_000)
+def find_quantity_doubt(portions: tuple[Portion, ...], days: int) -> QuantityDoubt | None:
+    """Return why a fill's quantity is implausible, or None if it is plausible or cannot be judged."""
+    if days < 1 or not any(_is_implausible(portion, days) for portion in portions):
+        return None
+    daily_units = [count_daily_units(portion.drug, Decimal(portion.quantity), days) for portion in portions]
+    unit_doses = [daily_dose(portion.drug, "1", portion.unit, 1).mme or 0 for portion in portions]
+    literal_mme = sum((units * mme for units, mme in zip(daily_units, unit_doses, strict=True)), Decimal(0))
+    return QuantityDoubt(is_excessive=any(daily_units), literal_mme=literal_mme)
+
+
+def _is_implausible(portion: Portion, days: int) -> bool:
+    drug, quantity, unit = portion
+    if get_quantity_unit(drug) == "g":  # The weight of a cream or a powder may be that of its base or its package.
+        return False
+    return not _has_dose(drug, quantity, unit, days) and _has_dose(drug, "1", unit, 1)
+
+
+def _has_dose(drug: Drug, quantity: str, unit: str, days: int) -> bool:
+    if drug.drug_class == "opioid":
+        return any(daily_dose(drug, quantity, unit, days))
+    return bool(daily_amounts(drug, quantity, unit, days))
+
+
+@lru_cache(maxsize=20_000)
+def find_safe_daily_units(drug: Drug) -> int:
+    """Return a number of units a day up to which every quantity is plausible, so that most records need no closer look."""
+    portion = Portion(complete_drug(drug), str(_USUAL_DAILY_UNITS_MAX), get_quantity_unit(drug))
+    return 0 if _is_implausible(portion, days=1) else _USUAL_DAILY_UNITS_MAX
+
+
+def list_compound_opioids(
+    key: RecordKey,
+    unit: str,
+    ndcs: Sequence[str],
+    ingredients: Sequence[Callable[[str], str]],
+    table: Mapping[str, Drug],
+) -> tuple[Portion, ...]:
+    """Return the opioids that went into a compound, if their quantities are certain.
+
+    The quantities are uncertain for a cream, which is not swallowed, and for a partial fill, whose ingredients may be those of
+    the whole prescription. They are also uncertain if an ingredient has no unit or repeats the quantity of the mixture.
+    """
+    mixture = read_fill_key(key)
+    if UNIT_NAMES.get(unit) == "g" or mixture.partial_fill or len(ingredients) != len(ndcs):
+        return ()
+    portions = (
+        Portion(complete_drug(table[ndc]), quantity=canonical_quantity(read_field("CDI04")), unit=read_field("CDI05"))
+        for ndc, read_field in zip(ndcs, ingredients, strict=True)
+        if ndc in table
+    )
+    opioids = tuple(portion for portion in portions if portion.drug.drug_class == "opioid")
+    for opioid in opioids:
+        if opioid.drug.route != "oral" or not opioid.unit or opioid.quantity in ("", mixture.quantity):
+            return ()
+    return opioids

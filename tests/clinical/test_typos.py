@@ -1,0 +1,62 @@
+"""The pharmacy's warning, the patient report and the alert agree on what is plausible (rules 29, 47, 93)."""
+
+import pytest
+
+from tests.clinical import products as p
+from tests.clinical.clinic import EACH, GRAMS, ML
+from tests.clinical.reading import MME
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+
+def warned_fields(clinic):
+    return [warning["field"] for warning in clinic.last_answer.get("warnings", ())]
+
+
+@pytest.mark.parametrize(
+    ("ndc", "quantity", "unit", "days", "fields", "is_alerted"),
+    [
+        pytest.param(p.OXYCODONE_5, 3000, EACH, 30, [], True, id="100 tablets a day"),
+        pytest.param(p.OXYCODONE_5, 3001, EACH, 30, ["quantity"], True, id="more than 100 tablets a day"),
+        pytest.param(p.OXYCODONE_5, 120, None, 1, ["quantity"], True, id="too short to be reportable"),
+        pytest.param(p.OXYCODONE_5, 99_999_999_999, EACH, 30, ["quantity"], True, id="an NDC as the quantity"),
+        pytest.param(p.MORPHINE_100_IN_5, 2500, ML, 10, [], True, id="250 * 20 = 5,000 MME"),
+        pytest.param(p.MORPHINE_100_IN_5, 2501, ML, 10, ["quantity"], True, id="more than 5,000 MME"),
+        pytest.param(p.OXYCODONE_5, 100, EACH, 100, [], False, id="100 days"),
+        pytest.param(p.OXYCODONE_5, 100, EACH, 101, ["days_supply"], False, id="101 days"),
+        pytest.param(p.OXYCODONE_5, 100, EACH, 366, ["days_supply"], False, id="one warning for 366 days"),
+        pytest.param(p.LORAZEPAM_1, 186, EACH, 186, [], False, id="186 days of Schedule IV"),
+        pytest.param(p.LORAZEPAM_1, 60_000, EACH, 187, ["quantity", "days_supply"], False, id="both values"),
+        pytest.param(p.FENTANYL_25_MCG_H, 110, EACH, 30, ["quantity"], True, id="11 patches at once"),
+        pytest.param(p.FENTANYL_25_MCG_H, 5, EACH, 30, [], False, id="patches for half of the days"),
+        pytest.param(p.FENTANYL_100_MCG_H, 4, EACH, 30, ["quantity"], False, id="too few patches"),
+        pytest.param(p.SUBOXONE_8, 600, EACH, 30, ["quantity"], False, id="160 mg of buprenorphine"),
+        pytest.param(p.OXYCODONE_5, 6000, ML, 30, [], False, id="a wrong unit"),
+        pytest.param(p.MORPHINE_INJECTION_50_IN_1, 900_000, ML, 180, [], False, id="an injection"),
+        pytest.param(p.ANDROGEL, 6000, GRAMS, 30, [], False, id="a gel"),
+        pytest.param(p.TESTOSTERONE_POWDER, 6000, GRAMS, 30, [], False, id="a powder"),
+    ],
+)
+async def test_the_pharmacy_hears_of_what_the_report_doubts(clinic, ndc, quantity, unit, days, fields, is_alerted):
+    await clinic.fill(ndc, quantity, days, 0, dosage_units=unit)
+    assert (clinic.last_answer["verdict"], warned_fields(clinic)) == ("stored", fields)
+    report = await clinic.report()
+    assert {mark for mark in report.fills[0].marks if "doubted" in mark} == {f"{field}_doubted" for field in fields}
+    if "quantity" in fields:
+        (caution,) = (caution for caution in report.cautions if caution.code == "unknown_dose")
+        assert "quantity is not plausible" in caution.text
+    assert await clinic.alerts() == ({MME} if is_alerted else set())
+
+
+@pytest.mark.parametrize(("tablets", "is_doubted"), [(60, False), (6000, True)])
+async def test_the_tablets_in_a_compound_are_judged_too(clinic, tablets, is_doubted):
+    await clinic.compound(300, ML, 30, 0, (p.OXYCODONE_5, tablets, EACH))
+    is_marked = "quantity_doubted" in (await clinic.report()).fills[0].marks
+    assert [bool(warned_fields(clinic)), is_marked, bool(await clinic.alerts())] == [is_doubted] * 3
+
+
+@pytest.mark.parametrize(("milliliters", "fields"), [(560, []), (5600, ["quantity"])], ids=["200 mg", "2,000 mg"])
+async def test_a_treatment_fill_raises_no_alert(clinic, milliliters, fields):
+    program = {"dea": "AB1234563", "details": {"type": "05"}}
+    await clinic.fill(p.METHADONE_10_IN_1, milliliters, 28, 0, dosage_units=ML, dispenser=program, treatment_type="02")
+    assert (warned_fields(clinic), await clinic.alerts()) == (fields, set())
