@@ -47,15 +47,19 @@ publishers_app.command(sync)
 async def doctor(*, json: AsJson = False) -> int:
     """Check the settings, the roles, RabbitMQ and the senders' logins, and list any problems in order of severity.
 
+    It also reports a database that needs `pmp recover`.
+
     Exit code 1: a problem must be corrected. Exit code 78: emails cannot be rendered, as with an invalid template.
     """
+    from workers.cli.installers._recovery_check import examine_recovery  # noqa: PLC0415 - it loads slowly
+
     settings = load_site_settings()
     build_checked_renderer(settings)  # This raises an error if emails cannot be rendered.
     findings = await examine_configuration(settings)
     findings += [finding("settings.overridden", "settings", warning=text) for text in list_overridden_settings()]
     try:
         require_broker_url(settings)  # This raises an error if no broker is set.
-        findings = worst_first([*findings, *await examine_broker(settings)])
+        findings = worst_first([*findings, *await examine_broker(settings), *await examine_recovery(settings)])
     except PmpError:
         for result in findings:  # A site that does not start may have no broker either.
             print_notice(result.sentence)

@@ -1,0 +1,46 @@
+"""Find out for `pmp doctor` whether the database needs `pmp recover`."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from messages.errors import PmpError
+from store.contract import Store, is_postgres
+from store.engines import age
+from store.recovery import comparison, journal, unrouted
+from workers.broker.findings import Finding, finding
+from workers.factory import open_store
+from workers.recovery.journal import is_unrecovered
+from workers.settings import Settings
+from workers.startup.process import build_processor
+
+
+async def examine_recovery(settings: Settings) -> list[Finding]:
+    """Return a finding if the journal has work that the database lacks, or if that is unknown."""
+    location = settings.store.get_secret_value()
+    is_missing = not is_postgres(location) and not Path(location).exists()  # noqa: ASYNC240 - a single quick check
+    if is_missing or not settings.private_keys():
+        return []
+    try:
+        async with open_store(settings) as store:
+            is_due = await _is_recovery_due(settings, store)
+    except (PmpError, OSError) as error:
+        return [finding("recovery.unseen", "database", error=error)]
+    if is_due is None:
+        return [finding("recovery.unseen", "database", error="The journal could not be read to its end.")]
+    return [finding("recovery.due", "database")] if is_due else []
+
+
+async def _is_recovery_due(settings: Settings, store: Store) -> bool | None:
+    if not await store.read(age.applied_migrations):
+        return False
+    if not (await store.read(journal.head)).note_id:  # An old database may then lack the journal's tables.
+        await store.read(age.refuse_older_store)
+    compared = await store.read(comparison.read_if_present)
+    if (compared and compared.first_lost) or await store.read(unrouted.is_recovery_due):
+        return True
+    with ThreadPoolExecutor(1) as threads:
+        processor = build_processor(settings, store, threads)
+        url = settings.amqp_url.get_secret_value()
+        return await is_unrecovered(processor, url, settings.machine, settings.private_keys())
