@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
+from datetime import datetime, timedelta
 from importlib import metadata
 from typing import Final
 
 from messages.errors import Misconfigured
-from store.contract import Transaction
+from store.contract import Transaction, format_db_timestamp
 from store.statements import migrations
 
 RETIRED: Final = "999.0.0 (this database was retired by `pmp move`)"
@@ -30,6 +31,21 @@ async def refuse_older_store(tx: Transaction) -> None:
     applied = await applied_migrations(tx)
     if any(name not in applied for name, _ in migrations("sqlite")):  # both engines have the same names
         raise Misconfigured("The database is from an older release. Create a backup, then run `pmp migrate`.")
+
+
+async def list_migration_blockers(tx: Transaction, now: datetime, heartbeat_timeout: timedelta) -> list[str]:
+    """Return the name and version of each running process of another release, if the store lacks a migration."""
+    applied = await applied_migrations(tx)
+    records_stops = "0072_keys" in applied
+    if not records_stops or applied.issuperset(name for name, _ in migrations("sqlite")):
+        return []
+    rows = await tx.rows(
+        "age.other_releases",
+        version=metadata.version("pmp"),
+        since=format_db_timestamp(now - heartbeat_timeout),
+        until=format_db_timestamp(now + heartbeat_timeout),  # A wrong clock's heartbeat must not block for years.
+    )
+    return [f"{row['machine']} ({row['version']})" for row in rows]
 
 
 async def is_retired(tx: Transaction) -> bool:

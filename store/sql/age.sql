@@ -15,3 +15,7 @@ SELECT version FROM oldest_release
 
 -- name: set_oldest_release
 UPDATE oldest_release SET version = :version
+
+-- name: other_releases
+SELECT machine, version FROM processes
+WHERE version <> :version AND stopped_at IS NULL AND seen_at >= :since AND seen_at <= :until ORDER BY machine

@@ -22,6 +22,7 @@ import structlog
 
 from messages.errors import Misconfigured, Transient
 from workers.infrastructure import logs
+from workers.infrastructure.pool_sizes import count_bulk_connections
 from workers.infrastructure.priority import lower_priority
 from workers.infrastructure.process import EXIT_CODE, run, tune_interpreter
 from workers.infrastructure.service_loop import wait_for_any
@@ -65,7 +66,7 @@ async def _run_bulk_work(
 ) -> None:
     # Failures are stored under the parent's name, because only the parent has a heartbeat. They then raise alerts for as long
     # as the parent runs, and a restarted child can clear them.
-    async with open_process(settings, machine=parent_machine) as process:
+    async with open_process(settings, machine=parent_machine, connections=count_bulk_connections(roles)) as process:
         # The processor calls these two hooks after a commit. The parent serves the metrics, so it does the counting.
         process.processor.count = report
         process.processor.wake = partial(_announce_new_work, process, report)

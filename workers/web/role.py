@@ -28,6 +28,7 @@ from workers.broker.intake import CHECK_SECONDS
 from workers.broker.queue_depths import depths
 from workers.consumer.processor import Processor
 from workers.factory import build_management_client, now, open_store
+from workers.infrastructure.pool_sizes import count_server_connections
 from workers.infrastructure.service_loop import FailureTracker, run_until_stopped
 from workers.operator_tools.rehearsal import Rehearsal, rehearse
 from workers.server_common.certificates import Certificate, load_certificate
@@ -73,7 +74,7 @@ async def web_services(
     services: list[Work] = []
     # The console has its own database connection, so that a page never waits for the workers of this process.
     async with AsyncExitStack() as stack:
-        store = await stack.enter_async_context(open_store(settings))
+        store = await stack.enter_async_context(open_store(settings, connections=count_server_connections(roles)))
         # The tracker records failing components in the database, where they become operator alerts.
         failures = FailureTracker(store, now, settings.machine)  # ``machine`` is the name of this process, as HOST:PID.
         servers = _ServerTasks(failures, stopping)
