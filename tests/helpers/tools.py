@@ -1,4 +1,4 @@
-"""Optional tools of the tests: PHP, Java, Node, promtool, OpenSSH, curl, bubblewrap and a browser.
+"""Optional tools of the tests: PHP, Java, Node, promtool, OpenSSH, curl, Dovecot, bubblewrap and a browser.
 
 A tool that is not installed is unpacked from Debian's package. If that fails too, the test is skipped, but in CI it fails.
 """
@@ -15,13 +15,14 @@ PACKAGES = {
     "bwrap": "bubblewrap",
     "chromium-headless-shell": "chromium-headless-shell",
     "curl": "curl",
+    "dovecot": "dovecot-imapd",
     "java": "default-jdk-headless",
     "node": "nodejs",
     "php": "php-cli",
     "promtool": "prometheus",
     "ssh": "openssh-client",
 }
-FORCED = {"chromium-headless-shell": "chromium"}
+FORCED = {"chromium-headless-shell": "chromium", "dovecot": "dovecot"}
 """Packages to unpack even if they are installed. Chromium looks for the files of chromium-common beside its program."""
 
 

@@ -1,7 +1,6 @@
-"""The servers that a site brings besides RabbitMQ and PostgreSQL: SMTP, IMAP and a copy of the FDA's download."""
+"""The servers that a site brings besides RabbitMQ and PostgreSQL: SMTP and a copy of the FDA's download."""
 
 import shutil
-import socketserver
 import threading
 from contextlib import contextmanager
 from functools import partial
@@ -39,39 +38,6 @@ def drug_directory(folder):
     shutil.make_archive(folder / "ndctext", "zip", FDA)
     with _serving(HTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=folder))) as port:
         yield f"http://127.0.0.1:{port}/ndctext.zip"
-
-
-@contextmanager
-def imap_server(emails, flags, tls_context):
-    """Serve the few IMAP commands that read_imap.py uses. Both dictionaries have UIDs as keys. Provide the port."""
-
-    class Handler(socketserver.StreamRequestHandler):
-        def handle(self):
-            self.wfile.write(b"* OK Ready\r\n")
-            for line in self.rfile:
-                tag, *command = line.split()
-                self.wfile.write(_answer_imap(command, emails, flags) + tag + b" OK Done\r\n")
-
-    server = socketserver.TCPServer(("127.0.0.1", 0), Handler)
-    server.socket = tls_context.wrap_socket(server.socket, server_side=True)
-    with _serving(server) as port:
-        yield port
-
-
-def _answer_imap(command, emails, flags):
-    match command:
-        case [b"CAPABILITY"]:
-            return b"* CAPABILITY IMAP4rev1\r\n"
-        case [b"UID", b"SEARCH", b"UNSEEN"]:
-            return b" ".join([b"* SEARCH", *(uid for uid in emails if uid not in flags)]) + b"\r\n"
-        case [b"UID", b"FETCH", uid, b"(BODY.PEEK[])"]:
-            return b"* 1 FETCH (UID %s BODY[] {%d}\r\n%s)\r\n" % (uid, len(emails[uid]), emails[uid])
-        case [b"UID", b"STORE", uid, b"+FLAGS", flag]:
-            flags[uid] = flag
-        case [b"EXPUNGE"]:
-            for uid in [uid for uid, flag in flags.items() if flag == rb"(\Deleted)"]:
-                del emails[uid], flags[uid]
-    return b""
 
 
 @contextmanager

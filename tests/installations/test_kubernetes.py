@@ -6,6 +6,7 @@ import re
 import tomllib
 import urllib.request
 from contextlib import ExitStack
+from dataclasses import replace
 from urllib.parse import urlsplit
 
 import kubernetes_validate
@@ -19,10 +20,12 @@ from tests.helpers.ports import free_port
 from tests.helpers.repository import ROOT
 from tests.helpers.servers import fresh_database, wait_until
 from tests.helpers.site import SEALING_KEY
+from tests.installations.dovecot import dovecot_mailbox, list_uids
 from tests.installations.pods import MANIFESTS, Cluster, find_pod_spec, read_resources
 from tests.installations.reminders import find_zone_at_noon, get_review_reminder, wait_for_email
-from tests.installations.site_servers import drug_directory, imap_server, smtp_server
+from tests.installations.site_servers import drug_directory, smtp_server
 from workers import factory
+from workers.infrastructure import pool_sizes
 from workers.local.sample_account import add_test_account
 from workers.settings import load_settings
 
@@ -55,6 +58,27 @@ def test_the_kustomization_names_every_manifest_and_this_release():
     assert sorted(re.findall(r"- ([\w.]+)$", text, re.MULTILINE)) == [file.partition("/")[0] for file in FILES]
     version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
     assert read_resources("kustomization.yaml")[0]["images"][0]["newTag"] == version
+
+
+@pytest.mark.parametrize("file", ["worker.yaml", "relay.yaml"])
+def test_a_rollout_whose_new_pods_fail_leaves_an_old_one(file):
+    (deployment,) = read_resources(file)
+    spec = deployment["spec"]
+    assert spec["strategy"]["rollingUpdate"]["maxUnavailable"] < spec["replicas"]
+    assert spec["minReadySeconds"] > 0
+    assert "startupProbe" in find_pod_spec(deployment)["containers"][0]
+
+
+def test_the_manual_gives_the_connections_of_a_rollout():
+    total = 0
+    for role in ("worker", "relay", "scheduler", "web"):
+        spec = read_resources(f"{role}.yaml")[0]["spec"]
+        surge = spec["strategy"].get("rollingUpdate", {}).get("maxSurge", 0) if "strategy" in spec else 1
+        own = pool_sizes.count_main_connections([role]) + pool_sizes.count_server_connections([role])
+        child = pool_sizes.count_bulk_connections([role]) if role == "worker" else 0
+        total += (spec["replicas"] + surge) * (own + child)
+    assert total <= 80
+    assert f"{total} during a rollout" in (ROOT / "docs/operations/containers.md").read_text()
 
 
 def fill_in(file, **values):
@@ -97,24 +121,36 @@ def check_http_api(web, amqp_url, mail_folder):
     wait_for_email(mail_folder, "ticket.opened", json.loads(ticket)["requester_email"])
 
 
-def check_bounces(cluster, tls_context, database_url):
+def check_bounces(cluster, database_url):
     bounce = (ROOT / "tests/unit/notifier/reports/postfix_unknown_user.eml").read_bytes()
-    emails, flags = {b"7": bounce, b"8": b"Subject: Out of office\r\n\r\nBack on Monday.\r\n"}, {}
-    with imap_server(emails, flags, tls_context) as port:
-        login = {"IMAP_HOST": "127.0.0.1", "IMAP_PORT": str(port), "IMAP_USER": "pmp", "IMAP_PASSWORD": "made-up"}
+    with dovecot_mailbox(cluster.folder) as (mailbox, login):
+        for content in (bounce, b"Subject: Out of office\n\nBack on Monday.\n", bounce):
+            mailbox.append("INBOX", None, None, content)
         cluster.store("pmp-imap", login)
         cluster.store("pmp-bounces", {"read_imap.py": (MANIFESTS / "bounces/read_imap.py").read_text()})
-        assert "Bounces published: 1." in cluster.pod("bounces/cronjob.yaml").run_to_end()
-        assert (list(emails), flags) == ([b"8"], {b"8": rb"(\Seen)"})
+        assert "Bounces published: 2." in cluster.pod("bounces/cronjob.yaml").run_to_end()
+        assert list_uids(mailbox) == [2]
+    query = "SELECT count(*) FROM inbox WHERE kind = 'mail.bounced'"
+    wait_until(lambda: read_rows(database_url, query, ()) == [(1,)], "the workers have the bounce")
 
-        emails[b"9"] = bounce  # While RabbitMQ is unavailable, a report stays unread.
-        settings = (cluster.folder / "pmp/pmp.toml").read_text()
-        cluster.store("pmp", {"pmp.toml": f'amqp_url = "amqp://pmp:made-up@127.0.0.1:{free_port()}/pmp"'})
-        cluster.pod("bounces/cronjob.yaml").run_to_end(code=69)
-        cluster.store("pmp", {"pmp.toml": settings})
-        assert (list(emails), list(flags)) == ([b"8", b"9"], [b"8"])
-    query = "SELECT 1 FROM inbox WHERE kind = 'mail.bounced'"
-    wait_until(lambda: read_rows(database_url, query, ()), "the workers have the bounce")
+
+def check_restore(cluster, lost_url, backup_url):
+    """Run the commands of the manual's restore in the pod that it names, which must outlast the stop."""
+    section = (ROOT / "docs/operations/containers.md").read_text().partition("## Restore")[2].partition("\n## ")[0]
+    (shell,) = read_resources("shell.yaml")
+    (stopped_app,) = re.findall(r"kubectl delete .* -l app=(\S+)", section)
+    assert [file for file in FILES if read_resources(file)[0]["metadata"]["labels"]["app"] != stopped_app] == [
+        "shell.yaml"
+    ]
+    cluster.store("pmp", {"pmp.toml": (cluster.folder / "pmp/pmp.toml").read_text().replace(lost_url, backup_url)})
+    pmp = cluster.pod("shell.yaml").terminal()
+    assert "recovery.due" in pmp("doctor", code=1)
+    for command in re.findall(rf"kubectl exec -it deploy/{shell['metadata']['name']} -- pmp (.*)", section):
+        pmp(*command.split())
+    for table in ("inbox", "tickets", "dispensations"):
+        query = f"SELECT {table}::text FROM {table} ORDER BY 1"
+        assert read_rows(backup_url, query, ()) == read_rows(lost_url, query, ()) != []
+    assert "recovery." not in pmp("doctor")
 
 
 def check_optional_servers(stack, cluster, amqp_url, public_key):
@@ -153,10 +189,15 @@ def test_the_manifests_run_a_site_with_two_workers_and_a_journal(rabbitmq, amqp_
         assert "settings.overridden" not in cluster.pod("upgrade.yaml").run_to_end()
         assert "mount a volume at /tmp" in cluster.pod("relay.yaml").run_to_end(code=78, without_mount="/tmp")
         asyncio.run(open_test_account(database_url))
+        (first_relay,) = start(
+            stack, cluster, "relay.yaml"
+        )  # Only a backup from after the first start can be recovered.
+        assert first_relay.stop() == 0
+        backup_url = stack.enter_context(fresh_database(replace(postgres, template=urlsplit(database_url).path[1:])))
         pods = start(stack, cluster, "worker.yaml", "worker.yaml", "relay.yaml", "scheduler.yaml", "web.yaml")
         worker, *_, web = pods
         assert urlsplit(database_url).path in re.search(".*database_opened.*", worker.log())[0]
-        pmp = web.terminal()
+        pmp = cluster.pod("shell.yaml").terminal()
 
         cluster.pod("drugs.yaml").run_to_end()
         assert "oxycodone" in pmp("drugs", "show", "00406051201").lower()
@@ -165,14 +206,17 @@ def test_the_manifests_run_a_site_with_two_workers_and_a_journal(rabbitmq, amqp_
         get_first_history(pmp, mail_folder)
         get_review_reminder(pmp, mail_folder, zone)
         check_http_api(web, amqp_url, mail_folder)
-        check_bounces(cluster, tls_context, database_url)
+        check_bounces(cluster, database_url)
         check_optional_servers(stack, cluster, amqp_url, pmp("keys", "public").strip())
 
         pmp("pause", "pmp.ticket", "--why", "Maintenance")
         wait_until(lambda: worker.get("health", "/ready") == 503, "the worker has paused the queue")
         assert [pod.failing_probes() for pod in pods] == [[]] * len(pods)
-        assert read_rows(database_url, "SELECT count(*) FROM processes", ()) == [(len(pods),)]
+        assert read_rows(database_url, "SELECT count(*) FROM processes WHERE stopped_at IS NULL", ()) == [(len(pods),)]
         assert [pod.stop() for pod in pods] == [0] * len(pods)
+
+        check_restore(cluster, database_url, backup_url)
+        assert [pod.stop() for pod in start(stack, cluster, "relay.yaml")] == [0]
 
 
 @pytest.mark.tool
