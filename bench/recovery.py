@@ -68,6 +68,7 @@ async def _lose_and_recover(template: Template, versions: list[Stage], fills: in
             for version in versions:
                 async with new_store(stage, server, backup) as restored:
                     costs.append(await _measure_recovery(version, restored))
+                    print(f"{version.checkout}, {fills:,} fills: {costs[-1]}", flush=True)
                     await _require_same_rows(lost, restored)
     return costs
 
