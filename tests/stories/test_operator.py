@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
@@ -83,13 +84,15 @@ async def a_bad_night(system: RunningSystem) -> None:
 
 async def reads_the_status(system: RunningSystem) -> None:
     """The status names the causes and the next commands. Each queue has a worker."""
-    shown = await pmp(system, "status", "--all")
+    async with asyncio.timeout(60):  # The workers' last samples may still count finished messages.
+        while re.search(r"^pmp\.\w+ +[1-9u]", (shown := await pmp(system, "status", "--all")).out, re.MULTILINE):
+            await asyncio.sleep(2)
     assert (shown.code, shown.err) == (0, "")
     assert "(invalid)" not in shown.out, "the gateway was told; no operator can mend its message"
     assert "2 messages failed" in shown.out
     assert "→ `pmp dead-letters list`" in shown.out
     assert "pmp outbox list" not in shown.out, "an address that does not exist is no task for an operator"
-    queues = [line.split() for line in shown.out.splitlines() if line.startswith("pmp.")]
+    queues = [line.split()[:3] for line in shown.out.splitlines() if line.startswith("pmp.")]
     assert ["pmp.ticket", "0", "1"] in queues
     assert {tuple(numbers) for _, *numbers in queues} == {("0", "1")}
 

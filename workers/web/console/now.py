@@ -88,6 +88,7 @@ async def now_page(context: ConsoleContext) -> Response:
         passed=sum_by_outcome(status.passed),
         backlog_address=backlog_url,
         projection=list(map(SafeText, projection.describe())),
+        patients=projection.new_work.patients_to_compute,
         running=list_running_processes(status),
         processes=recent_processes,
     )

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from messages.envelope import Envelope
+from messages.errors import BrokerAway
 from store.contract import Transaction
 from store.messaging import backlog, dead_letters, inbox
 from store.messaging.backlog import Arrival
@@ -115,6 +116,20 @@ def test_status_begins_with_one_sentence(site: Path, pmp: Pmp, monkeypatch: pyte
     assert out.partition("\n\n")[2].startswith(
         "The system is not fully operational, and 1 alert needs attention:\n- No worker has consumed from any queue for"
     )
+
+
+def test_a_failed_management_api_is_not_called_an_outage_of_rabbitmq(site, pmp, monkeypatch) -> None:
+    async def count(url, management):
+        if management:
+            raise BrokerAway("The management API is not responding.")
+        return (Depth("pmp.ticket", 0, 1),)
+
+    monkeypatch.setenv("PMP_AMQP_URL", "amqp://127.0.0.1:1/")
+    monkeypatch.setenv("PMP_MANAGEMENT_URL", "http://guest:guest@127.0.0.1:1/")
+    monkeypatch.setattr("workers.broker.queue_depths.depths", count)
+    in_store(site, lambda tx: runs_well(tx, datetime.now(UTC)))
+    code, out, err = pmp("status")
+    assert (code, out.splitlines()[0], "management API" in err) == (69, "Up to date.", True)
 
 
 def test_status_shows_how_far_a_rebuild_is(store: Path, pmp: Pmp) -> None:
