@@ -6,14 +6,16 @@ import asyncio
 import tempfile
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
 from store.contract import Transaction
+from store.operations import flow
 from tests.helpers.console import browser, served_console, signed_in
 from tests.helpers.databases import rows, sqlite_store
-from tests.helpers.running import runs_well
+from tests.helpers.running import process, runs_well
 from tests.helpers.site_at_night import at_night
 from tests.helpers.traffic import add_peaks, add_throughput
 from tests.portal.chromium import fill, press
@@ -56,6 +58,7 @@ async def take_overview() -> None:
 
     async def add_traffic(tx: Transaction) -> None:
         await runs_well(tx, now, waiting={"pmp.dispensation": (3214, 370), "pmp.files": (4, 8), "pmp.ticket": (1, 2)})
+        await flow.write_heartbeat(tx, replace(process(now, "app2:1"), started_at=NOW), {})
         await add_throughput(tx, now, days=1)
         await add_peaks(tx, now, days=1, backlog=(3790, 5210, 6480, 7420, 5630, 2950, 840))
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from math import ceil
 from typing import Final, Literal, NamedTuple
 
 from handlers.operations.operator_alerts import OperatorAlert, format_capped_count
@@ -21,6 +22,7 @@ from workers.broker.topology import plan_topology
 State = Literal["missing", "stopped", "behind", "paused", "unknown", "failed", "rebuilding", "waiting", "current"]
 _WORST_FIRST: Final[tuple[State, ...]] = ("missing", "stopped", "behind", "paused", "unknown", "current")
 _QUEUES: Final = tuple(queue.name for queue in plan_topology().queues)
+_WAIT_UNITS: Final = (timedelta(days=1), timedelta(minutes=1), timedelta(seconds=1))
 _SAMPLE_LATE: Final = timedelta(seconds=30)
 """Three samples are missing by then, so only RabbitMQ can say what has arrived."""
 
@@ -54,7 +56,9 @@ class Place:
         """Return ``up to 4 min``, ``none`` or ``unknown``."""
         if self.wait is None:
             return "unknown"
-        return f"up to {format_duration(max(self.wait, timedelta(seconds=1)))}" if self.count else "none"
+        unit = next((unit for unit in _WAIT_UNITS if self.wait > unit), _WAIT_UNITS[-1])
+        rounded_up = unit * max(ceil(self.wait / unit), 1)
+        return f"up to {format_duration(rounded_up)}" if self.count else "none"
 
 
 @dataclass(frozen=True, slots=True)

@@ -45,7 +45,7 @@ def broker_with(tickets, consumers):
     ("count", "wait_seconds", "is_paused", "expected"),
     [
         (10_407, 60, False, "Up to date"),
-        (10_407, 61, False, "pmp.ticket is behind: 10,407 messages waiting for up to 1 min"),
+        (10_407, 61, False, "pmp.ticket is behind: 10,407 messages waiting for up to 2 min"),
         (1, 5, True, "pmp.ticket is paused: 1 message waiting for up to 5 s"),
         (0, 0, True, "Up to date, except for 1 paused component"),
     ],

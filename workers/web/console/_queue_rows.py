@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from handlers.operations.status_snapshot import Snapshot
 from handlers.program.dates import format_duration
-from store.operations.flow import SLOT, find_slot
+from store.operations.flow import find_slot
 from store.operations.queue_history import Peak
 from store.operations.queue_samples import QueueSample
 from workers.broker.topology import FILES, find_queue
@@ -31,7 +31,7 @@ class QueueRow(NamedTuple):
 
     place: Place
     rate: SafeText
-    """The messages per minute, over the last five to ten minutes."""
+    """The messages per minute, over the last two to seven minutes."""
     outlook: SafeText
     plot: Plot
     is_idle: bool
@@ -41,7 +41,9 @@ class QueueRow(NamedTuple):
 def build_rows(snapshot: Snapshot, queues: Sequence[Place], peaks: Sequence[Peak]) -> list[QueueRow]:
     """Return the troubled queues, then those of the four main families, and then the others."""
     now = snapshot.status.seen_at
-    counted_from = find_slot(now) - SLOT
+    counted_from = find_slot(now - 2 * _MINUTE)
+    running_since = min((process.started_at for process in snapshot.status.processes), default=counted_from)
+    minutes = max((now - max(counted_from, running_since)) / _MINUTE, 1)
     taken = Counter[str]()
     for traffic in takewhile(lambda traffic: traffic.slot >= counted_from, reversed(snapshot.status.passed)):
         if "." in traffic.kind or traffic.kind == "unknown":  # The channel "mail" is not the family of that name.
@@ -54,7 +56,7 @@ def build_rows(snapshot: Snapshot, queues: Sequence[Place], peaks: Sequence[Peak
     for queue in sorted(queues, key=_rank):
         lengths = {peak.slot: peak.message_count for peak in history[queue.name]}
         is_idle = queue.state == "current" and not queue.count and not taken[queue.name]
-        rate = format_rate(taken[queue.name] / ((now - counted_from) / _MINUTE))
+        rate = format_rate(taken[queue.name] / minutes)
         outlook = (
             _predict(snapshot.status.samples[queue.name], history[queue.name], now) if queue.state == "behind" else ""
         )
