@@ -17,7 +17,7 @@ from pathlib import Path
 import structlog
 
 from bench.backlog import backlog
-from bench.catch_up import wait_during_catch_up
+from bench.catch_up import recomputation, wait_during_catch_up
 from bench.corrections import corrections
 from bench.entrance import entrance
 from bench.figures import Row, Size, print_rows
@@ -61,6 +61,7 @@ FIGURES: Mapping[str, Figure] = {
     "corrections": corrections,
     "revisions": revisions,
     "catch-up": wait_during_catch_up,
+    "recomputation": recomputation,
     "entrance": entrance,
     "throttled": throttled,
     "measures": measures,
@@ -87,20 +88,26 @@ def main() -> None:
     set_size("--quick", const=QUICK, help="small numbers, one round: does it work?")
     set_size("--short", const=SHORT, help="smaller workloads and fewer rounds, which still give usable figures")
     parser.add_argument(
-        "--growth-rows", type=int, help="growth, reports, catch-up, integrity, study: the fills in the larger store"
+        "--growth-rows",
+        type=int,
+        help="growth, reports, catch-up, recomputation, integrity, study: the fills in the larger store",
     )
     parser.add_argument("--switching-fills", type=int, help="switching: the fills of the larger state")
     parser.add_argument("--only", choices=FIGURES, action="append", help="this figure alone; may be repeated")
     parser.add_argument("--rounds", type=int, help="how often each figure is measured; the table shows medians")
     compared = parser.add_argument_group(
-        "backlog, corrections, files, integrity, night, records, revisions, switching, vacuum, versions and waiting"
+        "backlog, corrections, files, integrity, night, "
+        "recomputation, records, revisions, switching, vacuum, versions and waiting"
     )
     compared.add_argument("--other", type=Path, metavar="FOLDER", help="also measure the version in this checkout")
     compared.add_argument("--store", choices=Size().engines, help="this store alone")
     compared.add_argument("--files", type=int, help="the number of files in the backlog")
     compared.add_argument("--file-records", type=int, help="the records in each of them")
     compared.add_argument(
-        "--drugs", type=Path, metavar="FOLDER", help="switching, versions: the FDA's product.txt and package.txt"
+        "--drugs",
+        type=Path,
+        metavar="FOLDER",
+        help="recomputation, switching, versions: the FDA's unpacked directory",
     )
     compared.add_argument(
         "--journal", action="store_true", help="versions: only single messages, as installed, with the journal"

@@ -20,6 +20,7 @@ from store.reviews import treatments
 from tests.helpers.databases import change, rows
 from tests.helpers.drug_files import load
 from workers.factory import now, open_store, use_patient_secret
+from workers.infrastructure.process import tune_interpreter
 from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import load_settings
 
@@ -56,6 +57,7 @@ async def _measure(new_products: str) -> dict[str, float]:
         await change(store, "ANALYZE")
         projection = TreatmentsProjection(store, Programme(settings.programme, Vault({}), ()), now, "bench")
         await store.write(treatments.request_recount)
+        tune_interpreter()
         figures = await _time_projection(projection, "all patients")
         assert (await load(store, new_products, now=now())).number, "The week has no monitored product."
         return figures | await _time_projection(projection, "a week's new products")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta
 from typing import TYPE_CHECKING, Any, Generic
@@ -158,6 +158,8 @@ class HandlerContext(Context, Generic[M, P]):
     """When the message first arrived. If it waited, or an operator replayed it, that was long before ``now``."""
     journal_place: JournalPlace | None = None
     """This is set only if `pmp recover` replays the message from the journal."""
+    writes_after_reply: list[Callable[[Context], Awaitable[object]]] = field(default_factory=list)
+    """What a reply that is built after the commit, in a read transaction, wants to store. It may be lost."""
 
     @property
     def received_on(self) -> date:

@@ -39,17 +39,22 @@ from handlers.operations.highlights import (
     load_listings,
     rank_section,
 )
+from handlers.operations.section_failures import SectionReader
 from handlers.program.dates import format_long_date
 from messages.lists.today import PAGE_ROWS, TOP_ROWS, TodayCounts, TodayRow, TodaySection, TodayTask
 from messages.values.operators import OPERATOR_PREFIX
 from store.accounts import accounts, numbers, user_names
 from store.contract import Row, Transaction
+from store.engines.savepoints import prepare_for_failures
 from store.help_desk import tickets
 from store.operations import sweep_runs
 
 _PAGES_ABOUT_PEOPLE: Final = frozenset({"admin_account", "admin_change", "admin_registration"})
 _QUICK_ACCOUNTS_MAX: Final = 1000
 """Up to this many accounts, all sections together take a few milliseconds."""
+_STATEMENT_SECONDS: Final = 4
+_ONE_SECTION_STATEMENT_SECONDS: Final = 14
+"""The portal waits 15 seconds for the whole reply, so a slow section must fail early enough to leave time for the others."""
 
 
 class _Explanation(NamedTuple):
@@ -113,17 +118,30 @@ async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
         page_rows=request.limit,
     )
     is_summary = request.only is None and await _has_many_accounts(context.tx)
-    ranked_items = []
-    for section in _select_sections(request.only):
-        if not section.is_listed:
-            continue
-        content, explanation = await _load_section(digest, section, is_summary=is_summary)
-        if not content.row_count:
-            continue
-        ranked = await _rank_like_email(digest, section, content)
-        if item := await _describe_section(digest, section, ranked, explanation, request):
-            ranked_items.append((rank_section(section, ranked.counts), item))
-    return [item for _, item in sorted(ranked_items, key=itemgetter(0))]
+    statement_seconds = _ONE_SECTION_STATEMENT_SECONDS if request.only else _STATEMENT_SECONDS
+    await prepare_for_failures(context.tx, statement_seconds=statement_seconds)
+    reader = await SectionReader.load(digest, "Dashboard")
+    build = partial(_build_item, request=request, is_summary=is_summary)
+    ranked_items = [
+        await reader.read(section, build) for section in _select_sections(request.only) if section.is_listed
+    ]
+    if isinstance(context, HandlerContext) and request.only is None and await reader.must_update_alert():
+        context.writes_after_reply.append(reader.update_alert)
+    return [item for _, item in sorted(filter(None, ranked_items), key=itemgetter(0))]
+
+
+async def _build_item(
+    digest: DigestContext, section: Section, *, request: _Request, is_summary: bool
+) -> tuple[tuple[int, bool], TodaySection] | None:
+    """Return a section's sort key and its requested page, or None if that is empty."""
+    content, explanation = await _load_section(digest, section, is_summary=is_summary)
+    if not content.row_count:
+        return None
+    if section.is_unavailable:
+        request = request._replace(offset=0)
+    ranked = await _rank_like_email(digest, section, content)
+    item = await _describe_section(digest, section, ranked, explanation, request)
+    return (rank_section(section, ranked.counts), item) if item else None
 
 
 async def _rank_like_email(digest: DigestContext, section: Section, content: SectionRows) -> _RankedRows:
@@ -196,6 +214,7 @@ async def _describe_section(
         is_standing=section.is_standing,
         counts=task_counts,
         checked_on=explanation.checked_on,
+        is_unavailable=section.is_unavailable or None,
         is_incomplete=explanation.is_incomplete or None,
     )
 

@@ -102,7 +102,7 @@ def _describe_section(context: DigestContext, part: EmailSection) -> Variables:
     if left_out := content.rows.row_count - len(entries):
         rows.append(f"and {left_out} more")
     variables: Variables = {
-        "title": f"{section.title} ({number})" if number else section.title,
+        "title": f"{section.title} ({number})" if number and not section.is_unavailable else section.title,
         "to_do": section.to_do,
         "page": section.page or None,
         "rows": rows,

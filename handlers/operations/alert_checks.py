@@ -14,6 +14,7 @@ from datetime import date, datetime, time, timedelta
 from typing import Final
 
 from handlers.operations import component_failures
+from handlers.operations._section_alerts import SECTION_UNAVAILABLE
 from handlers.operations.alert_help import HELP, Urgency
 from handlers.operations.alert_keys import COMPONENT_FAILS, describe_component, parse_alert_key
 from handlers.operations.operator_alerts import (
@@ -112,7 +113,7 @@ def _list_failing_subjects(status: Status, name: str) -> set[str]:
 
 def _check_reported_failures(status: Status, _: Sequence[Pause], __: Policy) -> Iterator[OperatorAlert]:
     """Alert on failed health checks. If several processes report the same error, the earliest report counts."""
-    covered_elsewhere = {COMPONENT_FAILS, *_UPLOAD_ALERTS, *_INTAKE_ALERTS}
+    covered_elsewhere = {COMPONENT_FAILS, SECTION_UNAVAILABLE, *_UPLOAD_ALERTS, *_INTAKE_ALERTS}
     if _list_failing_subjects(status, "journal_unconfirmed"):
         covered_elsewhere.add("queue_stalled")
     earliest = {}

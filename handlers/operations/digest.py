@@ -20,6 +20,7 @@ from handlers.digest import (
 )
 from handlers.operations import license_lists, unverified_registrations
 from handlers.operations._failing_addresses import list_address_tasks, list_contact_tasks
+from handlers.operations._section_alerts import SECTION_UNAVAILABLE
 from handlers.operations.alert_keys import describe_component
 from handlers.operations.component_failures import select_current
 from handlers.program.dates import format_count
@@ -205,9 +206,10 @@ def _format_age(group: FailureGroup | OutboxCount, context: DigestContext) -> st
 
 @follow_up_section(79, "Failing system components", _FORWARD, key="failing")
 async def failing(context: DigestContext) -> list[DigestEntry]:
-    """Return the components that are failing now."""
+    """Return the components that are failing now. An unavailable section has its own notice."""
     since, _ = context.since_last
     stored = await failures.list_current(context.tx, after=since)
+    stored = [failure for failure in stored if not failure.part.startswith(SECTION_UNAVAILABLE)]
     processes = await flow.list_processes(context.tx, since=since)
     return [_describe_failure(failure, context) for failure in select_current(stored, processes, context.now)]
 

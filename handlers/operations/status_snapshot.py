@@ -11,6 +11,7 @@ from datetime import datetime
 from typing import Final
 
 from handlers.operations import alert_checks, bounce_waves, license_lists, mail_quota, recoverability
+from handlers.operations._section_alerts import find_section_alerts
 from handlers.operations._unread_bounces import find_unread_bounces_alert
 from handlers.operations.alert_help import HELP
 from handlers.operations.alert_keys import parse_alert_key
@@ -79,6 +80,7 @@ async def take_snapshot(
     alerts += alert_checks.check_recovery(await journal.open_findings(tx))
     alerts += alert_checks.check_bounces(await bounce_waves.count_wave_recipients(tx, status))
     alerts += mail_quota.check_quota(await mail_queue.list_delayed(tx), policy, now)
+    alerts += await find_section_alerts(tx, now)
     roles = roles or standard_roles()
     if list_alert := await license_lists.find_alert(tx, policy, roles, policy.local_date(now)):
         alerts.append(list_alert)

@@ -11,13 +11,14 @@ from math import ceil
 from pydantic import JsonValue
 
 from handlers.context import Context
-from handlers.digest import DigestContext, sections, store_section_rows
+from handlers.digest import DigestContext, Section, sections, store_section_rows
 from handlers.dispensing.held_fills import classify_hold
 from handlers.operations import operator_alerts, status_snapshot
 from handlers.operations._daily_email import EmailSection, build_daily_email, build_ticket_list
 from handlers.operations.alert_help import HELP
-from handlers.operations.highlights import HighlightedRows, Listings, highlight_rows, update_listings
+from handlers.operations.highlights import HighlightedRows, highlight_rows, update_listings
 from handlers.operations.operator_alerts import OperatorAlert
+from handlers.operations.section_failures import SectionReader
 from handlers.program.dates import is_business_day
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.rights.administrators import list_administrator_addresses
@@ -35,38 +36,39 @@ async def administrators_digest(context: Context) -> AsyncIterator[None]:
     """Send the administrators' daily email of tasks and failures, and the support staff's list of tickets (rules 11, 74)."""
     last_digest_on = await sweep_runs.find_previous_run_date(context.tx, "administrators_digest", context.today)
     digest = DigestContext(tx=context.tx, programme=context.programme, now=context.now, last_on=last_digest_on)
-    contents: dict[str, HighlightedRows] = {}
-    listings: dict[str, Listings] = {}
-    for section in sections():
-        section_rows = await section.find(digest)
-        listings[section.key] = {} if section.is_news else await update_listings(digest, section, section_rows)
-        content = contents[section.key] = await highlight_rows(digest, section, section_rows, listings[section.key])
-        # The portal shows the stored rows instead of repeating a slow query.
-        if section.is_slow or section.is_standing or section.recheck:
-            await change(context, partial(store_section_rows, section=section, section_rows=content.rows))
+    administrators = await list_administrator_addresses(context)
+    reader = await SectionReader.load(digest, "daily email")
+    build = partial(_build_section, administrators=administrators)
+    parts = [await reader.read(section, build) for section in sections()]
+    for write in (*digest.writes, reader.store_missed_emails, reader.update_alert):
+        await change(context, write)
+    for (section, content), _ in parts:
         if section.is_for_support_staff:
             await _email_support_staff(context, content)
-    for write in digest.writes:
-        await change(context, write)
-    for administrator in await list_administrator_addresses(context):
-        own_digest = replace(digest, reader=administrator)
-        if payload := build_daily_email(digest, await _select_for_reader(own_digest, contents, listings)):
+    for administrator in administrators:
+        own_parts = [by_reader.get(administrator, complete) for complete, by_reader in parts]
+        if payload := build_daily_email(digest, own_parts):
             context.notify("administrators.digest", administrator, payload)
     await report_cases_without_reviewer(context)
     yield
 
 
-async def _select_for_reader(
-    digest: DigestContext, contents: Mapping[str, HighlightedRows], listings: Mapping[str, Listings]
-) -> list[EmailSection]:
-    """Return all sections, without the rows that this administrator may not see."""
-    selected = []
-    for section in sections():
-        content = contents[section.key]
-        if section.depends_on_reader:
-            content = await highlight_rows(digest, section, await section.find(digest), listings[section.key])
-        selected.append(EmailSection(section, content))
-    return selected
+async def _build_section(
+    digest: DigestContext, section: Section, administrators: Sequence[str]
+) -> tuple[EmailSection, Mapping[str, EmailSection]]:
+    """Return a complete section and, if it depends on the reader, what each administrator may see of it."""
+    section_rows = await section.find(digest)
+    listings = {} if section.is_news else await update_listings(digest, section, section_rows)
+    content = await highlight_rows(digest, section, section_rows, listings)
+    # The portal shows the stored rows instead of repeating a slow query.
+    if section.is_slow or section.is_standing or section.recheck:
+        digest.writes.append(partial(store_section_rows, section=section, section_rows=content.rows))
+    by_reader = {}
+    for administrator in administrators if section.depends_on_reader else ():
+        own_digest = replace(digest, reader=administrator, writes=[])
+        own_content = await highlight_rows(own_digest, section, await section.find(own_digest), listings)
+        by_reader[administrator] = EmailSection(section, own_content)
+    return EmailSection(section, content), by_reader
 
 
 async def _email_support_staff(context: Context, tickets: HighlightedRows) -> None:

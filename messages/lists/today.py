@@ -76,3 +76,5 @@ class TodaySection(Shown):
     """The date of the check whose rows these are, if they are not current."""
     is_incomplete: bool | None = None
     """True if new bans are still being checked. A request with ``only`` has all rows."""
+    is_unavailable: bool | None = None
+    """True if the section could not be loaded. It then has one urgent row that says so, and no ``page`` or ``follow_up``."""

@@ -59,12 +59,19 @@ async def send_replies(summary: Summary, store: Store, send: Callable[[Envelope,
                     result = await store.read(lambda tx: build_result(replace(context, tx=tx)))
             reply_json = accepted(context.envelope, Done(result))
             await send(context.envelope, reply_json)
+            if context.writes_after_reply:
+                await store.write(lambda tx: _write_after_reply(replace(context, tx=tx)))
 
     if summary.private_answers:  # They run concurrently, so that they wait for the store only once.
         await asyncio.gather(*starmap(reply, summary.private_answers))
     for envelope, answer in summary.unrecorded_answers:
         with _log_lost_reply(envelope):
             await send(envelope, answer)
+
+
+async def _write_after_reply(context: HandlerContext[Any, Any]) -> None:
+    for write in context.writes_after_reply:
+        await write(context)
 
 
 def log_outcomes(summary: Summary) -> None:

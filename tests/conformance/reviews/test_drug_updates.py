@@ -78,7 +78,7 @@ async def history(store, monkeypatch):
         month = 5 + number % 2
         await bring(store, fill(number, "99910000101", month), fill(number, product_id.split()[0], month))
     await change(store, f"UPDATE dispensations SET ingredients = '{COMPOUND}' WHERE product_id = '99911000801'")
-    await load(store, oxycodone(5), correction(30, "99911-003"), f"{CSV}99912,Strips,,device,any_supply,no,,,\n")
+    await load(store, oxycodone(5), correction(30, "99911-003"), "device_labeler\n99912\n")
     await project(start(store))
     monkeypatch.setattr(module, "_PATIENTS_FLAGGED_AT_ONCE", 3)
     return store

@@ -3,11 +3,16 @@
 import json
 import resource
 import shutil
+from datetime import timedelta
+from functools import partial
 from pathlib import Path
 
 import aio_pika
 import asyncpg
 
+from handlers.history import findings
+from handlers.program.policy import Policy
+from store.operations import digest_sections
 from tests.fault.load import each_once, publish, tickets
 from tests.fault.mishaps.clock import FILE_BYTES_MAX
 from tests.fault.mishaps.stage import Alert, Calm, Mishap, nothing, running
@@ -16,6 +21,7 @@ from tests.releases.stores import copies
 from workers import factory
 from workers.broker.declare import declare
 from workers.broker.topology import FILES, plan_topology
+from workers.settings import load_settings
 
 _LOAD = tickets(4)
 _SMALL_BYTES = 60_000
@@ -42,6 +48,15 @@ async def _fill_disk(stage):
 async def _free_disk(stage):
     _limit_files(stage, resource.RLIM_INFINITY)
     await each_once(stage.site, _LOAD)
+
+
+async def _send_daily_email(stage, stored_findings, days_ago):
+    """Send an earlier day's email, because the scheduler may have sent today's."""
+    today = Policy().local_date(stage.now())
+    async with factory.open_store(load_settings(store=str(stage.site.store))) as store:
+        await store.write(lambda tx: digest_sections.save(tx, findings._PLACE, today, stored_findings))
+    code, _, errors = await stage.pmp("sweep", "administrators_digest", "--on", str(today - timedelta(days=days_ago)))
+    assert code == 0, errors
 
 
 async def _in_postgres(stage, script):
@@ -176,6 +191,12 @@ MISHAPS = (
         Alert("queue_stalled", "pmp.files .* not a running worker"),
         lambda stage: stage.kept["script"].close(),
         before=nothing,
+    ),
+    Mishap(
+        "a section of the daily email has damaged data",
+        partial(_send_daily_email, stored_findings="[", days_ago=1),
+        Alert("section_unavailable", "Unusual search activity.* JSONDecodeError at findings.py"),
+        partial(_send_daily_email, stored_findings="[]", days_ago=2),
     ),
     Mishap("a paused queue has messages", _pause_with_messages, Calm()),
     Mishap("two workers share the queues", _add_a_worker, Calm()),
