@@ -56,11 +56,12 @@ def build_rows(snapshot: Snapshot, queues: Sequence[Place], peaks: Sequence[Peak
     for queue in sorted(queues, key=_rank):
         lengths = {peak.slot: peak.message_count for peak in history[queue.name]}
         is_idle = queue.state == "current" and not queue.count and not taken[queue.name]
-        rate = format_rate(taken[queue.name] / minutes)
+        rate = format_rate(0 if queue.state in ("paused", "stopped") else taken[queue.name] / minutes)
         outlook = (
             _predict(snapshot.status.samples[queue.name], history[queue.name], now) if queue.state == "behind" else ""
         )
-        plot = draw([lengths.get(slot) for slot in slots], max([_SCALE_MIN, *lengths.values()]))
+        values = [*map(lengths.get, slots), queue.count]
+        plot = draw(values, max([_SCALE_MIN, *filter(None, values)]))
         is_folded = is_idle and queue.name not in _MAIN_QUEUES
         rows.append(QueueRow(queue, SafeText(rate), SafeText(outlook), plot, is_idle, is_folded))
     return rows
