@@ -141,6 +141,7 @@ BOUNDED = {
     "one row for each active account, and only at a site that loads license lists": "license_lists.count_active:accounts "
     "license_lists.doubtful:accounts",
     "the bans that are in effect, and at most one license for each account": "bans.sanctions:credentials "
+    "ban_keys.all:accounts ban_keys.all:credentials ban_keys.all:suspensions "
     "bans.barred:accounts bans.barred:suspensions known_numbers.roles_with_prefix:held_credentials",
     "a few changes of numbers in the life of each account": "known_numbers.all_changes:account_history",
     "at most one row for each supervisor": "roster_reminders.count_tasks:roster_reminders "
