@@ -1,5 +1,5 @@
 -- The peaks of each queue in five-minute slots, for the console's charts. An empty queue name stands for all queues together.
-CREATE TABLE queue_history (
+CREATE TABLE queue_peaks (
     slot TEXT NOT NULL,
     queue TEXT NOT NULL,
     message_count BIGINT NOT NULL,
@@ -7,4 +7,4 @@ CREATE TABLE queue_history (
     wait_seconds BIGINT NOT NULL,
     PRIMARY KEY (slot, queue)
 );
-CREATE INDEX queue_history_by_queue ON queue_history (queue, slot);
+CREATE INDEX queue_peaks_by_queue ON queue_peaks (queue, slot);

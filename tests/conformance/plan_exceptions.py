@@ -39,7 +39,7 @@ SMALL_TABLES = {
     "one row for each of the few dispensers that may be a program": "program_numbers treatment_statuses",
     "at most 50,000 rows a queue, and mostly none": "backlog",
     "catalogs, which do not grow with use": "covered_drugs drugs other_products publishers unmonitored_products",
-    "emptied within seconds or days": "changed_drugs flow journal_changes journal_notes queue_history sign_ins sweeps_begun",
+    "emptied within seconds or days": "changed_drugs flow journal_changes journal_notes queue_peaks sign_ins sweeps_begun",
 }
 
 NOT_QUEUES = {

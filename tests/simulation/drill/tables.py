@@ -12,7 +12,7 @@ MAY_DIFFER: Mapping[str, str] = {
     "attempts": "It counts the deliveries of messages that a worker has in hand.",
     "flow": "It has the rates of the last minutes, for the console's charts.",
     "processes": "It says which processes run.",
-    "queue_history": "It has the lengths and waits of the last days, for the console's charts.",
+    "queue_peaks": "It has the lengths and waits of the last days, for the console's charts.",
     "queue_samples": "It says how far those processes have read each queue.",
     "troubles": "It says which parts of those processes fail.",
     "sweep_progress": "It says which long jobs those processes are running.",
