@@ -21,6 +21,7 @@ from messages.codec import Limits
 from store.contract import Store, format_db_timestamp
 from store.messaging.recipients import RecipientRules
 from store.operations import audit, unprocessed
+from store.operations.waiting import waiting_since
 from tests.helpers.clock import Clock
 from tests.helpers.contexts import QUICK_HASHER
 from tests.helpers.looking import connections_kept
@@ -109,9 +110,7 @@ class RunningSystem:
             # A queue that has no checkpoint yet counts as processed, but its first checkpoint may be of an earlier day.
             while not (await self.store.read(unprocessed.load_watermarks)).keys() >= {RECORDS_QUEUE, FILES}:
                 await asyncio.sleep(0.05)
-            while await self.store.read(unprocessed.oldest_at) or (
-                min((await self.store.read(unprocessed.load_watermarks)).values()) < midnight
-            ):
+            while ((await self.store.read(waiting_since)).since or midnight) < midnight:
                 await asyncio.sleep(0.05)
 
     def _on_its_way(self) -> Sequence[object]:
