@@ -1,4 +1,4 @@
-"""The Dashboard and the daily email do not read an import's fills."""
+"""Routine work does not read an import's fills."""
 
 from datetime import timedelta
 
@@ -7,6 +7,7 @@ import pytest
 from handlers.context import Context
 from handlers.lists.today import today
 from handlers.sweeps import sweeps
+from store.measures import reading
 from tests.helpers import records
 from tests.helpers.databases import change
 from tests.helpers.fill_imports import FIRST, row
@@ -45,3 +46,13 @@ async def test_an_import_ten_times_as_large_costs_no_more(operator, monkeypatch)
         work.append(runs[-1])
     assert len(await operator.rows("SELECT DISTINCT received_on FROM dispensations")) == 1
     assert all(large <= 1.5 * small for small, large in zip(*work, strict=True)), work
+
+
+@pytest.mark.parametrize(("limit", "expected"), [(3, False), (2, True)])
+async def test_statistics_wait_for_a_large_unread_import_instead_of_searching_it(store, monkeypatch, limit, expected):
+    monkeypatch.setattr(reading, "_UNPROJECTED_RECORDS_MAX", limit)
+    await records.bring(store, *map(records.record, "123"))
+    later = records.NOW.date()
+    assert (
+        await store.read(lambda tx: reading.has_unprojected(tx, passed_seq=0, from_on=later, last_on=later)) is expected
+    )
