@@ -164,7 +164,8 @@ async def mail_reports(
             # A void has a single set of counts, for the whole transaction.
             own_counts = counts if report.form == "void" else [counts[index] for index in pharmacy_indexes]
             variables = file_variables | fault_variables | {"status": report.status, "text": report.text}
-            variables |= _describe_counts(report, own_counts) | _list_flags(report, checked) | unmatched
+            names = [_describe_name(sources[index]) for index in pharmacy_indexes]
+            variables |= _describe_counts(report, own_counts, names) | _list_flags(report, checked) | unmatched
             variables.setdefault(
                 "transaction", read.control_number
             )  # A zero report without a file has only our number.
@@ -329,7 +330,14 @@ def _list_zero_reports(read: ParsedSubmission, checked: CheckedSubmission, index
     return rows
 
 
-def _describe_counts(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonValue]:
+def _describe_name(source: PharmacyRegistration) -> dict[str, str]:
+    """Return the registered name. The name in a file is not used, because a shifted field could hold a patient's."""
+    return {"name": source.known.name} if source.known and not source.is_foreign else {}
+
+
+def _describe_counts(
+    report: FileReport, counts: Sequence[Counts], names: Sequence[Mapping[str, str]]
+) -> dict[str, JsonValue]:
     """Return the outcome and the counts, in total and for each pharmacy with records.
 
     The template variable ``in_all`` is a list with the row of totals. It is empty if there are no records.
@@ -341,7 +349,7 @@ def _describe_counts(report: FileReport, counts: Sequence[Counts]) -> dict[str, 
     outcome = "test" if report.form == "test" else "processed"
     rows: list[JsonValue] = []
     totals: dict[str, int] = {}
-    for pharmacy, storage_counts in zip(report.pharmacies, counts, strict=True):
+    for pharmacy, storage_counts, name_variable in zip(report.pharmacies, counts, names, strict=True):
         row_counts = {
             "total": pharmacy.total,
             "without_errors": pharmacy.valid,
@@ -351,7 +359,7 @@ def _describe_counts(report: FileReport, counts: Sequence[Counts]) -> dict[str, 
         }
         totals = {name: totals.get(name, 0) + count for name, count in row_counts.items()}
         if pharmacy.total:
-            rows.append({**_list_identifiers(pharmacy), **row_counts})
+            rows.append({**_list_identifiers(pharmacy), **row_counts, **name_variable})
     return {"outcome": outcome, "in_all": [dict(totals)] if rows else [], **_limit_pharmacies(rows)}
 
 

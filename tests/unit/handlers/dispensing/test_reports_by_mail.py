@@ -16,7 +16,7 @@ from handlers.program.policy import Policy
 from messages.dispensation import DispensationFileSubmitted
 from notifier.render import Preview, build_preview
 from tests.helpers.asap_writer import Dispensing, write_transaction, write_void, write_zero_report
-from tests.helpers.pharmacy_files import CREATED, PHARMACY, as_test, dispensing, file
+from tests.helpers.pharmacy_files import CREATED, PHARMACY, as_test, dispensing, file, register
 from tests.unit.handlers.bench import HandlerBench
 
 BAD = {"DSP09": "none"}
@@ -214,3 +214,11 @@ async def test_rule_47_a_fault_names_its_pharmacy_where_there_are_many(bench: Ha
     ]  # fmt: skip
     _, alone = await text_of(bench, file("T2", dispensing("9", **BAD)))
     assert "Prescription 9, filled on June 12, 2026: " in alone
+
+
+@pytest.mark.parametrize("submitter", ["gateway", "another"])
+async def test_a_pharmacy_is_named_only_to_those_who_report_for_it(bench: HandlerBench, submitter: str) -> None:
+    await register(bench, name="Elm & <Oak>", submitters=(submitter,))
+    (preview,) = await emails_about(bench, file("T1", dispensing("1")))
+    assert ("Elm & <Oak> · DEA AB1234563" in preview.text) == (submitter == "gateway")
+    assert "<Oak>" not in preview.html
