@@ -298,9 +298,9 @@ async def _describe_entry(tx: Transaction, entry: DigestEntry, section: Section)
     text = entry.text_with(user_name)
     sentence = entry.sentence(user_name)
     if reference and section.page:
-        name = entry.name.replace("{by}", user_name, 1) if entry.by else entry.name
+        label = entry.name.replace("{by}", user_name, 1) if entry.by else entry.name
         return build_row(
-            text=text, reference=reference, name=name or await _find_display_name(tx, reference, section.page)
+            text=text, reference=reference, name=label or await _find_display_name(tx, reference, section.page)
         )
     if reference and section.about == "Alert":
         return build_row(text="awaiting review", reference=reference, name=f"Patient alert {text}", about="alert")
