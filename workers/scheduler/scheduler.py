@@ -159,28 +159,34 @@ class Scheduler:
 
     async def rehearse_sweep(self, sweep: AnySweep, on: date) -> Counter[str]:
         """Make a dry run, and count the notifications by name."""
-        return Counter([notification.name async for notification in self.rehearse_notifications(sweep, on)])
+        return Counter(notification.name for notification in await self.rehearse_notifications(sweep, on))
 
-    async def rehearse_notifications(self, sweep: AnySweep, on: date) -> AsyncIterator[outbox.OutgoingMessage]:
-        """Make a dry run, and yield its notifications. Each step is really executed, and then rolled back."""
+    async def rehearse_notifications(self, sweep: AnySweep, on: date) -> list[outbox.OutgoingMessage]:
+        """Make a dry run, and return its notifications. Each step is really executed, and then rolled back."""
         if isinstance(sweep, ChoreSweep):
-            return
+            return []
 
         async def run_and_roll_back(tx: Transaction, step: Step) -> None:
             context = Context(tx=tx, programme=self.programme, now=step.now)
             pages = run_in_pages(replace(sweep, notices=step.apply), context)
             raise _DryRunEnded([notification async for page in pages for notification in page])
 
-        with long_reads():
-            async for step in self._plan_steps(self.store, sweep, on, self._end_of_day_or_now(on)):
+        policy = self.programme.policy
+        is_future = on > policy.local_date(self.clock())
+        due_by = (
+            datetime.combine(on, time.max, policy.zone).astimezone(UTC) if is_future else self._end_of_day_or_now(on)
+        )
+        notifications: list[outbox.OutgoingMessage] = []
+        with long_reads(), sweep_runs.assume_no_missed_days(is_future):
+            async for step in self._plan_steps(self.store, sweep, on, due_by):
                 run_transaction = self.store.write if step.changes else self.store.read
                 try:
                     await run_transaction(partial(run_and_roll_back, step=step))
                 except _DryRunEnded as ended:
-                    for notification in ended.notifications:
-                        yield notification
+                    notifications += ended.notifications
                 if step.error is not None:
                     raise step.error
+        return notifications
 
     async def _prepare_interval_sweep(self, sweep: IntervalSweep, *, waits: bool) -> IntervalSweep:
         """Return what to run. A job that waits still uses up its slot, so that it is not reported as overdue."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from dataclasses import dataclass, replace
-from datetime import date, datetime, time, timedelta
+from datetime import date, timedelta
 
 from pydantic_core import to_json
 
@@ -52,22 +52,12 @@ class JobPreview:
     cautions: list[str]
 
 
-async def rehearse(scheduler: Scheduler, job: AnySweep, day: date) -> list[OutgoingMessage]:
-    """Return the notifications of a dry run. For a future date, no day until then counts as missed."""
-    policy = scheduler.programme.policy
-    is_future = day > policy.local_date(scheduler.clock())
-    if is_future:
-        scheduler = replace(scheduler, clock=lambda: datetime.combine(day, time.max, policy.zone))
-    with sweep_runs.assume_no_missed_days(is_future):
-        return [notification async for notification in scheduler.rehearse_notifications(job, day)]
-
-
 async def preview_job(
     scheduler: Scheduler, job: AnySweep, day: date, renderer: Renderer, *, recipient: str, limit: int
 ) -> tuple[list[OutgoingMessage], JobPreview]:
     """Return the notifications of a dry run, and the emails of that date. An empty ``recipient`` selects everybody."""
     cautions = await _list_cautions(scheduler, job, day)
-    notifications = await rehearse(scheduler, job, day)
+    notifications = await scheduler.rehearse_notifications(job, day)
     emails = await _list_emails(scheduler, job, day, notifications)
     if recipient:
         emails = [email for email in emails if normalize_address(email.destination) == normalize_address(recipient)]
@@ -121,7 +111,7 @@ async def _list_emails(
     stored = await scheduler.store.read(lambda tx: outbox.load_series(tx, list(planned)))
     taken_keys: set[str | None] = {email.key for email in stored}
     if since > scheduler.clock():
-        taken_keys.update(email.key for email in await rehearse(scheduler, job, day - timedelta(days=1)))
+        taken_keys.update(email.key for email in await scheduler.rehearse_notifications(job, day - timedelta(days=1)))
     return queued + [
         JobEmail(mail.name, mail.destination, key, to_json(mail.facts).decode(), state=None)
         for key, mail in planned.items()

@@ -38,7 +38,7 @@ from workers.cli.app import (
 )
 from workers.cli.bulk_actions import build_decision
 from workers.cli.output import ProgressBar, print_json, print_line, print_wrapped, progress_bar
-from workers.cli.services._job_preview import JobPreview, preview_job, print_preview, rehearse
+from workers.cli.services._job_preview import JobPreview, preview_job, print_preview
 from workers.command_support.terminal import print_notice
 from workers.factory import build_programme, build_renderer, now, open_store
 from workers.infrastructure.priority import lower_priority
@@ -216,7 +216,7 @@ async def sweep(
             renderer = build_renderer(settings)
             notifications, preview = await preview_job(job_scheduler, job, day, renderer, recipient=to, limit=limit)
         elif dry_run:
-            notifications, preview = await rehearse(job_scheduler, job, day), None
+            notifications, preview = await job_scheduler.rehearse_notifications(job, day), None
         else:
             # The operator and the reason go into the audit trail. The count is None if the job has already run for this day.
             count = await run_sweep(store, job_scheduler, job, day, build_decision(settings, why))
