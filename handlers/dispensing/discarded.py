@@ -18,12 +18,12 @@ from pydantic import JsonValue
 from handlers.context import AnyContext
 from handlers.dispensing.delayed_files import find_recipients
 from handlers.dispensing.failed_files import find_missing_data, open_failed_file
-from handlers.dispensing.held_fills import get_file
 from handlers.dispensing.json_records import get_dispenser_numbers, normalize_record, parse_record_list
 from handlers.dispensing.parsing import ParsedSubmission, build_file_rules
 from handlers.dispensing.salvage import SalvagedFile, SalvagedPharmacy, salvage_file
 from handlers.program.dates import format_local_datetime
 from handlers.program.policy import Policy
+from handlers.secrets.held_messages import get_file
 from messages.asap.reader import FileReader
 from messages.asap.report import FileReport
 from messages.asap.validation_errors import Fault

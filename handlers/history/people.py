@@ -188,11 +188,24 @@ async def identify_pharmacies(tx: Transaction, fills: Sequence[Dispensed]) -> tu
     If another dispenser has registered a fill's number since, the fill gets its owner's current number (rule 48). What a
     pharmacy reported about itself in its newest file takes precedence over the program's register of dispensers.
     """
+    register, owners = await load_owners(tx, fills)
+    return await describe_pharmacies(tx, register, owners), owners
+
+
+async def load_owners(tx: Transaction, fills: Sequence[Dispensed]) -> tuple[Mapping[str, Dispenser], list[str]]:
+    """Return the registered pharmacies of the fills by identifier, and the identifier of each fill's pharmacy."""
     owners = [fill.record.dispenser for fill in fills]
     register = await dispensers.load_by_number(tx, set(owners)) or {}
     if holders := {number: holder.dispenser for number, holder in register.items() if number in holder.shared_numbers}:
         owners = await number_holders.find_owner_numbers(tx, [fill.row for fill in fills], holders)
         register = await dispensers.load_by_number(tx, set(owners)) or {}
+    return register, owners
+
+
+async def describe_pharmacies(
+    tx: Transaction, register: Mapping[str, Dispenser], owners: Sequence[str]
+) -> dict[str, Pharmacy]:
+    """Return a report's entry for each of the ``owners``."""
     identifiers = list(dict.fromkeys(owners))
     self_reported = await registrants.load_registrants(tx, identifiers)
     pharmacies = {}
@@ -200,7 +213,7 @@ async def identify_pharmacies(tx: Transaction, fills: Sequence[Dispensed]) -> tu
         pharmacies[identifier] = _describe_pharmacy(
             number, identifier, self_reported.get(identifier, _NO_SELF_REPORT), register.get(identifier)
         )
-    return pharmacies, owners
+    return pharmacies
 
 
 def _describe_pharmacy(number: int, identifier: str, reported: Registrant, registered: Dispenser | None) -> Pharmacy:

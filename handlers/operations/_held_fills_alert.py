@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
-from handlers.dispensing.held_fills import USUAL_RETRY_MAX
+from handlers.operations.held_fills import USUAL_RETRY_MAX
 from handlers.operations.operator_alerts import OperatorAlert
 from store.contract import Transaction
 from store.messaging import held_messages

@@ -6,7 +6,6 @@ import sys
 from collections.abc import Sequence
 from datetime import timedelta
 
-from handlers.accounts import held_withdrawals
 from handlers.digest import (
     DigestContext,
     DigestEntry,
@@ -243,25 +242,3 @@ async def audit_heads(context: DigestContext) -> SectionRows:
     is_monday = context.today.isoweekday() == 1
     pending_count = len(heads) if is_monday else 0  # The digest is sent only if some section has a count.
     return first_rows([DigestEntry(audit.format_heads(heads))], number=pending_count)
-
-
-_HELD_MESSAGES_MAX = 2000  # Decrypting and decoding this many takes about a second.
-
-
-async def _holds_many_messages(context: DigestContext) -> bool:
-    return len(await held_withdrawals.list_candidates(context)) > _HELD_MESSAGES_MAX
-
-
-@digest_section(
-    17,
-    "Suspensions and revocations that have not taken effect",
-    "Ask your system administrator to replay the failed message today. If the decision still applies, suspend the account "
-    "in the meantime.",
-    key="held-withdrawals",
-    page="admin_account",
-    is_slow=_holds_many_messages,
-    leads_when_urgent=True,
-)
-async def withdrawals_not_applied(context: DigestContext) -> SectionRows:
-    """Return the active accounts whose suspension or revocation we have failed to process (rules 20, 21)."""
-    return first_rows(await held_withdrawals.list_tasks(context))

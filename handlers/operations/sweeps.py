@@ -12,10 +12,10 @@ from pydantic import JsonValue
 
 from handlers.context import Context
 from handlers.digest import DigestContext, Section, sections, store_section_rows
-from handlers.dispensing.held_fills import classify_hold
 from handlers.operations import operator_alerts, status_snapshot
 from handlers.operations._daily_email import EmailSection, build_daily_email, build_ticket_list
 from handlers.operations.alert_help import HELP
+from handlers.operations.held_fills import classify_hold
 from handlers.operations.highlights import HighlightedRows, highlight_rows, update_listings
 from handlers.operations.operator_alerts import OperatorAlert
 from handlers.operations.section_failures import SectionReader

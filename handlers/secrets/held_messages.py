@@ -17,6 +17,7 @@ from typing import Final, Literal
 from handlers.secrets import Vault
 from handlers.secrets.stored_bodies import open_body
 from messages.codec import Limits, decode
+from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded
 from messages.envelope import Envelope
 from messages.message import Message, kinds, normalize_address
 from store.contract import Transaction
@@ -136,3 +137,10 @@ def read_held_message(envelope: Envelope, vault: Vault) -> Message | None:
         return decode(open_body(envelope, vault), Limits())
     except Exception:  # noqa: BLE001 - This may be the very bug for which the message is held.
         return None
+
+
+def get_file(message: Message | None) -> bytes | None:
+    """Return the ASAP file that a message carries, if any."""
+    if isinstance(message, DispensationFileUploaded):
+        return message.content
+    return message.body if isinstance(message, DispensationFileSubmitted) else None

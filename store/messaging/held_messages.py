@@ -78,11 +78,6 @@ async def set_hold(tx: Transaction, seq: int, hold: Hold) -> None:
     await tx.run("held_messages.set_hold", seq=seq, hold=hold)
 
 
-async def has_held_fills(tx: Transaction) -> bool:
-    """Return whether anyone's fills are held."""
-    return await tx.row("held_messages.any_fills") is not None
-
-
 @dataclass(frozen=True, slots=True)
 class OldestHold:
     """An owner's oldest submission with one type of hold."""

@@ -57,10 +57,6 @@ SELECT i.seq, CASE i.state WHEN 'dead' THEN 1 ELSE 0 END AS is_dead_letter,
         (SELECT max(CASE l.state WHEN 'open' THEN l.cause END) FROM dead_letters AS l WHERE l.seq = i.seq), '') AS cause
 FROM inbox AS i WHERE i.hold = '' AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%' LIMIT :most
 
--- name: any_fills
-SELECT i.hold FROM inbox AS i WHERE i.hold IN ('failed', 'retry') AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'
-ORDER BY i.hold LIMIT 1
-
 -- name: oldest_holds sqlite
 SELECT asked.value AS owner_key, holds.hold, (SELECT i.received_at FROM inbox AS i
     WHERE i.hold = holds.hold AND i.owner_key = asked.value AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'

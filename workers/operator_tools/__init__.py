@@ -14,7 +14,8 @@ Words with a special meaning:
 
 Read the main modules in this order:
 
-1. ``operator_actions.py`` has the actions, and ``rehearsal.py`` has the dry run.
+1. ``operator_actions.py`` has the actions, and ``rehearsal.py`` has the dry run. ``discards.py`` answers the senders of
+   discarded messages.
 2. ``message_filters.py`` and ``suppressed_addresses.py`` find messages and addresses.
 3. ``key_uses.py`` finds which keys are needed, and ``key_check.py`` checks those of a running process.
 4. ``places.py`` says what is waiting, and ``write_probe.py`` why the database accepts no writes.

@@ -123,7 +123,8 @@ class Discarder:
 async def preview_discard(store: Store, programme: Programme, numbers: Sequence[int], now: datetime) -> Audience:
     """Return who would be told if these dead letters were discarded. Change nothing."""
     discarder = Discarder(store, programme, is_dry_run=True)
-    async for _ in discarder.perform(numbers, Decision(Operator("preview"), why="", now=lambda: now)):
+    operator = Operator("preview", audit_keys=programme.audit_keys)
+    async for _ in discarder.perform(numbers, Decision(operator, why="", now=lambda: now)):
         pass
     return discarder.audience
 

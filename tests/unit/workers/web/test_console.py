@@ -69,6 +69,15 @@ async def test_the_form_of_another_site_is_refused(desk: Desk, headers: dict[str
     assert await desk.open_failures() == 1
 
 
+async def test_the_operator_sees_who_would_be_told_of_a_discard(desk: Desk) -> None:
+    cause = await fail(desk.site.store, 1)
+    await desk.sign_in()
+    for path in (f"/failures/{cause}", "/messages/1"):
+        await desk.browser.post(path, {"do": "audience", "upto": "1", "no": "1"})
+        assert "Final reply to: portal. Email to: nobody." in (await desk.browser.get(path)).text
+    assert await desk.open_failures() == 1
+
+
 async def test_without_a_reason_nothing_happens(desk: Desk) -> None:
     """The next page says why."""
     cause = await fail(desk.site.store, 1)

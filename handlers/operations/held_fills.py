@@ -2,25 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from dataclasses import replace
+from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from handlers.context import Context
-from handlers.dispensing.parsing import build_file_rules
-from handlers.dispensing.salvage import salvage_file
 from handlers.rights.held import may_send
-from handlers.secrets.held_messages import list_owner_keys
+from handlers.secrets.held_messages import get_file, list_owner_keys
 from handlers.secrets.stored_bodies import open_body
 from messages.asap.reader import FileReader
+from messages.asap.severities import CheckRules
 from messages.codec import Limits, decode
-from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationZeroReported
+from messages.dispensation import DispensationZeroReported
 from messages.envelope import Envelope
 from messages.errors import Permanent
-from messages.message import Message, kinds
+from messages.message import kinds
 from store.contract import Transaction
-from store.dispensing import dispensers
+from store.dispensing.dispensers import Dispenser
 from store.messaging import held_messages
 from store.messaging.held_messages import Hold
 
@@ -44,11 +42,8 @@ class HeldFills(NamedTuple):
     """The pharmacies of which the reader must be warned."""
 
 
-async def find_held_fills(tx: Transaction, numbers: Collection[str], now: datetime) -> HeldFills:
-    """Return what we hold from the registered submitters and contacts of the pharmacies with these numbers."""
-    if not await held_messages.has_held_fills(tx):
-        return HeldFills(since=None, doubtful_numbers=())
-    register = await dispensers.load_by_number(tx, numbers) or {}
+async def find_held_fills(tx: Transaction, register: Mapping[str, Dispenser], now: datetime) -> HeldFills:
+    """Return what we hold from the registered submitters and contacts of these pharmacies, which are keyed by number."""
     owners = {number: list_owner_keys(one.submitters, one.contacts) for number, one in register.items()}
     oldest = await held_messages.list_oldest_holds(tx, {key for keys in owners.values() for key in keys})
     doubtful = {one.owner_key for one in oldest if one.hold == "failed" or now - one.received_at > USUAL_RETRY_MAX}
@@ -69,13 +64,6 @@ async def classify_hold(context: Context, envelope: Envelope, code: str, *, is_d
     return "failed" if is_dead_letter or code == "replayed" else "retry"
 
 
-def get_file(message: Message | None) -> bytes | None:
-    """Return the ASAP file that a message carries, if any."""
-    if isinstance(message, DispensationFileUploaded):
-        return message.content
-    return message.body if isinstance(message, DispensationFileSubmitted) else None
-
-
 def _may_contain_fills(context: Context, envelope: Envelope) -> bool:
     """Return False for an invalid message, a test file, the void of a file, and a file with only zero reports."""
     if envelope.size > _READ_BYTES_MAX:
@@ -90,11 +78,9 @@ def _may_contain_fills(context: Context, envelope: Envelope) -> bool:
 
 
 def _may_have_records(context: Context, file: bytes) -> bool:
-    rules = replace(build_file_rules(context.policy, context.now), body_bytes_max=_READ_BYTES_MAX)
-    header = FileReader(file, rules).header
-    if header is None:  # Only our small limit may have kept it from being read.
+    reader = FileReader(file, CheckRules(context.today, body_bytes_max=_READ_BYTES_MAX))
+    if reader.header is None:  # Only our small limit may have kept it from being read.
         return len(file) > _READ_BYTES_MAX or file.startswith(_ARCHIVE_SIGNATURES)
-    if header.is_test or header.voids:
+    if reader.header.is_test or reader.header.voids:
         return False
-    salvaged = salvage_file(file, rules, is_test=False)
-    return not salvaged.is_complete or any(pharmacy.records for pharmacy in salvaged.pharmacies)
+    return reader.failed or any(reader.chunks())
