@@ -55,17 +55,17 @@ SELECT i.seq, CASE i.state WHEN 'dead' THEN 1 ELSE 0 END AS is_dead_letter,
         (SELECT max(CASE l.state WHEN 'open' THEN l.code END) FROM dead_letters AS l WHERE l.seq = i.seq), '') AS code,
     coalesce((SELECT d.cause FROM deferred AS d WHERE d.seq = i.seq),
         (SELECT max(CASE l.state WHEN 'open' THEN l.cause END) FROM dead_letters AS l WHERE l.seq = i.seq), '') AS cause
-FROM inbox AS i WHERE i.hold = '' AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%' LIMIT :most
+FROM inbox AS i WHERE i.hold = '' AND i.state IN ('waiting', 'dead') AND substr(i.kind, 1, 13) = 'dispensation.' LIMIT :most
 
 -- name: oldest_holds sqlite
 SELECT asked.value AS owner_key, holds.hold, (SELECT i.received_at FROM inbox AS i
-    WHERE i.hold = holds.hold AND i.owner_key = asked.value AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'
+    WHERE i.hold = holds.hold AND i.owner_key = asked.value AND i.state IN ('waiting', 'dead') AND substr(i.kind, 1, 13) = 'dispensation.'
     ORDER BY i.received_at LIMIT 1) AS received_at
 FROM json_each(:owner_keys) AS asked CROSS JOIN (SELECT 'failed' AS hold UNION ALL SELECT 'retry') AS holds
 
 -- name: oldest_holds postgres
 SELECT asked.value AS owner_key, holds.hold, (SELECT i.received_at FROM inbox AS i
-    WHERE i.hold = holds.hold AND i.owner_key = asked.value AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'
+    WHERE i.hold = holds.hold AND i.owner_key = asked.value AND i.state IN ('waiting', 'dead') AND substr(i.kind, 1, 13) = 'dispensation.'
     ORDER BY i.received_at LIMIT 1) AS received_at
 FROM jsonb_array_elements_text(CAST(:owner_keys AS jsonb)) AS asked(value) CROSS JOIN (SELECT 'failed' AS hold UNION ALL SELECT 'retry') AS holds
 
@@ -75,7 +75,7 @@ SELECT i.seq, CASE i.state WHEN 'dead' THEN 1 ELSE 0 END AS is_dead_letter,
         (SELECT max(CASE l.state WHEN 'open' THEN l.code END) FROM dead_letters AS l WHERE l.seq = i.seq), '') AS code,
     coalesce((SELECT d.cause FROM deferred AS d WHERE d.seq = i.seq),
         (SELECT max(CASE l.state WHEN 'open' THEN l.cause END) FROM dead_letters AS l WHERE l.seq = i.seq), '') AS cause
-FROM inbox AS i WHERE i.hold IN ('failed', 'retry') AND i.state IN ('waiting', 'dead') AND i.kind LIKE 'dispensation.%'
+FROM inbox AS i WHERE i.hold IN ('failed', 'retry') AND i.state IN ('waiting', 'dead') AND substr(i.kind, 1, 13) = 'dispensation.'
     AND (i.hold = 'failed' OR i.received_at < :retried_at)
 ORDER BY i.hold, i.owner_key, i.received_at LIMIT 1
 
