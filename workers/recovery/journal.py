@@ -159,7 +159,7 @@ async def refuse_unrecovered_backup(
     Raises:
         Misconfigured: the journal has later change records than the store, and no recovery or claim has dealt with them.
     """
-    is_behind = await is_unrecovered(processor, amqp_url, machine, keys)
+    is_behind = await is_unrecovered(processor, amqp_url, machine, keys, seconds=_START_SECONDS)
     if is_behind is None:
         log.warning("journal_not_compared", reason="the journal could not be read to its end")
     elif is_behind:
@@ -169,8 +169,10 @@ async def refuse_unrecovered_backup(
         )
 
 
-async def is_unrecovered(processor: Processor, amqp_url: str, machine: str, keys: Mapping[str, bytes]) -> bool | None:
-    """Return whether the database needs `pmp recover` before a process may start, or None if that is unknown."""
+async def is_unrecovered(
+    processor: Processor, amqp_url: str, machine: str, keys: Mapping[str, bytes], *, seconds: float
+) -> bool | None:
+    """Return whether the database needs `pmp recover` before a start, or None if that is unknown after ``seconds``."""
     if not keys:  # then no change record can be read, and none is written
         return False
     store = processor.store
@@ -182,7 +184,7 @@ async def is_unrecovered(processor: Processor, amqp_url: str, machine: str, keys
         settled_until = max(filter(None, settled_times), default=None)
         is_read_to_end = False
         with suppress(Transient, TimeoutError):
-            async with asyncio.timeout(_START_SECONDS):
+            async with asyncio.timeout(seconds):
                 if chain.backup.note_id or await _has_journal(amqp_url):
                     await _read_notes(processor, amqp_url, machine, chain.backup.noted_at or settled_until, chain.add)
             is_read_to_end = True

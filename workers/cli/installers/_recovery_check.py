@@ -15,6 +15,9 @@ from workers.recovery.journal import is_unrecovered
 from workers.settings import Settings
 from workers.startup.process import build_processor
 
+_READ_SECONDS = 15.0
+"""The first records after a backup reveal it. During an alarm of RabbitMQ, the operator waits this long for the diagnosis."""
+
 
 async def examine_recovery(settings: Settings) -> list[Finding]:
     """Return a finding if the journal has work that the database lacks, or if that is unknown."""
@@ -38,9 +41,10 @@ async def _is_recovery_due(settings: Settings, store: Store) -> bool | None:
     if not (await store.read(journal.head)).note_id:  # An old database may then lack the journal's tables.
         await store.read(age.refuse_older_store)
     compared = await store.read(comparison.read_if_present)
-    if (compared and compared.first_lost) or await store.read(unrouted.is_recovery_due):
+    has_lost_commits = compared is not None and compared.first_lost is not None
+    if has_lost_commits or await store.read(unrouted.is_recovery_due):
         return True
     with ThreadPoolExecutor(1) as threads:
         processor = build_processor(settings, store, threads)
         url = settings.amqp_url.get_secret_value()
-        return await is_unrecovered(processor, url, settings.machine, settings.private_keys())
+        return await is_unrecovered(processor, url, settings.machine, settings.private_keys(), seconds=_READ_SECONDS)

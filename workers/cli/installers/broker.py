@@ -59,7 +59,10 @@ async def doctor(*, json: AsJson = False) -> int:
     findings += [finding("settings.overridden", "settings", warning=text) for text in list_overridden_settings()]
     try:
         require_broker_url(settings)  # This raises an error if no broker is set.
-        findings = worst_first([*findings, *await examine_broker(settings), *await examine_recovery(settings)])
+        findings += await examine_broker(settings)
+        if not any(result.subject == "database" for result in findings):  # Otherwise the journal may be another site's.
+            findings += await examine_recovery(settings)
+        findings = worst_first(findings)
     except PmpError:
         for result in findings:  # A site that does not start may have no broker either.
             print_notice(result.sentence)
