@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Collection
 
 _POOL_MAX = 10
-_MAIN_BY_ROLE = {"worker": 10, "relay": 4, "scheduler": 6, "web": 2}
+_MAIN_BY_ROLE = {"worker": 8, "relay": 3, "scheduler": 6, "web": 2}
 """A worker reads many queues at once, and several of a scheduler's jobs can each hold a connection for minutes."""
-_BULK_BY_ROLE = {"worker": 4, "scheduler": 6}
+_BULK_BY_ROLE = {"worker": 3, "scheduler": 6}
 """A worker's large files and imports run one at a time."""
 
 
