@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from datetime import date, datetime, time, timedelta
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from datetime import date, datetime, timedelta
 from typing import Final
 
 from handlers.operations import component_failures
@@ -27,18 +27,18 @@ from handlers.operations.operator_alerts import (
 from handlers.operations.unsent_reasons import summarize_unsent
 from handlers.program.dates import format_age, format_count
 from handlers.program.policy import Policy
-from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
+from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES, compute_due_time
 from messages.values.date_display import format_date
 from store.dispensing import drugs
 from store.messaging.outbox import ALL_RECIPIENTS_SUFFIX
 from store.operations.failures import Failure
 from store.operations.overview import FailureGroup, LastRun, OutboxCount, Status
 from store.operations.paused import Pause
+from store.operations.waiting import USUAL_WAIT_MAX
 from store.recovery import journal
 
 _NOT_SENT_MAX = timedelta(minutes=10)
 _RETRY_LATE = timedelta(minutes=5)
-_BACKLOG_LATE = timedelta(minutes=30)
 _DAILY_LATE = timedelta(minutes=60)
 _INTERVAL_LATE = timedelta(minutes=10)
 _RUN_MAX = timedelta(hours=12)
@@ -89,6 +89,18 @@ def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iter
     names = "any queue" if len(idle_since) == len(queues) else ", ".join(longest_idle_first)
     text = f"No worker has consumed from {names} for {format_age(min(idle_since.values()), status.seen_at)}"
     yield OperatorAlert("nobody_consumes", "now", text, advice, "pmp doctor")
+
+
+def is_readable(queue: str, status: Status) -> bool:
+    """Return False if an alert already says that the workers cannot process this queue."""
+    if (
+        queue in _list_failing_subjects(status, "queue_stalled")
+        or "database" in _list_failing_subjects(status, "disk_full")
+        or _list_failing_subjects(status, "clock_wrong")
+    ):
+        return False
+    workers = [process for process in status.processes if "worker" in process.roles]
+    return any(status.seen_at - worker.queues.get(queue, worker.seen_at) <= PROCESS_GONE_AFTER for worker in workers)
 
 
 def _list_paused_components(pauses: Sequence[Pause]) -> set[str]:
@@ -216,7 +228,7 @@ def _check_backlog(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterat
     if not backlogs:
         return
     oldest_at = backlogs[0].oldest_at  # The sender with the oldest submission comes first.
-    if status.seen_at - oldest_at > _BACKLOG_LATE:
+    if status.seen_at - oldest_at > USUAL_WAIT_MAX:
         submissions = format_count(sum(backlog.count for backlog in backlogs), "submission")
         text = f"{submissions} received but not yet processed (oldest: {format_age(oldest_at, status.seen_at)} ago)"
         yield OperatorAlert(
@@ -257,13 +269,16 @@ def _is_sweep_late(name: str, last_run: LastRun | None, now: datetime, policy: P
         ran_at = last_run.ran_at if last_run else None
         return ran_at is None or now - ran_at > interval + _INTERVAL_LATE
     today = policy.local_date(now)
-    due_at = datetime.combine(today, time.fromisoformat(DAILY_TIMES[name]), tzinfo=policy.zone)
+    due_at = compute_due_time(name, today, policy.zone)
     has_run_today = last_run is not None and last_run.for_date >= today.isoformat()
     return now - due_at > _DAILY_LATE and not has_run_today
 
 
-def _check_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Iterator[OperatorAlert]:
-    late = list_late_sweeps(status, pauses, policy)
+def check_sweeps(
+    status: Status, pauses: Sequence[Pause], policy: Policy, waiting_jobs: Collection[str] = ()
+) -> Iterator[OperatorAlert]:
+    """Alert if scheduled jobs are overdue, other than those that wait for a queue."""
+    late = [name for name in list_late_sweeps(status, pauses, policy) if name not in waiting_jobs]
     if not late:
         return
     text = f"The scheduled job {late[0]} is overdue" if len(late) == 1 else f"{len(late)} scheduled jobs are overdue"
@@ -395,15 +410,14 @@ def _check_held_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iter
 def _check_pauses(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
     for pause in pauses:
         if status.seen_at - pause.since_at > _LONG_PAUSE:
-            text = f"The component {pause.part} has been paused for {format_age(pause.since_at, status.seen_at)}"
-            yield OperatorAlert(
-                "paused",
-                "today",
-                text,
-                "Resume it, or document why it needs to stay paused.",
-                f"pmp resume {pause.part} --why TEXT",
-                pause.part,
-            )
+            yield describe_pause(pause, status.seen_at)
+
+
+def describe_pause(pause: Pause, now: datetime) -> OperatorAlert:
+    """Return the alert about a pause."""
+    text = f"The component {pause.part} has been paused for {format_age(pause.since_at, now)}"
+    advice = "Resume it, or document why it needs to stay paused."
+    return OperatorAlert("paused", "today", text, advice, f"pmp resume {pause.part} --why TEXT", pause.part)
 
 
 def check_drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: Policy) -> Iterator[OperatorAlert]:
@@ -473,7 +487,7 @@ CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[OperatorAlert
     _check_failed_messages,
     _check_outbox,
     _check_retries,
-    _check_sweeps,
+    check_sweeps,
     _check_components,
     _check_integrity,
     _check_held_messages,
@@ -481,4 +495,4 @@ CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[OperatorAlert
     _check_uploads,
     _check_backlog,
 )
-"""The checks that need only the status, the pauses and the policy. The public checks above need further queries."""
+"""The checks that need only the status, the pauses and the policy. The other checks above need further queries."""

@@ -5,12 +5,14 @@ The console, `pmp status`, `pmp health`, the email to the operators on call and 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
 
 from handlers.operations import alert_checks, bounce_waves, license_lists, mail_quota, recoverability
+from handlers.operations._delay_alerts import explain_delays, find_delays
+from handlers.operations._held_fills_alert import add_held_fills
 from handlers.operations._section_alerts import find_section_alerts
 from handlers.operations._unread_bounces import find_unread_bounces_alert
 from handlers.operations.alert_help import HELP
@@ -37,6 +39,8 @@ class Snapshot:
     """The operator alerts that are firing."""
     is_halted: bool = False
     """Whether the database accepts no writes. The first alert then says why."""
+    waiting_jobs: Mapping[str, str] = field(default_factory=dict)
+    """A sentence for each scheduled job that waits for a queue."""
 
 
 _EFFECTS_OF_NO_WRITES: Final = frozenset(
@@ -75,6 +79,9 @@ async def take_snapshot(
     status = await overview.status(tx, now)
     pauses = await paused.pauses(tx)
     alerts = [alert for check in alert_checks.CHECKS for alert in check(status, pauses, policy)]
+    delays = await find_delays(tx, status, policy)
+    alerts = explain_delays(alerts, delays, status, pauses, policy)
+    alerts = await add_held_fills(tx, alerts, now)
     alerts += alert_checks.check_drug_table(await drugs.last_loads(tx), now, policy)
     alerts += alert_checks.check_future_runs(await clocks.last_future_run(tx, policy.local_date(now), now))
     alerts += alert_checks.check_recovery(await journal.open_findings(tx))
@@ -93,7 +100,9 @@ async def take_snapshot(
         alerts.append(
             OperatorAlert(risk.name, HELP[risk.name].urgency, risk.text, risk.detail, HELP[risk.name].command)
         )
-    return Snapshot(status, pauses, sorted(alerts, key=lambda alert: alert.urgency != "now"))
+    return Snapshot(
+        status, pauses, sorted(alerts, key=lambda alert: alert.urgency != "now"), waiting_jobs=delays.describe_jobs()
+    )
 
 
 def put_root_cause_first(cause: OperatorAlert, snapshot: Snapshot) -> Snapshot:

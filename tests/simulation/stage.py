@@ -24,6 +24,8 @@ from messages.errors import BrokerAway
 from store.contract import Store, Transaction
 from store.dispensing import drugs
 from store.messaging.recipients import RecipientRules
+from store.operations import queue_samples
+from store.operations.waiting import SUBMISSION_QUEUES
 from tests.helpers.clock import Clock
 from tests.helpers.contexts import QUICK_HASHER
 from tests.simulation.mail_server import BouncingMailServer, mail_server
@@ -114,6 +116,13 @@ class Stage:
         await self.prove()
 
     async def _monitor(self) -> None:
+        now = self.clock.now
+        for (
+            queue
+        ) in SUBMISSION_QUEUES:  # They are at rest, but their consumers need seconds to notice the clock's jump.
+            await self.store.write(
+                partial(queue_samples.put, queue=queue, message_count=0, watermark=now, sampled_at=now)
+            )
         await self.stalls.run_once()
         await check_disks(self.site, bootstrap.ROLES, self.stalls.failures)
         stored = await self.store.read(

@@ -78,7 +78,8 @@ def add_gate(sweep: _Job, gate: PenaltyGate) -> _Job:
         async for _ in sweep.notices(context):
             yield
         # A daily job's changes may still ask the gate. An idle interval job must not take the lock for changes.
-        if isinstance(sweep, Sweep) or gate.earliest_postponed or sweep.name in await postponements.load(context.tx):
+        is_daily = isinstance(sweep, Sweep)
+        if is_daily or gate.earliest_postponed or sweep.name in await postponements.load(context.tx):
             await change(context, store_outcome)
 
     return replace(sweep, notices=run) if _has_penalties(sweep.name) else sweep

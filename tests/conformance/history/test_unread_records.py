@@ -7,6 +7,7 @@ from functools import partial
 
 import pytest
 
+from handlers.operations.status_snapshot import take_snapshot
 from handlers.outcomes import Done
 from handlers.patients.keys import Person, patient_key
 from messages.patient import PatientMerged
@@ -18,6 +19,7 @@ from tests.helpers.backlogs import fill_of, send_file
 from tests.helpers.databases import change, rows
 from tests.helpers.patient_matches import ADMINISTRATOR
 from tests.helpers.records import NOW
+from tests.helpers.running import runs_well
 
 ROBIN, MISTYPED = ("Robin", "Alder", "1980-03-04"), ("Robin", "Alder", "1980-04-03")
 
@@ -48,6 +50,9 @@ async def test_a_rebuild_is_not_taken_for_complete_when_the_inbox_has_forgotten_
 
     assert len(report.fills) < 4
     assert report.complete_to < report.made_at
+    await office.store.write(partial(runs_well, now=office.now))
+    snapshot = await office.store.read(partial(take_snapshot, policy=office.programme.policy, now=office.now))
+    assert [alert.about for alert in snapshot.needs if alert.name == "backlog_late"] == ["projection"]
 
 
 @dataclass

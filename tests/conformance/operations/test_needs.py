@@ -19,6 +19,7 @@ from store.operations import failures, flow, integrity_checks, paused
 from store.operations.audit import Operator
 from store.operations.integrity_checks import IntegrityResult
 from tests.conformance.examples import received_message
+from tests.helpers.queue_delays import sample_queues
 from tests.helpers.running import process, runs_well
 
 NOW = datetime(2026, 11, 24, 15, 0, tzinfo=UTC)
@@ -153,5 +154,6 @@ async def test_a_sweep_that_did_not_run_is_named(store: Store) -> None:
     await store.write(everything_runs)
     next_day = datetime(2026, 11, 25, 12, 0, tzinfo=UTC)  # 07:00 at the programme
     await store.write(lambda tx: flow.write_heartbeat(tx, process(next_day), {}))
+    await sample_queues(store, next_day)
     (need,) = await needs_of(store, next_day)
     assert (need.name, need.command) == ("sweep_missed", "pmp sweep authorisation_failures")

@@ -111,6 +111,8 @@ def _alert_button(alert: OperatorAlert) -> tuple[SafeText, SafeText]:
     label, path = _ALERT_BUTTONS.get(alert.name, ("Troubleshoot", f"/help/{alert.name}"))
     if alert.name == "paused" and alert.about in sweeps():  # A job is resumed on its own page.
         label, path = _ALERT_BUTTONS["sweep_missed"]
+    if alert.name == "backlog_late" and alert.about:  # A queue or the projection is behind, and not the backlog.
+        label, path = "Troubleshoot", "/help/backlog_late"
     if alert.about and path == "/failures":
         path = f"{path}/{alert.about}"  # For these alerts, ``about`` is the ID of the failures' cause.
     return SafeText(label), SafeText(path)

@@ -23,7 +23,8 @@ async def schedule_page(context: ConsoleContext) -> Response:
     snapshot = await context.site.snapshots.latest()
     policy = context.site.programme.policy
     missed_alert = next((alert for alert in snapshot.needs if alert.name == "sweep_missed"), None)
-    title = "All jobs are on schedule" if missed_alert is None else missed_alert.text
+    summary = "Some jobs are waiting for a queue" if snapshot.waiting_jobs else "All jobs are on schedule"
+    title = summary if missed_alert is None else missed_alert.text
     timetable = {name: _describe_schedule(sweep, context.now, policy.zone) for name, sweep in sweeps().items()}
     last_run_times = {run.sweep: run.ran_at for run in snapshot.status.sweeps}
     paused_components = {active_pause.part for active_pause in snapshot.pauses}
@@ -35,6 +36,7 @@ async def schedule_page(context: ConsoleContext) -> Response:
         ran_at=last_run_times,
         late=list_late_sweeps(snapshot.status, snapshot.pauses, policy),
         paused=paused_components,
+        waiting=snapshot.waiting_jobs,
         today=SafeText(_today(context).isoformat()),
     )
 
