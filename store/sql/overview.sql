@@ -11,20 +11,24 @@ SELECT to_regclass('operator_acts')::text AS name WHERE to_regclass('operator_ac
 -- that was refused, or for an undeliverable email. Emails that wait for the daily quota have an alert of their own,
 -- and so have those that are kept after a bounce. If the server defers an email because of its address (4.1.x) or a full mailbox
 -- (4.2.2), and has accepted another since that email was written, the server works.
+-- An email that is 'retrying' may be in line behind one that is late, so it counts as scheduled only if none is.
 SELECT channel, state, count(*) AS number, min(waits_since) AS oldest_at,
-    count(CASE WHEN state = 'due' AND waits_since > :now THEN 1 END) AS scheduled FROM (
-    SELECT * FROM (SELECT channel, state, CASE WHEN reply IS NULL OR reply LIKE 'retrying: %' OR reply LIKE 'delayed: limit %' THEN due_at
+    CASE WHEN state <> 'due' THEN 0 WHEN min(waits_since) > :now THEN count(*)
+        ELSE count(CASE WHEN waits_since > :now AND coalesce(reply, '') NOT LIKE 'retrying: %' THEN 1 END) END AS scheduled
+FROM (
+    SELECT * FROM (SELECT channel, state, reply, CASE WHEN reply IS NULL OR reply LIKE 'retrying: %' OR reply LIKE 'delayed: limit %' THEN due_at
         WHEN (reply LIKE '4__ 4.1.%' OR reply LIKE '4__ 4.2.2%') AND created_at < (
             SELECT settled_at FROM outbox WHERE channel = 'mail' AND state = 'sent' AND settled_at IS NOT NULL
             ORDER BY settled_at DESC LIMIT 1) THEN due_at
         ELSE created_at END AS waits_since FROM outbox
         WHERE channel = 'mail' AND state = 'due' AND coalesce(reply, '') <> 'delayed: daily quota' ORDER BY due_at LIMIT :most) AS mails
-    UNION ALL SELECT * FROM (SELECT channel, state, CASE WHEN reply IS NULL THEN due_at ELSE created_at END AS waits_since FROM outbox
+    UNION ALL SELECT * FROM (SELECT channel, state, reply, CASE WHEN reply IS NULL THEN due_at ELSE created_at END AS waits_since FROM outbox
         WHERE channel = 'event' AND state = 'due' ORDER BY due_at LIMIT :most) AS events
-    UNION ALL SELECT * FROM (SELECT channel, state, CASE WHEN reply IS NULL THEN due_at ELSE created_at END AS waits_since FROM outbox
+    UNION ALL SELECT * FROM (SELECT channel, state, reply, CASE WHEN reply IS NULL THEN due_at ELSE created_at END AS waits_since FROM outbox
         WHERE channel = 'answer' AND state = 'due' ORDER BY due_at LIMIT :most) AS answers
-    UNION ALL SELECT * FROM (SELECT channel, state, due_at FROM outbox WHERE state IN ('claimed', 'handed_over') LIMIT :most) AS leased
-    UNION ALL SELECT * FROM (SELECT channel, state, due_at FROM outbox WHERE state IN ('refused', 'unknown', 'held')
+    UNION ALL SELECT * FROM (SELECT channel, state, reply, CASE WHEN reply IS NULL OR reply LIKE 'retrying: %' OR reply LIKE 'delayed: %'
+        THEN due_at ELSE created_at END FROM outbox WHERE state IN ('claimed', 'handed_over') LIMIT :most) AS leased
+    UNION ALL SELECT * FROM (SELECT channel, state, reply, due_at FROM outbox WHERE state IN ('refused', 'unknown', 'held')
         AND coalesce(reply, '') NOT LIKE 'undeliverable: %' AND NOT (state = 'refused' AND channel = 'answer') LIMIT :most) AS undecided
 ) AS not_sent GROUP BY channel, state ORDER BY oldest_at, channel, state
 

@@ -115,7 +115,7 @@ def _assess_queue(snapshot: Snapshot, name: str, depth: Depth | None, broker: Br
         return replace(place, state="missing", count=None, wait=None)
     if depth is not None:
         is_late = not _is_sampled(snapshot, name)
-        is_stopped = is_late and not depth.consumers
+        is_stopped = is_late and not depth.consumers and not snapshot.is_halted
         # RabbitMQ may leave out the messages that a consumer holds, so its 0 proves nothing unless there is none.
         if is_stopped or (depth.depth and (is_late or not place.count)):
             since = sample.watermark if sample is not None and sample.watermark <= now else None
@@ -135,7 +135,7 @@ def _build_place(snapshot: Snapshot, name: str, count: int, since: datetime | No
     if count and since is None:
         return Place(name, "paused" if paused else "unknown", count, None, paused)
     wait = max(snapshot.status.seen_at - since, timedelta()) if count and since else timedelta()
-    state: State = "behind" if wait > BEHIND_AFTER else "current"
+    state: State = "behind" if wait > BEHIND_AFTER or (count and snapshot.is_halted) else "current"
     return Place(name, "paused" if paused else state, count, wait, paused)
 
 

@@ -9,6 +9,7 @@ from handlers.operations.status_snapshot import take_snapshot
 from handlers.program.policy import Policy
 from messages.envelope import Envelope
 from store.messaging import deferred, inbox, outbox
+from store.messaging.mail_order import build_waiting_outcome
 from store.messaging.outbox import OutgoingMessage, SendingOutcome
 from store.operations import paused
 from store.operations.audit import Operator
@@ -71,6 +72,13 @@ async def test_without_fresh_samples_only_rabbitmq_can_say_what_waits(store):
     ]:
         found = assess(snapshot, broker)
         assert (found.sentences[0], found.stages[0].format_count()) == (sentence, count)
+
+
+async def test_no_worker_is_blamed_for_leaving_its_queue_while_nothing_can_be_saved(store):
+    snapshot = replace(await snapshot_of(store, NOW - MINUTE), is_halted=True)
+    assert (
+        assess(snapshot, broker_with(7, 0)).sentences[1] == "pmp.ticket is behind: 7 messages waiting for up to 1 min"
+    )
 
 
 async def test_a_known_outage_outweighs_fresh_samples(store):
@@ -139,3 +147,27 @@ async def test_the_backlog_adds_up_its_senders_and_shares_its_queues_pause(store
         found = assess(replace(snapshot, status=replace(snapshot.status, backlog=backlog)), NOT_ASKED)
         assert found.sentences == [f"The backlog is {state}: 5 submissions waiting for up to 9 min"]
         await pause(store, "pmp.files")
+
+
+@pytest.mark.parametrize(
+    ("reply", "expected"),
+    [("Connection refused", "Sending is behind: 2 emails waiting for up to 9 min"), ("retrying: 550", "Up to date")],
+)
+async def test_an_email_in_line_shares_the_state_of_the_first_also_during_an_attempt(store, reply, expected):
+    async def fail_first(tx):
+        mails = [OutgoingMessage("mail", "ticket.opened", "bo@example.org", {}, key=key) for key in "12"]
+        await outbox.stage_all(tx, mails, EARLIER)
+        first, second = await lease(tx, EARLIER)
+        outcomes = [
+            SendingOutcome(first.no, "due", 0, NOW + MINUTE, reply),
+            build_waiting_outcome(second, NOW + MINUTE),
+        ]
+        await outbox.settle_all(tx, outcomes, "relay", NOW)
+
+    def lease(tx, now):
+        return outbox.lease(tx, "mail", now=now, leased_until=now + MINUTE, leased_by="relay", limit=2)
+
+    await store.write(fail_first)
+    assert await answer(store) == expected
+    await store.write(lambda tx: lease(tx, NOW + MINUTE))
+    assert await answer(store) == expected
