@@ -156,4 +156,4 @@ async def test_a_sweep_that_did_not_run_is_named(store: Store) -> None:
     await store.write(lambda tx: flow.write_heartbeat(tx, process(next_day), {}))
     await sample_queues(store, next_day)
     (need,) = await needs_of(store, next_day)
-    assert (need.name, need.command) == ("sweep_missed", "pmp sweep authorisation_failures")
+    assert (need.name, need.command) == ("sweep_missed", "pmp sweep access_check")
