@@ -32,7 +32,6 @@ _DETAILS: Final = (
     "DSP04", "DSP11", "DSP12", "DSP17", "PRE05", "PRE06",
 )  # fmt: skip
 """Further fields that a pharmacy may correct: the patient's ID, names and address, the date sold, and so on."""
-_DATE_SOLD: Final = "DSP17"
 _LATEST_VERSIONS_MAX: Final = 200
 """This covers a correction that is repeated every night for a month. One file may give a record 50,000 versions."""
 
@@ -114,30 +113,31 @@ def _is_repetition(new: SentRecord, void: _Void, history: Sequence[StoredVersion
     if period is None:
         return False
     since = _list_since(new.content, period)
-    was_corrected = void.prefers_any((version.content for version in since), to=new.content)
-    if was_corrected and period is periods[-1] and not history[-1].is_active:
-        return True  # Nothing has happened since its correction was voided.
+    last = history[-1]
+    is_voided = period is periods[-1] and not last.is_active
+    if is_voided and (since[0].seq == last.seq or void.prefers_any([last.content], to=new.content)):
+        return True  # It came together with the last void, or the version that was voided had superseded it.
     if period is not periods[-1] and void.following and _repeats(void.following, periods[-1][0]):
         return True  # The void's real replacement follows it.
     # Otherwise it is a repetition if the submission itself goes on to correct it.
-    later = (record for record in void.earlier[-VERSIONS_COMPARED_MAX:] if record.line > new.line)
-    return any(
-        _revises(record, new, void, history)
-        if record.status == "revise"
-        else any(_repeats(record, one) for one in since)
-        for record in later
-        if void.prefers_any([record.content], to=new.content)
-    )
+    for record in void.earlier[-VERSIONS_COMPARED_MAX:]:
+        if record.line < new.line or not void.prefers_any([record.content], to=new.content):
+            continue
+        is_revision = record.status == "revise"
+        may_be_pickup = is_revision and _read_date_sold(record.content)
+        has_followed_it = not may_be_pickup and any(_repeats(record, version) for version in since)
+        if has_followed_it or (is_revision and not _revises_old_record(record, new, void, history)):
+            return True
+    return False
 
 
-def _revises(revision: SentRecord, new: SentRecord, void: _Void, history: Sequence[StoredVersion]) -> bool:
-    """Return whether a revision is meant for the new record before it.
+def _revises_old_record(revision: SentRecord, new: SentRecord, void: _Void, history: Sequence[StoredVersion]) -> bool:
+    """Return whether a revision, when it first came, changed a version that the void already describes.
 
-    A file that is sorted by status can have a replacement, the old record's revision at pickup, and its void. When such a
-    revision first comes, it changes a version that the void already describes.
+    A file that is sorted by status can have a replacement, the old record's revision at pickup, and its void.
     """
     changed = next((before for before, version in pairwise(history) if _repeats(revision, version)), history[-1])
-    return not (changed.is_active and void.prefers_any([changed.content], to=new.content))
+    return changed.is_active and void.prefers_any([changed.content], to=new.content)
 
 
 def _split_at_voids(history: Iterable[StoredVersion]) -> list[list[StoredVersion]]:
@@ -152,7 +152,11 @@ def _list_since(content: Content, versions: Iterable[StoredVersion]) -> list[Sto
 def _repeats(record: SentRecord, version: StoredVersion) -> bool:
     if record.status != version.status or not version.is_active or not _agree(record.content, version.content):
         return False
-    return read_original(record.content.original)(_DATE_SOLD) == read_original(version.content.original)(_DATE_SOLD)
+    return _read_date_sold(record.content) == _read_date_sold(version.content)
+
+
+def _read_date_sold(content: Content) -> str:
+    return read_original(content.original)("DSP17")
 
 
 def _agree(one: Content, other: Content) -> bool:

@@ -101,7 +101,12 @@ class Pharmacy:
             for dispensings in filter(None, files):
                 self.bench.now += timedelta(minutes=5)
                 await self.bench.send(_as_message(self._write(dispensings)[1]), sender=self.sender)
-            if (after := await self._read_reports()) != before:
+            after = await self._read_reports()
+            # Warning R33 says to send a change again, so a repetition may repair a fill whose pharmacy was warned.
+            for number in self._told:
+                if after.get(number) == ([(self.fills[number], True)] if number in self.fills else None):
+                    before[number] = after.get(number)
+            if after != {number: shown for number, shown in before.items() if shown}:
                 self._complain(f"repeating {len(latest)} submissions in {len(files)} files changed {before} to {after}")
 
     def _new_fills(self):
