@@ -7,6 +7,7 @@ that cannot be computed for any quantity, such as an injection's, is therefore n
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from decimal import Decimal
 from functools import lru_cache
 from typing import Final, NamedTuple
@@ -21,8 +22,9 @@ _STRICT_DAYS_MAX: Final = 100
 """A longer opioid or Schedule II supply is questionable. 21 CFR 1306.12 allows 90 days, and packs of 100 are common."""
 _SCHEDULED_DAYS_MAX: Final = 186
 """A longer supply of another scheduled drug is questionable. Its prescription expires after six months (21 CFR 1306.22)."""
-_USUAL_DAILY_UNITS_MAX: Final = 24
-"""Few fills have more than one tablet or milliliter an hour. This number affects only the speed."""
+_USUAL_DAYS: Final = 30
+_USUAL_QUANTITIES: Final = ((1, 1800), (1, 180), (3, 30), (6, 60))
+"""A month of most products, of strong ones, of weekly patches and of three-day patches. These affect only the speed."""
 
 
 class Portion(NamedTuple):
@@ -78,10 +80,18 @@ def _has_dose(drug: Drug, quantity: str, unit: str, days: int) -> bool:
 
 
 @lru_cache(maxsize=20_000)
-def find_safe_daily_units(drug: Drug) -> int:
-    """Return a number of units a day up to which every quantity is plausible, so that most records need no closer look."""
-    portion = Portion(complete_drug(drug), str(_USUAL_DAILY_UNITS_MAX), get_quantity_unit(drug))
-    return 0 if _is_implausible(portion, days=1) else _USUAL_DAILY_UNITS_MAX
+def find_safe_daily_units(drug: Drug) -> tuple[float, float]:
+    """Return two numbers of units a day between which every quantity is plausible, so that most records need no closer look."""
+    return _try_usual_quantities(replace(complete_drug(drug), ndc="", name=""))  # All manufacturers share the result.
+
+
+@lru_cache(maxsize=20_000)
+def _try_usual_quantities(drug: Drug) -> tuple[float, float]:
+    unit = get_quantity_unit(drug)
+    for least, most in _USUAL_QUANTITIES:
+        if not any(_is_implausible(Portion(drug, str(count), unit), _USUAL_DAYS) for count in (most, least)):
+            return least / _USUAL_DAYS, most / _USUAL_DAYS
+    return 0, 0
 
 
 def list_compound_opioids(
