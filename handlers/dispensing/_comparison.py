@@ -243,9 +243,13 @@ class _StoredFill:
             for other in self.records
             if other.is_active
             and identify_part(other.content) != identify_part(record.content)
-            and identify_part(other.content) not in self.wanted_parts
+            and (identify_part(other.content) not in self.wanted_parts or self._is_only_repeated(other, record))
             and self._replaces(record, other)
         ]
+
+    def _is_only_repeated(self, other: StoredVersion, revision: StoredVersion) -> bool:
+        """Return whether a record was known before an active revision, whose submission may just repeat earlier days."""
+        return revision.is_active and self.histories[other.content.identity][0].seq < revision.seq
 
     def _replaces(self, record: StoredVersion, other: StoredVersion) -> bool:
         origin, other_origin = self._find_origin(record), self._find_origin(other)

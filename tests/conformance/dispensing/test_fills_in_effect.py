@@ -111,6 +111,7 @@ async def test_a_new_record_before_a_void_wins_only_if_the_void_means_the_stored
         ([[new()], [revise(**SOLD)], [new()]], []),
         ([[new()], [new(PAT12="2 OTHER ST", PAT16="06105")]], []),
         ([[new()], [revise(DSP05="20260611")]], ["R29", "R32.active"]),
+        ([[new()], [new(), revise(DSP05="20260611")]], ["R29", "R32.active"]),
         ([[new()], [revise(DSP13="01")]], ["R29", "R32.active"]),
         ([[new(DSP13="01")], [revise(DSP13="02", DSP09="10")]], ["R29"]),
         ([[new()], [revise("07001", DSP09="20")]], ["R29", "R32.active"]),
