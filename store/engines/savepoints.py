@@ -23,6 +23,8 @@ async def resume_after_failure(tx: Transaction) -> None:
     """Make the transaction usable again. It keeps its snapshot."""
     if postgres := _as_postgres(tx):
         await postgres.execute("ROLLBACK TO before_failure")
+        # Several more statements may need a locked table, and their full waits would outlast the reader's time limit.
+        await postgres.execute("SET LOCAL lock_timeout = '200ms'")
 
 
 def _as_postgres(tx: Transaction) -> EngineTransaction | None:

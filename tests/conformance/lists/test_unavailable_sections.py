@@ -3,6 +3,7 @@
 import json
 from datetime import timedelta
 
+import asyncpg
 import pytest
 
 from handlers.operations.status_snapshot import take_snapshot
@@ -94,3 +95,20 @@ async def test_the_dashboard_shows_the_other_sections_after_failed_statements(st
         assert TITLE in alert
         assert "Unavailable" not in (await admin.open("/admin/today")).text
         assert await read_alerts(portal.store, portal.clock()) == []
+
+
+async def test_only_the_first_section_waits_long_for_locked_tables(fresh_postgres_url, tmp_path, monkeypatch):
+    monkeypatch.setattr("handlers.lists.today._STATEMENT_SECONDS", 2)
+    async with portal_in(tmp_path, fresh_postgres_url) as portal:
+        await bring(portal.store, record("1"), now=portal.clock() - timedelta(days=1))
+        admin = await portal.browser(await portal.person(ADMIN))
+        maintenance = await asyncpg.connect(fresh_postgres_url)
+        try:
+            await maintenance.execute("BEGIN; LOCK TABLE tickets, conduct_cases, patient_alerts")
+            await admin.open("/admin/today")
+        finally:
+            await maintenance.close()
+        assert admin.text.count("could not be loaded") == 4
+        assert f"{TITLE} (1)" in admin.text
+        (alert,) = await read_alerts(portal.store, portal.clock())
+        assert (alert.count("QueryCanceledError"), alert.count("LockNotAvailableError")) == (1, 3)
