@@ -135,3 +135,8 @@ async def test_support_staff_who_are_not_administrators_see_open_tickets_among_t
         tasks = (await staff.open("/to-do")).text
         assert "1 open ticket" in tasks
         assert "We could not check" not in tasks
+
+
+async def test_the_subject_warns_against_patient_names_because_the_dashboard_shows_it(portal):
+    page = await (await portal.browser()).open("/help")
+    assert "patient names" in page.text.partition("Subject")[2].partition("What happened?")[0]

@@ -37,7 +37,7 @@ async def open_ticket(context: RequestContext) -> Response:
     )
     form = Form(
         context,
-        Text("subject", "Subject"),
+        Text("subject", "Subject", hint=_NO_PATIENTS),
         Text(
             "description",
             "What happened?",
