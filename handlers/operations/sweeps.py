@@ -29,6 +29,7 @@ from handlers.sweeps import ChoreSweep, change, daily, every
 from store.messaging import held_messages, sealings
 from store.operations import alarms, retention, sweep_runs
 from store.operations.flow import Process
+from store.operations.overview import Status
 
 
 @daily(DAILY_TIMES["administrators_digest"], is_for_staff=True)
@@ -147,7 +148,7 @@ async def operators_on_call(context: Context) -> AsyncIterator[None]:
         urgent_alerts = [alert for alert in snapshot.needs if alert.urgency == "now"]
         firing = {alert.name for alert in urgent_alerts}
         already_emailed = await alarms.list_emailed(context.tx)
-        is_starting = not any(_is_settled_scheduler(process, context.now) for process in snapshot.status.processes)
+        is_starting = _is_starting(snapshot.status, context.now)
         for name in sorted(firing - already_emailed):
             reasons = _list_reasons(urgent_alerts, name)
             can_wait = is_starting and name in _SOLVED_BY_STARTING
@@ -160,6 +161,13 @@ async def operators_on_call(context: Context) -> AsyncIterator[None]:
 
 def _list_reasons(alerts: Sequence[OperatorAlert], name: str) -> list[JsonValue]:
     return [f"{alert.text}. {alert.detail}" for alert in alerts if alert.name == name]
+
+
+def _is_starting(status: Status, now: datetime) -> bool:
+    """Return whether the site has just started, or can just write again. Its processes' heartbeats then return one by one."""
+    last_run_at = next((run.ran_at for run in status.sweeps if run.sweep == "operators_on_call"), None)
+    was_interrupted = last_run_at is not None and now - last_run_at > operator_alerts.PROCESS_GONE_AFTER
+    return was_interrupted or not any(_is_settled_scheduler(process, now) for process in status.processes)
 
 
 def _is_settled_scheduler(process: Process, now: datetime) -> bool:

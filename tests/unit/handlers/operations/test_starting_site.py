@@ -6,6 +6,8 @@ from datetime import timedelta
 import pytest
 
 from store.messaging.recipients import RecipientRules, lease_mails
+from store.operations import flow
+from tests.helpers.databases import rows
 from tests.helpers.running import runs_well
 
 
@@ -28,3 +30,15 @@ async def test_a_start_sends_an_alert_only_if_it_stays_true(bench, is_healthy, t
     assert await leaving() == []
     bench.now += timedelta(minutes=4)
     assert await leaving() == told
+
+
+@pytest.mark.parametrize(("silent_minutes", "is_delayed"), [(1, False), (20, True)])
+async def test_after_an_outage_of_the_database_the_workers_get_time_for_a_heartbeat(bench, silent_minutes, is_delayed):
+    bench.programme = replace(bench.programme, operators_on_call=("ops@example.org",))
+    await bench.store.write(lambda tx: runs_well(tx, bench.now - timedelta(minutes=silent_minutes)))
+    await bench.change("DELETE FROM processes")
+    scheduler = flow.Process("one", ("scheduler",), "1", bench.now - timedelta(days=1), bench.now, queues={})
+    await bench.store.write(lambda tx: flow.write_heartbeat(tx, scheduler, {}))
+    await bench.sweep(bench.today, "operators_on_call")
+    query = "SELECT due_at > created_at FROM outbox WHERE key LIKE '%nobody_consumes%'"
+    assert await rows(bench.store, query) == [(is_delayed,)]
