@@ -1,5 +1,6 @@
 """A pharmacy that does what a warning says gets the right patient report (rules 47 to 49)."""
 
+from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 
@@ -8,6 +9,7 @@ import pytest
 from messages.asap.severities import CHECKS
 from messages.dispensation import DispensationFileUploaded
 from notifier.render import build_preview
+from store.dispensing.drugs import Composition
 from tests.helpers.asap_writer import write_transaction, write_void
 from tests.helpers.histories import SearchOffice
 from tests.helpers.people import open_account
@@ -16,6 +18,7 @@ from tests.helpers.pharmacy_files import (
     NERVE,
     OPIOID,
     PHARMACY,
+    TABLE,
     dispensing,
     file,
     hand_in,
@@ -176,3 +179,13 @@ async def test_a_repeated_replacement_does_not_become_late(bench):
     bench.now += timedelta(days=3)
     await submit(bench, [void(), new(**SHORTER)])
     assert await read_report(bench) == [SHORTER]
+
+
+@pytest.mark.parametrize(
+    "records", [[new(DSP10="300"), revise()], [new(DSP09="6000"), void(DSP09="6000"), new()]], ids=["days", "quantity"]
+)
+async def test_the_warning_about_a_repeated_typo_allows_for_its_correction(bench, records):
+    await load_drugs(bench, [replace(TABLE[0], composition=Composition("oxycodone", "5 mg", "tablet"))])
+    (warning,) = await submit(bench, records, records)
+    assert "Unless you have already corrected this record, patient reports show" in warning
+    assert await read_report(bench) == [{}]
