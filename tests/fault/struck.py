@@ -125,8 +125,8 @@ def main(roles: Sequence[str]) -> None:
     open_store, transport_of = factory.open_store, factory.build_transport
 
     @asynccontextmanager
-    async def open_struck(settings: Settings) -> AsyncIterator[Store]:
-        async with open_store(settings) as store:
+    async def open_struck(settings: Settings, **options) -> AsyncIterator[Store]:
+        async with open_store(settings, **options) as store:
             yield StruckStore(store, strike)
 
     def struck_transport_of(settings: Settings) -> Transport:
