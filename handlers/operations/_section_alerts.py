@@ -30,7 +30,7 @@ async def find_section_alerts(tx: Transaction, now: datetime) -> list[OperatorAl
             "today",
             f"The administrators' {parse_alert_key(failure.part).subject} is incomplete",
             failure.error,
-            "pmp status",
+            "pmp sweep administrators_digest --dry-run --show",
         )
         for failure in await load_section_failures(tx, now)
     ]
