@@ -63,6 +63,15 @@ async def lacks_record(tx: Transaction, number: int, record_id: str) -> bool:
     return number > (await journal.head(tx)).note_no
 
 
+async def has_continued(tx: Transaction) -> bool:
+    """Return whether the database has given the first lost record's number to a record of its own.
+
+    The journal's head cannot tell, because an interrupted recovery may have moved it too.
+    """
+    lost = (await read(tx)).first_lost
+    return lost is not None and await tx.row("comparison.record_id", no=lost.no) is not None
+
+
 async def advance(tx: Transaction, began_with: Comparison, next_offset: int) -> None:
     """Store that nothing before this offset is lost, unless the server has changed since the comparison began."""
     if (await read(tx)).server != began_with.server:

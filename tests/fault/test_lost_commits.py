@@ -87,6 +87,19 @@ async def test_a_database_that_was_not_used_since_gets_the_lost_rows_back(primar
     assert await standby.alerts() == []
 
 
+async def test_rows_that_an_interrupted_recovery_restored_are_not_later_work(primary):
+    standby = await primary.standby()
+    await primary.open_ticket("a")
+    await standby.site.pmp("prove")
+    loss = await standby.store.read(comparison.read)
+    assert await standby.recover() == {}
+    # A command that is interrupted after it has restored the rows leaves the loss recorded.
+    await standby.store.write(lambda tx: comparison.restart(tx, loss.next_offset))
+    await standby.store.write(lambda tx: comparison.record_loss(tx, loss.first_lost))
+    assert await standby.recover() == {}
+    assert await standby.alerts() == []
+
+
 async def test_the_recovery_undoes_no_later_revocation_or_password_change(any_primary):
     primary = any_primary
     await open_accounts(primary, ann="active", bob="suspended", cy="revoked", di="active", ed="active", flo="active")

@@ -162,8 +162,7 @@ async def _find_loss_in_continued_database(settings: Settings, store: Store) -> 
             await checkpoints.publish()  # Unlike reading, this tells a missing journal from an unavailable one.
             await find_lost_commit(store, checkpoints, settings.private_keys())
     state = await store.read(comparison.read)
-    head = await store.read(journal.head)
-    has_continued = state.first_lost is not None and head.note_no >= state.first_lost.no
+    has_continued = await store.read(comparison.has_continued)
     if has_continued or before.first_lost:  # Otherwise this is a backup, whose processes only appear to run.
         await _refuse_running_processes(store)
     return state if has_continued else None
