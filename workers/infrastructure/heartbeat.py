@@ -15,7 +15,7 @@ from typing import Final
 
 from messages.errors import PmpError
 from store.contract import Store, Transaction
-from store.operations import flow, queue_history
+from store.operations import flow, paused, queue_history
 from workers.infrastructure import metrics
 
 BEAT_SECONDS: Final = 30.0
@@ -61,11 +61,14 @@ class Heartbeat:
             version=version,
             started_at=self._started_at,
             seen_at=now,
-            queues=self._last_consumed,  # Each queue has the last time at which it was being consumed.
+            queues=self._last_consumed,  # Each queue has the last time at which it was consumed or paused.
             is_stopped=self._is_stopped,
         )
 
         async def write(tx: Transaction) -> None:
+            for pause in await paused.pauses(tx):  # Otherwise a queue would seem abandoned as soon as it is resumed.
+                if pause.part in self._last_consumed:
+                    self._last_consumed[pause.part] = now
             await flow.write_heartbeat(tx, process, counts - self._stored)
             if process.queues:
                 await queue_history.record(tx, process.queues, now)

@@ -2,13 +2,16 @@
 
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 
 import pytest
 
 from store.messaging.recipients import RecipientRules, lease_mails
-from store.operations import flow
+from store.operations import flow, paused
+from store.operations.audit import Operator
 from tests.helpers.databases import rows
 from tests.helpers.running import runs_well
+from workers.infrastructure.heartbeat import Heartbeat
 
 
 @pytest.mark.parametrize(("is_healthy", "told"), [(True, []), (False, ["now", "now"])])
@@ -42,3 +45,18 @@ async def test_after_an_outage_of_the_database_the_workers_get_time_for_a_heartb
     await bench.sweep(bench.today, "operators_on_call")
     query = "SELECT due_at > created_at FROM outbox WHERE key LIKE '%nobody_consumes%'"
     assert await rows(bench.store, query) == [(is_delayed,)]
+
+
+@pytest.mark.parametrize(("minutes_since_resume", "alerts"), [(1, 0), (3, 1)])
+async def test_after_a_pause_the_workers_get_time_to_read_the_queue(bench, minutes_since_resume, alerts):
+    bench.programme = replace(bench.programme, operators_on_call=("ops@example.org",))
+    heartbeat = Heartbeat(bench.store, lambda: bench.now, "one", ["worker"], lambda: {"pmp.ticket": False})
+    await heartbeat.run_once()
+    for act, minutes in ((paused.pause, 20), (paused.resume, minutes_since_resume)):
+        await bench.store.write(
+            partial(act, component="pmp.ticket", operator=Operator("kim"), reason="Test", now=bench.now)
+        )
+        bench.now += timedelta(minutes=minutes)
+        await heartbeat.run_once()
+    await bench.sweep(bench.today, "operators_on_call")
+    assert await rows(bench.store, "SELECT count(*) FROM outbox WHERE key LIKE '%nobody_consumes%'") == [(alerts,)]
