@@ -134,6 +134,8 @@ async def follow_up_discard(context: AnyContext, read: ParsedSubmission) -> Foll
         affected = [dispenser for dispenser, awaited in missing.items() if dispenser and awaited]
         recipients = sorted({normalize_address(address) for dispenser in affected for address in dispenser.contacts})
     name = (is_file and file_name) or f"Submission {read.control_number}".strip()
+    if isinstance(message, DispensationRecordSubmitted):
+        name = f"Prescription {message.prescription_number}"
     for address in recipients:
         await _add_to_email(context, address, name, advice)
     return FollowUp(text, recipients, is_replaced=False)

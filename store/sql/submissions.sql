@@ -186,9 +186,11 @@ WHERE seq = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(
 -- name: told_nobody
 -- Senders whose submissions caused no email in a period, with the number of submissions. Those that have a contact by now
 -- are left out. OFFSET keeps PostgreSQL from comparing each submission with the whole outbox.
+-- Discarded submissions share one email or need none, and the operator has seen who is told.
 SELECT s.sender, count(*) AS files FROM submissions AS s
 WHERE s.received_at >= :since AND s.received_at < :until
   AND NOT EXISTS (SELECT 1 FROM outbox AS o WHERE o.seq = s.seq AND o.channel = 'mail' LIMIT 1 OFFSET 0)
+  AND coalesce((SELECT i.state FROM inbox AS i WHERE i.seq = s.seq), '') <> 'discarded'
 GROUP BY s.sender HAVING coalesce((SELECT c.contact_email FROM sender_contacts AS c WHERE c.sender = s.sender), '') = ''
 ORDER BY files DESC, s.sender
 

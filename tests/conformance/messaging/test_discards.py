@@ -16,6 +16,7 @@ from messages import account, dispensation
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
 from messages.dispenser import DispenserRegistered
 from messages.errors import Misconfigured
+from store.dispensing import submissions
 from store.messaging import dead_letters, inbox
 from store.operations import overview
 from store.operations.audit import Operator
@@ -150,6 +151,17 @@ async def test_a_series_of_discards_makes_one_email_and_a_later_one_another(offi
         await office.fail(record(str(number)))
         await office.discard_all()
     assert [json.loads(facts)["faults_total"] for (facts,) in await rows(office.store, EMAILS)] == [3, 1]
+    assert "Prescription 3, received" in (await rows(office.store, EMAILS))[1][0]
+
+
+async def test_discards_that_share_an_email_are_not_reports_without_a_recipient(office):
+    def count_unnotified(tx):
+        return submissions.count_unnotified_files(tx, since=START, until=START + timedelta(days=1))
+
+    for number in "12":
+        await office.fail(record(number))
+    await office.discard_all()
+    assert await office.store.read(count_unnotified) == []
 
 
 @pytest.mark.parametrize(
