@@ -63,6 +63,8 @@ class Pharmacy:
         self._files, self._voided = [], set()
         self._recent = []
         """The records of the last three submissions, as they were sent."""
+        self._unsaved = []
+        """The new records that were sent as corrections and got a warning, each with its prescription number."""
         self._width = 0
         self._first_widths = {}
         self._told = set()
@@ -222,7 +224,11 @@ class Pharmacy:
             messages = [DispensationRecordsSubmitted.model_validate_json(json.dumps(submission))]
         else:
             messages = [DispensationRecordSubmitted.model_validate_json(json.dumps(record)) for record in as_json]
-        await self._check(f"{way} {transaction}, width {self._width}: {records}", messages, meant)
+        # Without a revision or void, a file that repeats an unsaved record deserves that record's warning again.
+        deserved = {number for sent, number in self._unsaved if sent in repeated and set(statuses) == {"new"}}
+        await self._check(f"{way} {transaction}, width {self._width}: {records}", messages, meant, deserved=deserved)
+        if statuses == ["new"]:
+            self._unsaved += [(dispensings[0], number) for number in self._told & meant.keys()]
 
     def _header_time(self):
         """Return the time on the pharmacy's wall clock. The program's zone is four hours behind UTC."""
@@ -258,7 +264,7 @@ class Pharmacy:
         record["patient"] |= {"first_name": first_name, "last_name": last_name, "date_of_birth": str(born_on)}
         return record
 
-    async def _check(self, title, messages, meant, *, is_repeat=False):
+    async def _check(self, title, messages, meant, *, is_repeat=False, deserved=frozenset()):
         """Send the messages of one action, and compare the result with what was meant."""
         warned, last_warned = set(), set()
         for message in messages:
@@ -274,7 +280,11 @@ class Pharmacy:
         self.diary.append(f"{self.bench.now:%d %H:%M} {title} -> warned of {sorted(warned, key=str)}")
         for number, fill in meant.items():
             self._judge(
-                number, fill, shown.get(number, []), bool(warned & {number, _WHOLE_FILE}), number in last_warned
+                number,
+                fill,
+                shown.get(number, []),
+                bool(warned & {number, _WHOLE_FILE}),
+                number in last_warned - deserved,
             )
         if _WHOLE_FILE in warned and not self._told & meant.keys():
             self._complain("a needless warning about the whole file")
