@@ -30,9 +30,11 @@ from tests.helpers.site import SubprocessSite, until
 from tests.stories.mails import ReadMail, opened
 from tests.stories.portal import Portal
 from workers import bootstrap, factory
+from workers.broker.channel import PublishingChannel
 from workers.broker.topology import FILES
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
+from workers.consumer.sampler import QueueSampler
 from workers.infrastructure.process import Watchdog
 from workers.infrastructure.service_loop import FailureTracker, WakeSignal, run_until_stopped
 from workers.relay.mail import MailSender
@@ -66,6 +68,8 @@ class RunningSystem:
     portal: Portal
     senders: Mapping[str, Portal]
     """Further broker users by name."""
+    sampler: QueueSampler
+    """It runs only when a story calls it, because most stories' clocks jump."""
     _read: dict[str, int] = field(default_factory=dict)
 
     @property
@@ -193,13 +197,18 @@ async def run_system(
         loops = [living(name, run_once) for name, run_once in tasks_by_name.items()]
         tasks = [asyncio.create_task(one) for one in (*loops, *(consumer.run() for consumer in consumers))]
         await until(lambda: all(consumer.consuming.is_set() for consumer in consumers), "every queue is consumed")
+        channel = PublishingChannel(site.amqp_url, name="story samples", confirms=False)
+        stack.push_async_callback(channel.close)
+        sampler = QueueSampler(consumers, store, clock, channel)
         scheduler = Scheduler(store, programme, clock, "story", wake_signal.send)
         projection = TreatmentsProjection(store, programme, clock, "story")
         key = programme.vault.sealing_key
         portal = await stack.enter_async_context(Portal(site.amqp_url, key, clock))
         others = {user: await stack.enter_async_context(Portal(url, key, clock)) for user, url in senders.items()}
         try:
-            yield RunningSystem(site, store, sink, clock, programme, scheduler, projection, wake_signal, portal, others)
+            yield RunningSystem(
+                site, store, sink, clock, programme, scheduler, projection, wake_signal, portal, others, sampler
+            )
         finally:
             stopping.set()
             for consumer in consumers:

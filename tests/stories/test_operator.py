@@ -86,7 +86,7 @@ async def reads_the_status(system: RunningSystem) -> None:
     """The status names the causes and the next commands. Each queue has a worker."""
     async with asyncio.timeout(60):  # The workers' last samples may still count finished messages.
         while re.search(r"^pmp\.\w+ +[1-9u]", (shown := await pmp(system, "status", "--all")).out, re.MULTILINE):
-            await asyncio.sleep(2)
+            await system.sampler.run_once()
     assert (shown.code, shown.err) == (0, "")
     assert "(invalid)" not in shown.out, "the gateway was told; no operator can mend its message"
     assert "2 messages failed" in shown.out
@@ -153,10 +153,10 @@ async def discards_both(system: RunningSystem) -> None:
     """A dead letter can be discarded once, with a reason."""
     numbers = ("1", "4", "--why", REASON)
     rehearsed = await pmp(system, "dead-letters", "discard", *numbers, "--dry-run")
-    assert (rehearsed.code, rehearsed.out) == (0, "Would be discarded: 2. Nothing was changed.\n")
+    audience = f"Final reply to: {LABORATORY}. Email to: nobody.\n"
+    assert (rehearsed.code, rehearsed.out) == (0, f"Would be discarded: 2. Nothing was changed.\n{audience}")
     discarded = await pmp(system, "dead-letters", "discard", *numbers)
-    assert discarded.code == 0
-    assert discarded.out.startswith("Discarded: 2.\nFinal reply to: ")
+    assert (discarded.code, discarded.out) == (0, f"Discarded: 2.\n{audience}")
     again, left = await asyncio.gather(
         pmp(system, "dead-letters", "discard", *numbers), pmp(system, "status", "--json")
     )
