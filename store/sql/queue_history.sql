@@ -32,5 +32,5 @@ GROUP BY slot
 SELECT slot, sum(CASE WHEN outcome = 'dead' THEN 0 ELSE number END) AS finished,
     sum(CASE WHEN outcome = 'dead' THEN number ELSE 0 END) AS failed
 FROM flow WHERE slot >= :since AND outcome NOT IN ('waiting', 'duplicate')
-    AND kind IN (SELECT value FROM jsonb_array_elements_text(CAST(:kinds AS jsonb)))
+    AND kind = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:kinds AS jsonb))))
 GROUP BY slot
