@@ -119,7 +119,13 @@ def _is_repetition(new: SentRecord, void: _Void, history: Sequence[StoredVersion
         return True  # It came together with the last void, or the version that was voided had superseded it.
     if period is not periods[-1] and void.following and _repeats(void.following, periods[-1][0]):
         return True  # The void's real replacement follows it.
-    # Otherwise it is a repetition if the submission itself goes on to correct it.
+    return _is_corrected_before_void(new, void, history, since)
+
+
+def _is_corrected_before_void(
+    new: SentRecord, void: _Void, history: Sequence[StoredVersion], since: Sequence[StoredVersion]
+) -> bool:
+    """Return whether the submission itself goes on to correct a new record. ``since`` begins with its stored version."""
     for record in void.earlier[-VERSIONS_COMPARED_MAX:]:
         if record.line < new.line or not void.prefers_any([record.content], to=new.content):
             continue

@@ -35,8 +35,11 @@ async def report_unmatched(
         if not is_repeated and rules.severity(finding.check) != "off":
             unmatched.append(record)
     if unmatched:
-        keys = [(context.envelope.sender, *correction_key(record.content)) for record in unmatched]
-        rejection_days = await find_first_report_days(context.tx, keys, seq=context.seq)
-        for record, rejected_on in zip(unmatched, rejection_days, strict=True):
-            if not rejected_on:
-                checked.unmatched_counts[record.pharmacy] += 1
+        for record in await _omit_corrections_of_rejected(context, unmatched):
+            checked.unmatched_counts[record.pharmacy] += 1
+
+
+async def _omit_corrections_of_rejected(context: AnyContext, records: Sequence[SentRecord]) -> list[SentRecord]:
+    keys = [(context.envelope.sender, *correction_key(record.content)) for record in records]
+    rejection_days = await find_first_report_days(context.tx, keys, seq=context.seq)
+    return [record for record, rejected_on in zip(records, rejection_days, strict=True) if not rejected_on]

@@ -94,10 +94,7 @@ def _describe_section(context: DigestContext, part: EmailSection) -> Variables:
     section, content = part
     number = content.rows.number
     shown = part.select_shown()
-    shown_entries = [entry for entry, _ in shown]
-    # Every section has at least its first five rows, because a site's own template may show them all.
-    other_entries = [entry for entry in content.rows.entries[:TOP_ROWS] if entry not in shown_entries]
-    entries = [*shown_entries, *other_entries][: max(len(shown), TOP_ROWS)]
+    entries = _pad_entries([entry for entry, _ in shown], content)
     rows: list[JsonValue] = [section.format_email_row(entry) for entry in entries]
     if left_out := content.rows.row_count - len(entries):
         rows.append(f"and {left_out} more")
@@ -124,6 +121,12 @@ def _describe_section(context: DigestContext, part: EmailSection) -> Variables:
     if not section.is_news:
         variables |= _name_all_counts(content.count())
     return variables
+
+
+def _pad_entries(shown: Sequence[DigestEntry], content: HighlightedRows) -> list[DigestEntry]:
+    """Give every section at least its first five rows, because a site's own template may show them all."""
+    others = [entry for entry in content.rows.entries[:TOP_ROWS] if entry not in shown]
+    return [*shown, *others][: max(len(shown), TOP_ROWS)]
 
 
 def _count_days_of_oldest(context: DigestContext, content: HighlightedRows) -> int | None:

@@ -294,17 +294,21 @@ def compute_changes(
         "drugs.remove_other": [(ndc,) for ndc in before.others.keys() - after.others.keys()],
         "drugs.put_other": [(ndc, *other) for ndc, other in after.others.items() if other != before.others.get(ndc)],
     }
-    numbers = before.entries.keys() | after.entries.keys()
-    changed = {ndc for ndc in numbers if resolve_drug(before.entries, ndc) != resolve_drug(after.entries, ndc)}
-    # An unknown product counts by the schedule that its pharmacy reported, so it matters when one becomes known.
-    changed.update(unmonitored_changes)
-    changed.update(ndc for ndc, _ in before.others.items() ^ after.others.items())
-    changed.update(_list_device_labelers(before) ^ _list_device_labelers(after))
+    changed = _find_changed_numbers(before, after).union(unmonitored_changes)
     # With an empty table, not even an unknown product counts.
     concerns_all = bool(before.entries) != bool(after.entries) or len(changed) > _CHANGED_NUMBERS_MAX
     return Changes(
         before.changed_at, rows, has_other_drugs=bool(changed), changed_numbers=None if concerns_all else changed
     )
+
+
+def _find_changed_numbers(before: DrugTableContents, after: DrugTableContents) -> set[str]:
+    numbers = before.entries.keys() | after.entries.keys()
+    changed = {ndc for ndc in numbers if resolve_drug(before.entries, ndc) != resolve_drug(after.entries, ndc)}
+    # An unknown product counts by the schedule that its pharmacy reported, so it matters when one becomes known.
+    changed.update(ndc for ndc, _ in before.others.items() ^ after.others.items())
+    changed.update(_list_device_labelers(before) ^ _list_device_labelers(after))
+    return changed
 
 
 def _list_device_labelers(table: DrugTableContents) -> set[str]:

@@ -67,10 +67,7 @@ async def apply_operator_action(
     Raises:
         WrongUse: The options conflict, or there is no reason.
     """
-    if bool(numbers) == bool(matching):
-        raise WrongUse("Specify either numbers or --all-matching.")
-    if numbers and has_filters:
-        raise WrongUse("Filters can only be used with --all-matching, not with numbers.")
+    _check_selection(numbers, is_all_matching=matching is not None, has_filters=has_filters)
     settings = load_site_settings()
     operator_decision = build_decision(settings, reason)
     participle, skipped_key = words
@@ -96,6 +93,13 @@ async def apply_operator_action(
         if discarder and changed:
             print_line(discarder.audience.describe())
     return EXIT_FAILURE if skipped else EXIT_OK, changed
+
+
+def _check_selection(numbers: Sequence[int], *, is_all_matching: bool, has_filters: bool) -> None:
+    if bool(numbers) == is_all_matching:
+        raise WrongUse("Specify either numbers or --all-matching.")
+    if numbers and has_filters:
+        raise WrongUse("Filters can only be used with --all-matching, not with numbers.")
 
 
 async def _collect_changed_rows(

@@ -157,9 +157,8 @@ class HttpApi:
             text = "No message with this key has been processed yet. Check again later, or resend the message with the same key."
             raise Permanent(text, code="not_received")
         if message.answer is not None:
-            return _reply_response(
-                Answer.model_validate_json(finalize_stored(message.answer, message.state)), key, receipt
-            )
+            reply_json = finalize_stored(message.answer, message.state)
+            return _reply_response(Answer.model_validate_json(reply_json), key, receipt)
         if message.state == "waiting":
             interim_reply = await self._store.read(lambda tx: _load_interim_reply(tx, message.seq, key))
             return _reply_response(interim_reply, key, receipt)

@@ -25,9 +25,8 @@ async def health(*, json: AsJson = False) -> int:
         settings = load_site_settings()
         roles = load_roles(settings.roles_file)
         async with open_existing_store(settings) as store:
-            with unlimited_reads(
-                is_unlimited=False
-            ):  # A monitoring system needs an answer, and asks again every minute.
+            # A monitoring system needs an answer, and asks again every minute.
+            with unlimited_reads(is_unlimited=False):
                 snapshot = await store.read(
                     lambda tx: status_snapshot.take_snapshot(tx, settings.programme, now(), roles)
                 )

@@ -175,11 +175,14 @@ def _format_cell(value: object) -> object:
         case ListedStep():
             cell = f"{value.act}: {value.text}" if value.text else value.act
         case TodayRow():
-            cell = f"{value.name or value.reference}: {value.text}" if value.reference else value.text
-            if value.age_days:
-                cell += f" (waiting for {format_count(value.age_days, 'day')})"
+            cell = _format_task(value)
         case bool():
             cell = "yes" if value else None
         case BaseModel():  # only --json has it
             cell = None
     return cell
+
+
+def _format_task(row: TodayRow) -> str:
+    text = f"{row.name or row.reference}: {row.text}" if row.reference else row.text
+    return f"{text} (waiting for {format_count(row.age_days, 'day')})" if row.age_days else text

@@ -221,9 +221,8 @@ async def sweep(
             # The operator and the reason go into the audit trail. The count is None if the job has already run for this day.
             count = await run_sweep(store, job_scheduler, job, day, build_decision(settings, why))
     if dry_run:
-        _print_sweep_preview(
-            name, day, Counter(notification.name for notification in notifications), preview, json=json
-        )
+        counts_by_notice = Counter(notification.name for notification in notifications)
+        _print_sweep_preview(name, day, counts_by_notice, preview, json=json)
     else:
         _print_sweep_result(job, day, count, json=json)
 
