@@ -12,6 +12,12 @@ alias. A list of columns can have an alias too, as in ``{d.fill}``.
 * ``{d.fill_key = r.fill_key}``: two rows have the same key.
 * ``{d.fill_key = k.value}``: a row has the key that the JSON array ``k.value`` holds.
 * ``{seq in span}``, ``{v.superseded_by_seq in span}``: by this column, a row lies in the span (``store/reviews/spans.py``).
+
+These placeholders let both engines share a statement:
+
+* ``ndc {in texts :ndcs}``, ``seq {in integers :seqs}``: the value is an item of the JSON array in that parameter.
+* ``CAST(applicant AS {json})``: the type from which ``->>`` reads a field.
+* ``{for_update}``: PostgreSQL locks the selected rows. SQLite has only one writer, so it needs no lock.
 """
 
 from __future__ import annotations
@@ -46,6 +52,7 @@ _KEY_CONDITION_PLACEHOLDER = re.compile(
     r"\{(?P<prefix>\w+\.|)fill_key = (?:parameters|(?P<other_table>\w+)\.fill_key|(?P<json_array>\w+\.value))\}"
 )
 _SPAN_PLACEHOLDER = re.compile(r"\{(?P<prefix>\w+\.|)(?P<column>\w+) in span\}")
+_ARRAY_PLACEHOLDER = re.compile(r"\{in (?P<item_type>texts|integers) (?P<parameter>:\w+)\}")
 _COLUMN_GROUPS = {"fill": FILL_COLUMN_NAMES, "fill_key": FillKey._fields, "fill_patient": PATIENT_COLUMN_NAMES}
 _INTEGER_KEY_COLUMNS = frozenset(name for name, field_type in get_type_hints(FillKey).items() if field_type is int)
 
@@ -125,10 +132,22 @@ def _read_sql_files(folder: str) -> list[tuple[str, str]]:
 
 
 def _expand_placeholders(sql: str, engine: Engine) -> str:
-    """Replace the placeholders for a fill's columns, key and span, which the module's docstring lists."""
+    """Replace the placeholders, which the module's docstring lists."""
+    sql = sql.replace("{json}", "TEXT" if engine == "sqlite" else "jsonb")
+    sql = sql.replace("{for_update}", "" if engine == "sqlite" else "FOR UPDATE")
+    sql = _ARRAY_PLACEHOLDER.sub(lambda placeholder: _format_array_condition(placeholder, engine), sql)
     sql = _SPAN_PLACEHOLDER.sub(lambda placeholder: _format_span_condition(placeholder, engine), sql)
     sql = _COLUMN_LIST_PLACEHOLDER.sub(_format_column_list, sql)
     return _KEY_CONDITION_PLACEHOLDER.sub(lambda placeholder: _format_key_condition(placeholder, engine), sql)
+
+
+def _format_array_condition(placeholder: re.Match[str], engine: Engine) -> str:
+    item_type, parameter = placeholder.groups()
+    if engine == "sqlite":
+        return f"IN (SELECT value FROM json_each({parameter}))"  # noqa: S608 - a name in our own SQL files
+    items = f"jsonb_array_elements_text(CAST({parameter} AS jsonb))"
+    selection = items if item_type == "texts" else f"value::bigint FROM {items}"
+    return f"= ANY (ARRAY(SELECT {selection}))"
 
 
 def _format_column_list(placeholder: re.Match[str]) -> str:

@@ -8,14 +8,10 @@ VALUES (:account_id, :email, :email_key, :role, 'active', :first_name, :last_nam
 SELECT account_id, email, role, state, first_name, last_name, password_hash, password_set_on, password_expires_on
 FROM accounts WHERE account_id = :account_id
 
--- name: hold sqlite
+-- name: hold
 -- Other transactions cannot change the account until this one ends. SQLite has one writer, so it needs no lock.
 SELECT account_id, email, role, state, first_name, last_name, password_hash, password_set_on, password_expires_on
-FROM accounts WHERE account_id = :account_id
-
--- name: hold postgres
-SELECT account_id, email, role, state, first_name, last_name, password_hash, password_set_on, password_expires_on
-FROM accounts WHERE account_id = :account_id FOR UPDATE
+FROM accounts WHERE account_id = :account_id {for_update}
 
 -- name: set_password
 -- Rules 31 and 32: The new hash replaces the one with which it was compared.

@@ -26,18 +26,12 @@ WHERE alert_id = :alert_id AND state = 'posted'
 SELECT no, alert_id, author_id, concern, state FROM patient_alerts
 WHERE state = 'posted' AND posted_at >= :from_at AND posted_at < :to_at AND no > :after ORDER BY no LIMIT :most
 
--- name: clinical_of sqlite
+-- name: clinical_of
 -- The clinical alerts of these patients.
 SELECT patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill, continued_on, last_on,
     notified_mme_tenths, was_certain, is_unsent, viewed_on
 FROM clinical_alerts
-WHERE patient_id IN (SELECT value FROM json_each(:patients))
-
--- name: clinical_of postgres
-SELECT patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill, continued_on, last_on,
-    notified_mme_tenths, was_certain, is_unsent, viewed_on
-FROM clinical_alerts
-WHERE patient_id = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:patients AS jsonb))))
+WHERE patient_id {in texts :patients}
 
 -- name: raise_clinical
 INSERT INTO clinical_alerts (patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill)

@@ -2,12 +2,9 @@
 -- Rule 2: At most one open registration has an address.
 SELECT registration_id FROM registrations WHERE email_key = :email_key AND decided_at IS NULL
 
--- name: hold sqlite
+-- name: hold
 -- Other transactions cannot change the registration until this one ends. SQLite has one writer, so it needs no lock.
-SELECT registration_id FROM registrations WHERE registration_id = :registration_id AND decided_at IS NULL
-
--- name: hold postgres
-SELECT registration_id FROM registrations WHERE registration_id = :registration_id AND decided_at IS NULL FOR UPDATE
+SELECT registration_id FROM registrations WHERE registration_id = :registration_id AND decided_at IS NULL {for_update}
 
 -- name: set_password
 -- The new revision makes an approval start again that has read the old password.

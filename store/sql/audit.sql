@@ -6,12 +6,9 @@ SELECT chain, place, hash, key_id FROM audit_heads WHERE chain = 0
 -- Locks a chain that no other transaction uses now.
 SELECT chain, place, hash, key_id FROM audit_heads ORDER BY chain LIMIT 1 FOR UPDATE SKIP LOCKED
 
--- name: wait_for_head sqlite
-SELECT chain, place, hash, key_id FROM audit_heads WHERE chain = 0
-
--- name: wait_for_head postgres
+-- name: wait_for_head
 -- All chains are locked. Waits for the first one.
-SELECT chain, place, hash, key_id FROM audit_heads WHERE chain = 0 FOR UPDATE
+SELECT chain, place, hash, key_id FROM audit_heads WHERE chain = 0 {for_update}
 
 -- name: insert
 INSERT INTO audit (chain, place, acted_at, actor, on_behalf, act, outcome, message_id, record, changes, hash)
@@ -23,12 +20,9 @@ UPDATE audit_heads SET place = :place, hash = :hash, key_id = :key_id WHERE chai
 -- name: heads
 SELECT chain, place, hash, key_id FROM audit_heads ORDER BY chain
 
--- name: lock_heads sqlite
-SELECT chain, place, hash, key_id FROM audit_heads ORDER BY chain
-
--- name: lock_heads postgres
+-- name: lock_heads
 -- No other transaction can add a row to any chain until the commit.
-SELECT chain, place, hash, key_id FROM audit_heads ORDER BY chain FOR UPDATE
+SELECT chain, place, hash, key_id FROM audit_heads ORDER BY chain {for_update}
 
 -- name: key
 -- The row with which a key begins.

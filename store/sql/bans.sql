@@ -14,13 +14,9 @@ UNION SELECT account_id FROM suspensions WHERE ended_at IS NULL AND cause = 'adm
 SELECT max(changed_at) AS changed_at FROM account_history
 WHERE account_id = :account_id AND what IN ('suspended', 'revoked') AND ground NOT LIKE 'credential:%'
 
--- name: changed sqlite
+-- name: changed
 SELECT DISTINCT account_id FROM account_history
-WHERE account_id IN (SELECT value FROM json_each(:account_ids)) AND (changed_at >= :since) IS TRUE
-
--- name: changed postgres
-SELECT DISTINCT account_id FROM account_history
-WHERE account_id = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:account_ids AS jsonb)))) AND (changed_at >= :since) IS TRUE
+WHERE account_id {in texts :account_ids} AND (changed_at >= :since) IS TRUE
 
 -- name: suspension_starts
 SELECT cause, since_at FROM suspensions WHERE account_id = :account_id AND ended_at IS NULL ORDER BY cause

@@ -13,8 +13,5 @@ UPDATE projections SET resumes_at = :resumes_at WHERE name = 'changed_drugs' AND
 -- name: clear
 DELETE FROM changed_drugs
 
--- name: among sqlite
-SELECT ndc FROM changed_drugs WHERE ndc IN (SELECT value FROM json_each(:numbers))
-
--- name: among postgres
-SELECT ndc FROM changed_drugs WHERE ndc = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+-- name: among
+SELECT ndc FROM changed_drugs WHERE ndc {in texts :numbers}

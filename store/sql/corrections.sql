@@ -29,13 +29,9 @@ CROSS JOIN LATERAL (SELECT * FROM dispensations
     WHERE dispenser = k.value ->> 0 AND prescription_number = k.value ->> 1 OFFSET 0) AS d
 WHERE d.state = 'active'
 
--- name: from_keys sqlite
+-- name: from_keys
 SELECT former_key, dispenser, prescription_number, patient_key, part, former_parts, followed_until FROM patient_corrections
-WHERE former_key IN (SELECT value FROM json_each(:keys))
-
--- name: from_keys postgres
-SELECT former_key, dispenser, prescription_number, patient_key, part, former_parts, followed_until FROM patient_corrections
-WHERE former_key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:keys AS jsonb))))
+WHERE former_key {in texts :keys}
 
 -- name: followed_to
 SELECT former_key, dispenser, prescription_number, patient_key, part, former_parts, followed_until FROM patient_corrections

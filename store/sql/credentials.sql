@@ -76,14 +76,10 @@ FOR UPDATE
 SELECT number_key, status, lapses_on, as_of, holder_name, holder_email, npi, source, listed_on, term_ends_on, active_as_of
 FROM credentials WHERE credential = 'csp' AND match_key = :match_key
 
--- name: stored_forms sqlite
+-- name: stored_forms
 -- How the numbers with these keys were first written.
 SELECT credential, match_key, number_key FROM credentials
-WHERE match_key IN (SELECT value FROM json_each(:match_keys))
-
--- name: stored_forms postgres
-SELECT credential, match_key, number_key FROM credentials
-WHERE match_key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:match_keys AS jsonb))))
+WHERE match_key {in texts :match_keys}
 
 -- name: hold_number
 -- From now on, the account has the credential with this number.
@@ -167,12 +163,9 @@ WHERE credential = 'csp' AND (lapses_on > :today OR status = 'active_in_renewal'
         ('approved', 'rejected', 'withdrawn', 'expired'))
 ORDER BY number_key LIMIT :most
 
--- name: applied_for sqlite
+-- name: applied_for
 -- The CSP numbers on open registrations, as the applicants wrote them.
-SELECT CAST(applicant AS TEXT) ->> 'csp_number' AS number FROM registrations WHERE decided_at IS NULL
-
--- name: applied_for postgres
-SELECT CAST(applicant AS jsonb) ->> 'csp_number' AS number FROM registrations WHERE decided_at IS NULL
+SELECT CAST(applicant AS {json}) ->> 'csp_number' AS number FROM registrations WHERE decided_at IS NULL
 
 -- name: invited
 UPDATE credentials SET invited_on = :invited_on, invitation_count = invitation_count + 1

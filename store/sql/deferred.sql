@@ -79,14 +79,10 @@ WHERE seq = :seq AND attempts = :attempts AND sender = :sender AND message_id = 
 -- another process has it.
 DELETE FROM deferred WHERE seq = :seq AND attempts = :attempts AND leased_until IS NOT NULL
 
--- name: lines sqlite
+-- name: lines
 -- The first message that waits for each prerequisite, among those that keep their order.
 SELECT waits_for, min(seq) AS first FROM deferred
-WHERE in_line = 1 AND waits_for IN (SELECT value FROM json_each(:things)) GROUP BY waits_for
-
--- name: lines postgres
-SELECT waits_for, min(seq) AS first FROM deferred
-WHERE in_line = 1 AND waits_for = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:things AS jsonb)))) GROUP BY waits_for
+WHERE in_line = 1 AND waits_for {in texts :things} GROUP BY waits_for
 
 -- name: lines_locked sqlite
 -- SQLite has one writer, so it needs no lock.
@@ -98,12 +94,9 @@ WHERE in_line = 1 AND waits_for IN (SELECT value FROM json_each(:things)) GROUP 
 SELECT head.waits_for, head.seq AS first FROM jsonb_array_elements_text(CAST(:things AS jsonb)) AS asked (thing), LATERAL (
     SELECT waits_for, seq FROM deferred WHERE waits_for = asked.thing AND in_line = 1 ORDER BY seq LIMIT 1 FOR UPDATE) AS head
 
--- name: wake sqlite
+-- name: wake
 -- The prerequisite exists now, so all messages that wait for it are due.
-UPDATE deferred SET due_at = :now WHERE waits_for IN (SELECT value FROM json_each(:things))
-
--- name: wake postgres
-UPDATE deferred SET due_at = :now WHERE waits_for = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:things AS jsonb))))
+UPDATE deferred SET due_at = :now WHERE waits_for {in texts :things}
 
 -- name: overdue
 -- Since when a message is due although no process handles it. A message that waits behind another one has no time of its own.

@@ -138,26 +138,17 @@ UPDATE dispenser_exemptions SET to_on = :ended_on, is_shortened = CASE reason WH
     ending_fill_on = NULL, declared_to_on = NULL
 WHERE dispenser = :dispenser AND to_on > :ended_on
 
--- name: exemptions sqlite
+-- name: exemptions
 -- The exemptions of these dispensers, oldest first.
 SELECT dispenser, reason, from_on, to_on, ends_with_fill FROM dispenser_exemptions
-WHERE dispenser IN (SELECT value FROM json_each(:dispensers)) AND to_on >= from_on ORDER BY no
+WHERE dispenser {in texts :dispensers} AND to_on >= from_on ORDER BY no
 
--- name: exemptions postgres
-SELECT dispenser, reason, from_on, to_on, ends_with_fill FROM dispenser_exemptions
-WHERE dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))) AND to_on >= from_on ORDER BY no
-
--- name: zero_periods sqlite
+-- name: zero_periods
 -- Rule 42: Zero reports for days after the last reported day. For veterinarians only the date of the last report counts (rule
 -- 41).
 SELECT d.dispenser, z.period_from, z.period_to
 FROM dispensers AS d JOIN zero_reports AS z ON z.dispenser = d.dispenser AND z.period_to > d.covered_to
-WHERE d.dispenser IN (SELECT value FROM json_each(:dispensers)) AND d.kind <> 'veterinarian'
-
--- name: zero_periods postgres
-SELECT d.dispenser, z.period_from, z.period_to
-FROM dispensers AS d JOIN zero_reports AS z ON z.dispenser = d.dispenser AND z.period_to > d.covered_to
-WHERE d.dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))) AND d.kind <> 'veterinarian'
+WHERE d.dispenser {in texts :dispensers} AND d.kind <> 'veterinarian'
 
 -- name: zero_periods_between
 SELECT period_from, period_to FROM zero_reports WHERE dispenser = :dispenser AND period_to >= :from_on AND period_from <= :to_on
@@ -182,13 +173,9 @@ WHERE kind = :kind AND (closed_on IS NULL OR stops_reminders = 0)
   AND (covered_to > :after_day OR (covered_to = :after_day AND dispenser > :after))
 ORDER BY covered_to, dispenser LIMIT :most
 
--- name: with_keys sqlite
+-- name: with_keys
 SELECT dispenser, name, kind, dea, npi, ncpdp, contact_email, contact_phone, covered_to, closed_on FROM dispensers
-WHERE dispenser IN (SELECT value FROM json_each(:dispensers))
-
--- name: with_keys postgres
-SELECT dispenser, name, kind, dea, npi, ncpdp, contact_email, contact_phone, covered_to, closed_on FROM dispensers
-WHERE dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb))))
+WHERE dispenser {in texts :dispensers}
 
 -- name: incomplete sqlite
 SELECT n.number, d.dispenser, d.name, d.kind, d.dea, d.npi, d.ncpdp, d.contact_email, d.contact_phone, d.covered_to, d.closed_on
@@ -209,11 +196,8 @@ WHERE ((d.closed_on IS NULL OR d.covered_to < d.closed_on) AND d.covered_to <= :
     OR (SELECT count(*) FROM dispenser_numbers AS o CROSS JOIN open_errors AS e WHERE o.dispenser = d.dispenser
         AND e.dispenser = o.number AND e.prescription_number = '' AND e.corrected_at IS NULL AND e.problem = 'failed_file') > 0
 
--- name: closed_weekdays sqlite
-SELECT dispenser, closed_weekdays FROM dispensers WHERE dispenser IN (SELECT value FROM json_each(:dispensers))
-
--- name: closed_weekdays postgres
-SELECT dispenser, closed_weekdays FROM dispensers WHERE dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb))))
+-- name: closed_weekdays
+SELECT dispenser, closed_weekdays FROM dispensers WHERE dispenser {in texts :dispensers}
 
 -- name: lock sqlite
 -- SQLite has only one writer, so it needs no lock.

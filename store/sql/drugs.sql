@@ -10,16 +10,11 @@ ON CONFLICT (ndc) DO UPDATE SET name = excluded.name, schedule = excluded.schedu
     route = excluded.route, release = excluded.release, is_sedative = excluded.is_sedative,
     is_hidden = excluded.is_hidden, source = excluded.source
 
--- name: among sqlite
+-- name: among
 -- The entries with these numbers.
 SELECT ndc, name, schedule, class, monitoring, for_animals, ingredient, strength, form,
     amounts, route, release, is_sedative, is_hidden, source, loaded_at FROM drugs
-WHERE ndc IN (SELECT value FROM json_each(:numbers))
-
--- name: among postgres
-SELECT ndc, name, schedule, class, monitoring, for_animals, ingredient, strength, form,
-    amounts, route, release, is_sedative, is_hidden, source, loaded_at FROM drugs
-WHERE ndc = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+WHERE ndc {in texts :numbers}
 
 -- name: any
 -- Whether the table has entries. If not, the programme does not check drugs.
@@ -65,17 +60,12 @@ DELETE FROM unmonitored_products WHERE ndc = :ndc
 -- name: all_unmonitored
 SELECT ndc, name FROM unmonitored_products
 
--- name: unmonitored sqlite
+-- name: unmonitored
 -- The products with these numbers that have no monitored substance.
-SELECT ndc, name FROM unmonitored_products WHERE ndc IN (SELECT value FROM json_each(:numbers))
-UNION ALL
-SELECT ndc, name FROM other_products WHERE ndc IN (SELECT value FROM json_each(:numbers)) AND kind = 'bulk'
-
--- name: unmonitored postgres
-SELECT ndc, name FROM unmonitored_products WHERE ndc = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+SELECT ndc, name FROM unmonitored_products WHERE ndc {in texts :numbers}
 UNION ALL
 SELECT ndc, name FROM other_products
-WHERE ndc = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))) AND kind = 'bulk'
+WHERE ndc {in texts :numbers} AND kind = 'bulk'
 
 -- name: others
 SELECT ndc, name, kind FROM other_products

@@ -2,15 +2,9 @@
 UPDATE dispenser_exemptions SET declared_to_on = coalesce(declared_to_on, to_on), to_on = :to_on, ending_fill_on = :filled_on
 WHERE dispenser = :dispenser AND ends_with_fill = 1 AND from_on <= :dispensed_on AND to_on >= :dispensed_on
 
--- name: with_voided_fill sqlite
+-- name: with_voided_fill
 SELECT x.no, x.dispenser, x.to_on, x.ending_fill_on, x.declared_to_on FROM dispenser_exemptions AS x
-WHERE x.dispenser IN (SELECT value FROM json_each(:dispensers)) AND x.ending_fill_on >= :since
-    AND (SELECT count(*) FROM dispenser_numbers AS n CROSS JOIN dispensations AS d
-        WHERE n.dispenser = x.dispenser AND d.dispenser = n.number AND d.filled_on = x.ending_fill_on AND d.state = 'voided') > 0
-
--- name: with_voided_fill postgres
-SELECT x.no, x.dispenser, x.to_on, x.ending_fill_on, x.declared_to_on FROM dispenser_exemptions AS x
-WHERE x.dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))) AND x.ending_fill_on >= :since
+WHERE x.dispenser {in texts :dispensers} AND x.ending_fill_on >= :since
     AND (SELECT count(*) FROM dispenser_numbers AS n CROSS JOIN dispensations AS d
         WHERE n.dispenser = x.dispenser AND d.dispenser = n.number AND d.filled_on = x.ending_fill_on AND d.state = 'voided') > 0
 

@@ -12,18 +12,12 @@ UPDATE history_requests SET other_names = :other_names WHERE request_id = :reque
 -- name: mark_required
 UPDATE history_requests SET is_required = 1 WHERE request_id = :request_id
 
--- name: one sqlite
+-- name: one
 -- Rule 97: Two messages about one request take effect one after the other. SQLite has one writer, so it needs no lock.
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
     decision_reason, take_back_reason, taken_back_at
-FROM history_requests WHERE request_id = :request_id
-
--- name: one postgres
-SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
-    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
-    decision_reason, take_back_reason, taken_back_at
-FROM history_requests WHERE request_id = :request_id FOR UPDATE
+FROM history_requests WHERE request_id = :request_id {for_update}
 
 -- name: settle
 -- The request has an outcome, or another one.

@@ -1,12 +1,9 @@
 -- name: head
 SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations FROM journal_head
 
--- name: lock_head sqlite
-SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations FROM journal_head
-
--- name: lock_head postgres
+-- name: lock_head
 -- Only one process at a time makes notes.
-SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations FROM journal_head FOR UPDATE
+SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations FROM journal_head {for_update}
 
 -- name: free_head sqlite
 SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations, '' AS server FROM journal_head
@@ -49,15 +46,11 @@ SELECT json_group_array(no) AS numbers FROM journal_changes WHERE no > :after AN
 SELECT CAST(coalesce(json_agg(no), '[]') AS text) AS numbers FROM journal_changes
 WHERE no > :after AND CASE WHEN age(xmin) <= 0 THEN txid_status(txid_current() - age(xmin)) = 'in progress' ELSE false END
 
--- name: take_listed_changes sqlite
-DELETE FROM journal_changes WHERE no >= :first AND no <= :last AND no IN (SELECT value FROM json_each(:numbers))
-RETURNING no, change
-
--- name: take_listed_changes postgres
+-- name: take_listed_changes
 -- The list decides, because the range may have changes that were committed since. If PostgreSQL scans the table, the range
 -- saves it from comparing each row with the whole list.
 DELETE FROM journal_changes WHERE no >= :first AND no <= :last
-    AND no = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+    AND no {in integers :numbers}
 RETURNING no, change
 
 -- name: first_change

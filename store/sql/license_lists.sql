@@ -77,22 +77,13 @@ WHERE accounts.state = 'active' AND (coalesce(listed_on, '') < :since AND coales
     OR nullif(rejected_seq, 0) >= coalesce(credentials.seq, 0))
 ORDER BY accounts.account_id
 
--- name: of_accounts sqlite
+-- name: of_accounts
 SELECT accounts.account_id, role, approved_at, status, lapses_on, as_of, source, listed_on, first_listed_on, hold,
     last_listed_on, CASE WHEN nullif(rejected_seq, 0) >= coalesce(credentials.seq, 0) THEN rejected_status END AS rejected_status
 FROM accounts
 JOIN held_credentials AS held ON held.account_id = accounts.account_id AND (held.credential = 'csp') IS TRUE
 LEFT JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
-WHERE accounts.account_id IN (SELECT value FROM json_each(:account_ids)) AND (accounts.state = 'active') IS TRUE
-ORDER BY accounts.account_id
-
--- name: of_accounts postgres
-SELECT accounts.account_id, role, approved_at, status, lapses_on, as_of, source, listed_on, first_listed_on, hold,
-    last_listed_on, CASE WHEN nullif(rejected_seq, 0) >= coalesce(credentials.seq, 0) THEN rejected_status END AS rejected_status
-FROM accounts
-JOIN held_credentials AS held ON held.account_id = accounts.account_id AND (held.credential = 'csp') IS TRUE
-LEFT JOIN credentials ON credentials.credential = held.credential AND credentials.match_key = held.match_key
-WHERE accounts.account_id = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:account_ids AS jsonb))))
+WHERE accounts.account_id {in texts :account_ids}
     AND (accounts.state = 'active') IS TRUE
 ORDER BY accounts.account_id
 

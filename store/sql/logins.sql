@@ -1,12 +1,9 @@
 -- name: locked_until
 SELECT locked_until FROM login_failures WHERE address_key = :address_key
 
--- name: of_address sqlite
+-- name: of_address
 -- No other transaction can count a failure of this address until this one ends.
-SELECT failures, locked_until, locks FROM login_failures WHERE address_key = :address_key
-
--- name: of_address postgres
-SELECT failures, locked_until, locks FROM login_failures WHERE address_key = :address_key FOR UPDATE
+SELECT failures, locked_until, locks FROM login_failures WHERE address_key = :address_key {for_update}
 
 -- name: failed
 -- Rule 37: Counts one more failure. Old failures are forgotten. While the address is locked, none is counted.

@@ -35,19 +35,12 @@ WHERE channel = 'mail' AND state = 'due' AND due_at <= :now AND name IN (SELECT 
 SELECT no, name, destination, facts, created_at, due_at, coalesce(reply, '') AS reply FROM outbox WHERE channel = 'mail' AND state = 'due' AND due_at <= :now
     AND name = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:names AS jsonb))))
 
--- name: usage sqlite
+-- name: usage
 -- The emails that were sent since a moment, or are being sent. Notices that were combined have the same recipient and time.
 SELECT count(*) AS emails, count(*) FILTER (WHERE name = 'account.invited') AS invitations FROM (
     SELECT min(name) AS name FROM outbox WHERE channel = 'mail' AND state = 'sent' AND settled_at > :since
-    GROUP BY settled_at, destination, CASE WHEN name IN (SELECT value FROM json_each(:names)) THEN 0 ELSE no END
-    UNION ALL SELECT name FROM outbox WHERE state IN ('claimed', 'handed_over') AND channel = 'mail'
-) AS counted
-
--- name: usage postgres
-SELECT count(*) AS emails, count(*) FILTER (WHERE name = 'account.invited') AS invitations FROM (
-    SELECT min(name) AS name FROM outbox WHERE channel = 'mail' AND state = 'sent' AND settled_at > :since
     GROUP BY settled_at, destination,
-        CASE WHEN name = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:names AS jsonb)))) THEN 0 ELSE no END
+        CASE WHEN name {in texts :names} THEN 0 ELSE no END
     UNION ALL SELECT name FROM outbox WHERE state IN ('claimed', 'handed_over') AND channel = 'mail'
 ) AS counted
 

@@ -31,16 +31,11 @@ CROSS JOIN LATERAL (SELECT * FROM patient_records
 CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_key} OFFSET 0) AS d
 WHERE d.state = 'active'
 
--- name: pharmacies sqlite
+-- name: pharmacies
 -- Rule 48: The dispenser that each of these numbers identifies, and how many others have had the number.
 SELECT n.number, n.dispenser,
     (SELECT count(*) FROM number_holders AS h WHERE h.number = n.number AND h.dispenser <> n.dispenser) AS other_holders
-FROM dispenser_numbers AS n WHERE n.number IN (SELECT value FROM json_each(:numbers))
-
--- name: pharmacies postgres
-SELECT n.number, n.dispenser,
-    (SELECT count(*) FROM number_holders AS h WHERE h.number = n.number AND h.dispenser <> n.dispenser) AS other_holders
-FROM dispenser_numbers AS n WHERE n.number = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+FROM dispenser_numbers AS n WHERE n.number {in texts :numbers}
 
 -- name: unread_beyond
 SELECT seq FROM dispensations WHERE seq > :passed_seq ORDER BY seq LIMIT 1 OFFSET :skipped

@@ -5,19 +5,13 @@ SELECT dea, npi, ncpdp, facility FROM dispensers WHERE dispenser = :dispenser
 -- The holders of a number, the latest first.
 SELECT dispenser, since_seq FROM number_holders WHERE number = :number AND state <> 'erased' ORDER BY since_seq DESC
 
--- name: of_dispensers sqlite
+-- name: of_dispensers
 -- The numbers that these dispensers have had, each with the dispenser that it identifies now.
 SELECT h.dispenser, h.number, (SELECT n.dispenser FROM dispenser_numbers AS n WHERE n.number = h.number) AS identifies,
     (SELECT count(*) FROM number_holders AS o
         WHERE o.number = h.number AND o.dispenser <> h.dispenser AND o.state = 'held') AS other_holders
-FROM number_holders AS h WHERE h.dispenser IN (SELECT value FROM json_each(:dispensers)) AND h.state <> 'erased'
-
--- name: of_dispensers postgres
-SELECT h.dispenser, h.number, (SELECT n.dispenser FROM dispenser_numbers AS n WHERE n.number = h.number) AS identifies,
-    (SELECT count(*) FROM number_holders AS o
-        WHERE o.number = h.number AND o.dispenser <> h.dispenser AND o.state = 'held') AS other_holders
 FROM number_holders AS h
-WHERE h.dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))) AND h.state <> 'erased'
+WHERE h.dispenser {in texts :dispensers} AND h.state <> 'erased'
 
 -- name: put
 INSERT INTO number_holders (number, since_seq, dispenser, facility, state) VALUES (:number, :since_seq, :dispenser, :facility, :state)

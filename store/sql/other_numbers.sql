@@ -30,11 +30,8 @@ ON CONFLICT ({fill_key}) DO NOTHING
 UPDATE dispensations SET marks = 'moved'
 WHERE {fill_key = parameters}
 
--- name: owners sqlite
-SELECT number, dispenser FROM dispenser_numbers WHERE number IN (SELECT value FROM json_each(:numbers))
-
--- name: owners postgres
-SELECT number, dispenser FROM dispenser_numbers WHERE number = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+-- name: owners
+SELECT number, dispenser FROM dispenser_numbers WHERE number {in texts :numbers}
 
 -- name: equivalents sqlite
 -- Rule 49: The records of some fills under any registered number of the dispenser. Each item of the JSON list has a key, the

@@ -72,14 +72,10 @@ UPDATE outbox SET due_at = :now WHERE channel = 'mail' AND state = 'due' AND due
 SELECT no, key, state FROM outbox WHERE name = 'administrators.need' AND destination = :destination AND key LIKE :pattern
 ORDER BY no DESC LIMIT 1000
 
--- name: series sqlite
+-- name: series
 -- The reminders to one person about one subject. Their keys differ only in a date or a number.
 SELECT no, key, state, settled_at, leased_by FROM outbox
-WHERE key IN (SELECT value FROM json_each(:keys))
-
--- name: series postgres
-SELECT no, key, state, settled_at, leased_by FROM outbox
-WHERE key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:keys AS jsonb))))
+WHERE key {in texts :keys}
 
 -- name: replace_facts
 -- A reminder was brought up to date just before it is sent. Only the relay with the lease can do this.
@@ -91,35 +87,22 @@ UPDATE outbox SET state = CASE state WHEN 'claimed' THEN 'due' ELSE 'unknown' EN
     reply = CASE state WHEN 'claimed' THEN reply ELSE 'the relay ended between handing over and the answer' END
 WHERE state IN ('claimed', 'handed_over') AND leased_until <= :now
 
--- name: hand_over sqlite
+-- name: hand_over
 -- From now on the mail server may have the emails. The relay gets a whole lease to wait for the answer.
 UPDATE outbox SET state = 'handed_over', leased_until = :leased_until
-WHERE no IN (SELECT value FROM json_each(:numbers)) AND leased_by = :leased_by AND state = 'claimed'
-RETURNING no
-
--- name: hand_over postgres
-UPDATE outbox SET state = 'handed_over', leased_until = :leased_until
-WHERE no = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+WHERE no {in integers :numbers}
   AND leased_by = :leased_by AND state = 'claimed'
 RETURNING no
 
--- name: renew sqlite
+-- name: renew
 -- The relay still works on these messages.
 UPDATE outbox SET leased_until = :leased_until
-WHERE no IN (SELECT value FROM json_each(:numbers)) AND leased_by = :leased_by
+WHERE no {in integers :numbers} AND leased_by = :leased_by
 
--- name: renew postgres
-UPDATE outbox SET leased_until = :leased_until
-WHERE no = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)))) AND leased_by = :leased_by
-
--- name: release sqlite
+-- name: release
 -- The relay did not send these messages. They are due at their old time.
 UPDATE outbox SET state = 'due', leased_until = NULL, leased_by = NULL
-WHERE no IN (SELECT value FROM json_each(:numbers)) AND leased_by = :leased_by
-
--- name: release postgres
-UPDATE outbox SET state = 'due', leased_until = NULL, leased_by = NULL
-WHERE no = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)))) AND leased_by = :leased_by
+WHERE no {in integers :numbers} AND leased_by = :leased_by
 
 -- name: settle sqlite
 -- Stores the results of sending. Only the relay with the lease can do this.
@@ -133,16 +116,11 @@ UPDATE outbox SET state = ended.value ->> 1, attempts = (ended.value ->> 2)::big
 FROM jsonb_array_elements(CAST(:ended AS jsonb)) AS ended
 WHERE outbox.no = (ended.value ->> 0)::bigint AND outbox.leased_by = :leased_by
 
--- name: confirm sqlite
+-- name: confirm
 -- RabbitMQ has confirmed these messages. Only the relay with the lease can store this.
 UPDATE outbox SET state = 'sent', attempts = attempts + 1, reply = 'confirmed', due_at = :now, settled_at = :now,
     leased_until = NULL, leased_by = NULL
-WHERE no IN (SELECT value FROM json_each(:numbers)) AND leased_by = :leased_by
-
--- name: confirm postgres
-UPDATE outbox SET state = 'sent', attempts = attempts + 1, reply = 'confirmed', due_at = :now, settled_at = :now,
-    leased_until = NULL, leased_by = NULL
-WHERE no = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)))) AND leased_by = :leased_by
+WHERE no {in integers :numbers} AND leased_by = :leased_by
 
 -- name: unknown
 -- Emails that may have been sent or not. Their template decides whether they are sent again. SQLite uses the index only if the

@@ -1,18 +1,12 @@
--- name: aliases sqlite
+-- name: aliases
 -- Those of these keys that belong to another patient.
-SELECT patient_key, patient_id FROM patient_aliases WHERE patient_key IN (SELECT value FROM json_each(:keys))
-
--- name: aliases postgres
 SELECT patient_key, patient_id FROM patient_aliases
-WHERE patient_key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:keys AS jsonb))))
+WHERE patient_key {in texts :keys}
 
--- name: merged_into sqlite
+-- name: merged_into
 -- The keys that were merged into these patients.
-SELECT patient_key, patient_id FROM patient_aliases WHERE patient_id IN (SELECT value FROM json_each(:patients))
-
--- name: merged_into postgres
 SELECT patient_key, patient_id FROM patient_aliases
-WHERE patient_id = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:patients AS jsonb))))
+WHERE patient_id {in texts :patients}
 
 -- name: decide sqlite
 -- Only one transaction at a time decides about patients. SQLite has one writer, so it needs no lock.

@@ -18,29 +18,17 @@ WHERE NOT EXISTS (SELECT 1 FROM prescriber_numbers WHERE dea = p.value ->> 0 AND
 SELECT dea, npi, account_id, counts_as, last_name, first_name FROM prescriber_numbers
 WHERE (dea, npi) > (:dea, :npi) ORDER BY dea, npi LIMIT :limit
 
--- name: npi_matches sqlite
+-- name: npi_matches
 -- The matches by NPI under these DEA numbers.
 SELECT dea, npi, account_id, counts_as, last_name, first_name FROM prescriber_numbers
-WHERE dea IN (SELECT value FROM json_each(:numbers)) AND counts_as <> ''
+WHERE dea {in texts :numbers} AND counts_as <> ''
 
--- name: npi_matches postgres
-SELECT dea, npi, account_id, counts_as, last_name, first_name FROM prescriber_numbers
-WHERE dea = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb)))) AND counts_as <> ''
-
--- name: with_numbers sqlite
+-- name: with_numbers
 -- The pairs that have one of these DEA numbers or NPIs, or that identify this account.
 SELECT dea, npi, account_id, counts_as, last_name, first_name FROM prescriber_numbers
-WHERE dea IN (SELECT value FROM json_each(:numbers))
+WHERE dea {in texts :numbers}
 UNION SELECT dea, npi, account_id, counts_as, last_name, first_name FROM prescriber_numbers
-WHERE npi IN (SELECT value FROM json_each(:numbers))
-UNION SELECT dea, npi, account_id, counts_as, last_name, first_name FROM prescriber_numbers
-WHERE account_id = :account_id AND :account_id <> ''
-
--- name: with_numbers postgres
-SELECT dea, npi, account_id, counts_as, last_name, first_name FROM prescriber_numbers
-WHERE dea = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))))
-UNION SELECT dea, npi, account_id, counts_as, last_name, first_name FROM prescriber_numbers
-WHERE npi = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+WHERE npi {in texts :numbers}
 UNION SELECT dea, npi, account_id, counts_as, last_name, first_name FROM prescriber_numbers
 WHERE account_id = :account_id AND :account_id <> ''
 
@@ -84,9 +72,6 @@ CROSS JOIN LATERAL (SELECT * FROM registrations WHERE CAST(applicant AS jsonb) -
 CROSS JOIN LATERAL (SELECT account_id, role, state FROM accounts WHERE account_id = r.registration_id OFFSET 0) AS a
 WHERE a.state IN ('active', 'suspended')
 
--- name: institution sqlite
+-- name: institution
 -- The registrations that have this DEA number as that of their institution.
-SELECT no FROM registrations WHERE upper(CAST(applicant AS TEXT) ->> 'institution_dea_number') = :number
-
--- name: institution postgres
-SELECT no FROM registrations WHERE upper(CAST(applicant AS jsonb) ->> 'institution_dea_number') = :number
+SELECT no FROM registrations WHERE upper(CAST(applicant AS {json}) ->> 'institution_dea_number') = :number

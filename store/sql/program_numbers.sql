@@ -16,13 +16,9 @@ UPDATE program_numbers SET requests = requests + 1, is_pending = 1 WHERE number 
 -- name: request_all
 UPDATE program_numbers SET requests = requests + 1, is_pending = 1
 
--- name: among sqlite
+-- name: among
 SELECT number, dispenser, is_program, changed_on, changed_seq FROM program_numbers
-WHERE number IN (SELECT value FROM json_each(:numbers))
-
--- name: among postgres
-SELECT number, dispenser, is_program, changed_on, changed_seq FROM program_numbers
-WHERE number = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+WHERE number {in texts :numbers}
 
 -- name: pending
 SELECT number, dispenser, is_program, requests FROM program_numbers WHERE is_pending = 1 ORDER BY number, dispenser

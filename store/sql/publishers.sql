@@ -14,11 +14,8 @@ DELETE FROM publishers WHERE name = :name AND is_removed = 1
 -- name: dispensers
 SELECT dispenser FROM dispenser_submitters WHERE sender = :name ORDER BY dispenser
 
--- name: submitters sqlite
-SELECT submitters FROM dispensers WHERE dispenser = :dispenser
-
--- name: submitters postgres
-SELECT submitters FROM dispensers WHERE dispenser = :dispenser FOR UPDATE
+-- name: submitters
+SELECT submitters FROM dispensers WHERE dispenser = :dispenser {for_update}
 
 -- name: set_submitters
 UPDATE dispensers SET submitters = :submitters WHERE dispenser = :dispenser

@@ -20,17 +20,10 @@ SELECT slot, queue, message_count, peaked_at, wait_seconds FROM queue_peaks WHER
 -- name: of_all
 SELECT slot, queue, message_count, peaked_at, wait_seconds FROM queue_peaks WHERE slot >= :since ORDER BY slot
 
--- name: throughput sqlite
+-- name: throughput
 -- A message counts once, when it has its final outcome.
 SELECT slot, sum(CASE WHEN outcome = 'dead' THEN 0 ELSE number END) AS finished,
     sum(CASE WHEN outcome = 'dead' THEN number ELSE 0 END) AS failed
 FROM flow WHERE slot >= :since AND outcome NOT IN ('waiting', 'duplicate')
-    AND kind IN (SELECT value FROM json_each(:kinds))
-GROUP BY slot
-
--- name: throughput postgres
-SELECT slot, sum(CASE WHEN outcome = 'dead' THEN 0 ELSE number END) AS finished,
-    sum(CASE WHEN outcome = 'dead' THEN number ELSE 0 END) AS failed
-FROM flow WHERE slot >= :since AND outcome NOT IN ('waiting', 'duplicate')
-    AND kind = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:kinds AS jsonb))))
+    AND kind {in texts :kinds}
 GROUP BY slot

@@ -1,11 +1,7 @@
--- name: among sqlite
+-- name: among
 -- The particulars of pharmacies with these numbers.
 SELECT number, dea, npi, name, phone, address, said_at FROM registrants
-WHERE number IN (SELECT value FROM json_each(:numbers))
-
--- name: among postgres
-SELECT number, dea, npi, name, phone, address, said_at FROM registrants
-WHERE number = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))))
+WHERE number {in texts :numbers}
 
 -- name: put
 -- Stores newer particulars. Older ones change nothing.

@@ -5,15 +5,10 @@ VALUES (:dispenser, :missing_from, :missing_to, :seq, :number)
 -- name: delete
 DELETE FROM reporting_gaps WHERE dispenser = :dispenser AND missing_from = :missing_from
 
--- name: of_dispensers sqlite
+-- name: of_dispensers
 SELECT g.dispenser, g.missing_from, g.missing_to, g.seq, g.number, g.number <> '' AND (SELECT count(*) FROM open_errors AS e
     WHERE e.seq = g.seq AND e.dispenser = g.number AND e.problem = 'missing_days' AND e.corrected_at IS NULL) = 0 AS is_dismissed
-FROM reporting_gaps AS g WHERE g.dispenser IN (SELECT value FROM json_each(:dispensers))
-
--- name: of_dispensers postgres
-SELECT g.dispenser, g.missing_from, g.missing_to, g.seq, g.number, g.number <> '' AND (SELECT count(*) FROM open_errors AS e
-    WHERE e.seq = g.seq AND e.dispenser = g.number AND e.problem = 'missing_days' AND e.corrected_at IS NULL) = 0 AS is_dismissed
-FROM reporting_gaps AS g WHERE g.dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb))))
+FROM reporting_gaps AS g WHERE g.dispenser {in texts :dispensers}
 
 -- name: of_error
 SELECT g.dispenser, g.missing_from, g.missing_to, g.seq, g.number, g.number <> '' AND (SELECT count(*) FROM open_errors AS e

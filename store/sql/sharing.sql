@@ -4,13 +4,10 @@ SELECT (SELECT is_apart FROM patients_told_apart WHERE patient_key = :key) AS is
     (SELECT patient_id FROM patient_aliases WHERE patient_key = :key) AS key_means,
     (SELECT patient_id FROM patient_aliases WHERE patient_key = :one) AS one_means
 
--- name: among sqlite
+-- name: among
 -- Those of these keys that two persons ever shared, and whether they still do.
-SELECT patient_key, is_apart FROM patients_told_apart WHERE patient_key IN (SELECT value FROM json_each(:keys))
-
--- name: among postgres
 SELECT patient_key, is_apart FROM patients_told_apart
-WHERE patient_key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:keys AS jsonb))))
+WHERE patient_key {in texts :keys}
 
 -- name: tell
 -- Two persons share this key from now on. Changes 0 rows if this is known.

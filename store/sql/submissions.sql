@@ -31,12 +31,9 @@ SELECT value ->> 0, s.no, value ->> 1, s.seq, CAST(:is_alone AS BIGINT)
 FROM submissions AS s CROSS JOIN jsonb_array_elements(CAST(:named AS jsonb)) WHERE s.seq = :seq
 ON CONFLICT DO NOTHING
 
--- name: numbers_in sqlite
-SELECT number FROM submission_pharmacies WHERE submission_no = :no AND dispenser IN (SELECT value FROM json_each(:dispensers))
-
--- name: numbers_in postgres
+-- name: numbers_in
 SELECT number FROM submission_pharmacies
-WHERE submission_no = :no AND dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb))))
+WHERE submission_no = :no AND dispenser {in texts :dispensers}
 
 -- name: open_by_pharmacy
 SELECT dispenser, count(*) AS errors FROM open_errors
@@ -167,21 +164,14 @@ WHERE e.corrected_at IS NULL AND e.problem <> 'records' AND e.no > :after
   AND (e.problem <> 'missing_days' OR d.closed_on IS NULL OR d.stops_reminders = 0)
 ORDER BY e.no LIMIT :most
 
--- name: open_of sqlite
+-- name: open_of
 -- The records of some messages that need a correction.
 SELECT seq, dispenser, prescription_number, filled_on FROM open_errors
-WHERE corrected_at IS NULL AND problem = 'records' AND seq IN (SELECT value FROM json_each(:seqs))
+WHERE corrected_at IS NULL AND problem = 'records' AND seq {in integers :seqs}
 
--- name: open_of postgres
-SELECT seq, dispenser, prescription_number, filled_on FROM open_errors
-WHERE corrected_at IS NULL AND problem = 'records' AND seq = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:seqs AS jsonb))))
-
--- name: reports_of sqlite
-SELECT seq, report FROM submissions WHERE seq IN (SELECT value FROM json_each(:seqs)) ORDER BY seq
-
--- name: reports_of postgres
+-- name: reports_of
 SELECT seq, report FROM submissions
-WHERE seq = ANY (ARRAY(SELECT value::bigint FROM jsonb_array_elements_text(CAST(:seqs AS jsonb)))) ORDER BY seq
+WHERE seq {in integers :seqs} ORDER BY seq
 
 -- name: told_nobody
 -- Senders whose submissions caused no email in a period, with the number of submissions. Those that have a contact by now

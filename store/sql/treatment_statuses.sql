@@ -1,9 +1,6 @@
--- name: of_dispensers sqlite
-SELECT dispenser, status FROM treatment_statuses WHERE dispenser IN (SELECT value FROM json_each(:dispensers)) AND number = ''
-
--- name: of_dispensers postgres
+-- name: of_dispensers
 SELECT dispenser, status FROM treatment_statuses
-WHERE dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))) AND number = ''
+WHERE dispenser {in texts :dispensers} AND number = ''
 
 -- name: of_number
 SELECT status FROM treatment_statuses WHERE dispenser = '' AND number = :number

@@ -40,6 +40,12 @@ def test_each_engine_gets_its_own_variant() -> None:
     assert "SKIP LOCKED" not in statements("sqlite")["outbox.lease"].sql
 
 
+def test_one_statement_locks_rows_only_on_postgresql() -> None:
+    assert (
+        statements("postgres")["audit.lock_heads"].sql == statements("sqlite")["audit.lock_heads"].sql + " FOR UPDATE"
+    )
+
+
 def test_a_simple_insert_has_a_variant_for_many_rows() -> None:
     """Its rows can come from a staging table. The text after VALUES stays."""
     stage = statements("postgres")["outbox.stage"]
