@@ -36,8 +36,9 @@ async def _confirm_the_clock(stage):
 
 
 def _to_a_late_hour_in_two_years(stage):
-    """At that hour all daily sweeps are due."""
-    return stage.now().replace(hour=23) + timedelta(days=730) - stage.now()
+    """At that hour all daily sweeps are due. In July, the site's year is also the year in UTC."""
+    now = stage.now()
+    return now.replace(year=now.year + 2, month=7, day=1, hour=23) - now
 
 
 async def _starts_years_ahead(stage):
