@@ -66,3 +66,12 @@ def test_a_server_that_cannot_delete_single_emails_loses_none(broker, tmp_path, 
         mailbox.append("INBOX", flag, None, LETTER)
         mailbox.append("INBOX", None, None, BOUNCE)
         assert (read_imap._publish_all(mailbox), list_uids(mailbox), len(broker.message_ids)) == (0, remaining, 1)
+
+
+def test_a_delay_notice_is_kept_and_downloaded_only_once(broker, tmp_path, capsys):
+    with dovecot_mailbox(tmp_path) as (mailbox, _):
+        mailbox.append("INBOX", None, None, BOUNCE.replace(b"Action: failed", b"Action: delayed"))
+        mailbox.append("INBOX", None, None, BOUNCE)
+        assert (read_imap._publish_all(mailbox), list_uids(mailbox), len(broker.message_ids)) == (0, [1], 1)
+        assert "Bounces published: 1." in capsys.readouterr().out
+        assert (read_imap._publish_all(mailbox), list_uids(mailbox), capsys.readouterr().out) == (0, [1], "")
