@@ -3,9 +3,15 @@
 from __future__ import annotations
 
 import argparse
+import os
+import tempfile
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import ExitStack
+from functools import partial
+from operator import truediv
 from pathlib import Path
 from random import Random
+from statistics import median
 
 from bench.warnings.accounts.bans import add_bans
 from bench.warnings.accounts.population import make_users
@@ -18,23 +24,26 @@ from tests.helpers.postgres import postgres_server
 _SANCTIONS = 100
 
 
-def _measure(version: Version, account_count: int) -> dict[str, float]:
-    """Return the seconds at each moment. The site has a year's bans and little other work, so their cost stands out."""
+def _measure(version: Version, account_count: int, own_pipe: str, other_pipe: str) -> dict[str, list[float]]:
+    """Return each turn's seconds at each moment. The site has a year's bans and little other work, so their cost stands out."""
     chance, script, day = Random(1), Script(), LAST_DAY + 1
     story = Story(make_users(account_count, chance), script, quota=account_count)
     import_state(story)
-    steps = {"On an ordinary morning": add_bans(script, story.users, chance).dashboard}
+    add_bans(script, story.users, chance)
+    turns = {"own_pipe": own_pipe, "other_pipe": other_pipe, "begins": own_pipe < other_pipe}
+    time_at = partial(script.add, day, action="time_dashboard_in_turns", **turns)
+    steps = {"On an ordinary morning": time_at(9)}
     sanction = {"status": "revoked", "as_of": to_timestamp(day, 0).isoformat()}
     sanctioned = chance.sample(story.prescribers, _SANCTIONS)
     rows = [sanction | {"csp_number": user.csp, "name": " ".join(user.name)} for user in sanctioned]
     script.add_message(day, 10, "import.licenses", {"rows": rows})
-    steps["Right after the list"] = script.add(day, 10, "time_dashboard")
+    steps["Right after the list"] = time_at(10)
     script.add(day, 11, "run_job", name="license_lists")
     if version.code == CHECKOUT:
         script.add(day, 12, "run_job", name="access_check")
-    steps["After the scheduled jobs"] = script.add(day, 13, "time_dashboard")
+    steps["After the scheduled jobs"] = time_at(13)
     transcript = version.play(script, player=Path(__file__).with_name("player.py"))
-    return {moment: transcript.results[step]["seconds"] for moment, step in steps.items()}
+    return {moment: transcript.results[step] for moment, step in steps.items()}
 
 
 def main() -> None:
@@ -46,12 +55,16 @@ def main() -> None:
     check_version(parser, "other", arguments.other)
     with ExitStack() as stack:
         url = stack.enter_context(postgres_server(print)).url if arguments.postgres else ""
-        ours, theirs = (
-            _measure(Version(code, postgres_url=url), arguments.accounts)
-            for code in (CHECKOUT, arguments.other.resolve())
-        )
+        folder = stack.enter_context(tempfile.TemporaryDirectory())
+        pipes = [f"{folder}/ours", f"{folder}/theirs"]
+        for pipe in pipes:
+            os.mkfifo(pipe)
+        versions = [Version(code, postgres_url=url) for code in (CHECKOUT, arguments.other.resolve())]
+        with ProcessPoolExecutor(2) as pool:
+            ours, theirs = pool.map(_measure, versions, [arguments.accounts] * 2, pipes, reversed(pipes))
     for moment, seconds in ours.items():
-        print(f"{moment}: {seconds * 1000:.1f} ms, or {seconds / theirs[moment]:.2f} times the other version's")
+        ratio = median(map(truediv, seconds, theirs[moment]))
+        print(f"{moment}: {median(seconds) * 1000:.1f} ms, or {ratio:.2f} times the other version's")
 
 
 if __name__ == "__main__":

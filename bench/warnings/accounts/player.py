@@ -67,6 +67,7 @@ _NPI_SYSTEM = "http://hl7.org/fhir/sid/us-npi"
 _PATIENT = {"first_name": "Lee", "last_name": "Linden", "date_of_birth": date(1931, 2, 3)}
 _SEARCH = {"patient": _PATIENT, "is_current_patient": True}
 _DASHBOARD_ROUNDS = 15
+_DASHBOARD_TURNS = 9
 _DASHBOARD_ROWS = 5
 
 
@@ -257,6 +258,18 @@ class _Player:
             page = await self._read_page({"list": "today", **limit})
             durations.append(time.process_time() - started)
         return {"sections": page["items"], "seconds": sorted(durations)[len(durations) // 2]}
+
+    async def time_dashboard_in_turns(self, own_pipe: str, other_pipe: str, *, begins: bool) -> list[float]:
+        """Take turns with another player through two named pipes, so that both see the machine at the same speed."""
+        durations = []
+        if begins:
+            await asyncio.to_thread(Path(other_pipe).write_bytes, b".")
+        for turn in range(1, _DASHBOARD_TURNS + 1):
+            await asyncio.to_thread(Path(own_pipe).read_bytes)
+            durations.append((await self.time_dashboard())["seconds"])
+            if not begins or turn < _DASHBOARD_TURNS:
+                await asyncio.to_thread(Path(other_pipe).write_bytes, b".")
+        return durations
 
     async def report(self) -> dict[str, Any]:
         """Return what users received and did, each with its date."""
