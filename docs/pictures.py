@@ -41,7 +41,7 @@ async def take() -> None:
             await store.write(lambda tx: at_night(tx, NOW))
             ((cause,),) = await rows(store, "SELECT DISTINCT cause FROM dead_letters WHERE kind = 'review.recorded'")
             await page.goto("/")
-            await page.set_viewport_size({"width": 1100, "height": 656})
+            await page.set_viewport_size({"width": 1100, "height": 742})
             await page.screenshot(path=FOLDER / "now.png")
             await page.goto(f"/failures/{cause}")
             await page.click("button:has-text('Dry run')")
@@ -65,7 +65,7 @@ async def take_overview() -> None:
     with tempfile.TemporaryDirectory() as folder:
         async with (
             sqlite_store(Path(folder) / "pmp.db") as store, served_console(store, clock=lambda: now) as site,
-            browser() as opened, signed_in(opened, site, viewport={"width": 1240, "height": 1052}) as page,
+            browser() as opened, signed_in(opened, site, viewport={"width": 1240, "height": 1110}) as page,
         ):  # fmt: skip
             await store.write(add_traffic)
             await page.goto("/")

@@ -65,39 +65,52 @@ class Chart(NamedTuple):
 
 async def load_charts(tx: Transaction, queue: str, period: Period, now: datetime, zone: tzinfo) -> list[Chart]:
     """Return the charts of one queue, or of ``ALL_QUEUES``."""
-    steps = period.list_steps(now)
-    peaks = await queue_history.list_peaks(tx, queue=queue, since=steps[0])
+    axis = _TimeAxis(period, now, zone)
+    peaks = await queue_history.list_peaks(tx, queue=queue, since=axis.steps[0])
     own_kinds = [kind for kind in (*kinds(), "unknown") if queue in (queue_history.ALL_QUEUES, find_queue(kind))]
     finished = {peak.slot: 0.0 for peak in peaks}  # A sample shows that a slot without messages was idle.
     failed = dict(finished)
-    for row in await queue_history.list_throughput(tx, own_kinds, since=steps[0]):
+    for row in await queue_history.list_throughput(tx, own_kinds, since=axis.steps[0]):
         minutes = max(min(now - row.slot, SLOT) / _MINUTE, 1)
         finished[row.slot] = row.finished / minutes
         failed[row.slot] = row.failed / minutes
-    x_labels = _label_times(steps, period, zone)
+    lengths = {peak.slot: peak.message_count for peak in peaks}
+    waits = {peak.slot: peak.wait_seconds for peak in peaks}
+    return [
+        axis.build_chart("Queued messages", axis.merge(lengths, max)),
+        axis.build_chart("Longest wait", axis.merge(waits, max), is_wait=True),
+        axis.build_chart("Messages finished per minute", axis.merge(finished, fmean)),
+        axis.build_chart("Failures per minute", axis.merge(failed, fmean)),
+    ]
 
-    def build(
-        title: str, by_slot: Mapping[datetime, float], merge: Callable[[list[float]], float], *, is_wait: bool = False
-    ) -> Chart:
+
+class _TimeAxis:
+    """The steps and labels that the charts of a page share."""
+
+    def __init__(self, period: Period, now: datetime, zone: tzinfo) -> None:
+        self.steps = period.list_steps(now)
+        self._step = period.step
+        self._labels = _label_times(self.steps, period, zone)
+        self._now = now
+        self._zone = zone
+
+    def merge(self, by_slot: Mapping[datetime, float], combine: Callable[[list[float]], float]) -> list[float | None]:
+        """Return one value for each step, or None if none of its slots has one."""
         by_step = defaultdict(list)
         for slot, value in by_slot.items():
-            by_step[(slot - steps[0]) // period.step].append(value)
-        values = [merge(by_step[index]) if index in by_step else None for index in range(len(steps))]
+            by_step[(slot - self.steps[0]) // self._step].append(value)
+        return [combine(by_step[index]) if index in by_step else None for index in range(len(self.steps))]
+
+    def build_chart(self, title: str, values: Sequence[float | None], *, is_wait: bool = False) -> Chart:
+        """Return the chart of one value for each step, scaled to their peak."""
         peak = max((value for value in values if value is not None), default=None)
-        top = _round_up_wait(peak or 0) if is_wait else _round_up(peak or 0)
-        show = _format_wait if is_wait else format_rate
+        round_up, show = (_round_up_wait, _format_wait) if is_wait else (_round_up, format_rate)
+        top = round_up(peak or 0)
         summary = "No samples" if peak is None else f"Peak: {show(peak)}"
         if peak:
-            summary += f", around {short_time(steps[values.index(peak)], now, zone)}"
+            summary += f", around {short_time(self.steps[values.index(peak)], self._now, self._zone)}"
         y_labels = [(y, SafeText(show(top * (100 - y) / 100))) for y in (0, 50, 100)]
-        return Chart(SafeText(title), SafeText(summary), draw(values, top), x_labels, y_labels)
-
-    return [
-        build("Queued messages", {peak.slot: peak.message_count for peak in peaks}, max),
-        build("Longest wait", {peak.slot: peak.wait_seconds for peak in peaks}, max, is_wait=True),
-        build("Messages finished per minute", finished, fmean),
-        build("Failures per minute", failed, fmean),
-    ]
+        return Chart(SafeText(title), SafeText(summary), draw(values, top), self._labels, y_labels)
 
 
 def draw(values: Sequence[float | None], top: float) -> Plot:

@@ -29,7 +29,7 @@ async def test_past_attempts_are_not_shown_as_messages_that_wait_or_need_an_oper
     printed = " ".join(capsys.readouterr().out.split())
 
     figures = dict(re.findall(r"<dt>(.*?)</dt><dd>([\d,]+)", overview))
-    stages = dict(re.findall(r">([\w ]+)</a>\s*<strong>([\d,]+)", overview))
+    stages = dict(re.findall(r">([\w ]+)</a>\s*<span.*</span>\s*<strong>([\d,]+)", overview))
     dead_letters, waiting = stages["Dead letters"], stages["Retries"]
     assert 5 < int(dead_letters) < 100
     assert 0 < int(waiting) < 1000

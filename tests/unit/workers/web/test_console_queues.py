@@ -60,6 +60,16 @@ async def test_the_charts_show_the_site_or_one_queue_in_local_time(desk, period,
         assert f'"middle">{label}' in page
 
 
+async def test_the_first_screen_has_its_time_names_a_lesser_alert_and_explains_gaps(desk):
+    browser = (await watch(desk, 5)).browser
+    await desk.site.store.write(lambda tx: runs_well(tx, NOW, {"pmp.review": (5, 3600)}))
+    page = (await browser.get("/")).text
+    answer, _, rest = page.partition('id="way"')
+    assert "Last updated at 10:04:00 AM" in answer
+    assert "1 non-urgent alert</a>: The queue pmp.review is up to" in answer
+    assert "Not measured" in rest.partition("<details>")[0]
+
+
 def test_a_time_without_samples_is_a_gap_and_zero_is_a_line():
     plot = draw([0, None, 5, 10], top=10)
     assert (plot.line, plot.gaps) == ("M0 100H25M50 50H75V0H100", "M25 100H50V0H25Z")
