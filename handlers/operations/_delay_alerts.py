@@ -1,18 +1,12 @@
-"""Tell operators why patient reports warn of a delay, why a scheduled job waits, and which queues are far behind.
-
-One cause gives one alert: a paused queue's is ``paused``, all slow queues share ``backlog_late``, and a queue that nobody can
-read has an alert already.
-"""
+"""Find out why patient reports warn of a delay, why a scheduled job waits, and which queues are far behind."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
-from handlers.operations import alert_checks
-from handlers.operations.operator_alerts import OperatorAlert, list_running_processes
 from handlers.program.dates import format_age
 from handlers.program.job_waits import AWAITED_QUEUES, list_job_blockers, load_gate
 from handlers.program.policy import Policy
@@ -21,12 +15,11 @@ from store.contract import Transaction
 from store.history import fills
 from store.operations import postponements, queue_samples
 from store.operations.overview import Status
-from store.operations.paused import Pause
 from store.operations.waiting import USUAL_WAIT_MAX, QueueWait, waiting_since
 
 _IMPORTS: Final = "pmp.import"
 """An import fills its queue for hours, which matters only if a job waits for it."""
-_REPORTS_WARN: Final = "Patient reports warn that records may be missing."
+REPORTS_WARN: Final = "Patient reports warn that records may be missing."
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +34,12 @@ class Delays:
     unsearchable_since: datetime | None
     """When the first records arrived that a patient search skips, because the projection is too far behind."""
 
+    def describe_lag(self, queue: str, now: datetime) -> str:
+        """Say how far one of the late queues is behind."""
+        if self.late_queues[queue] > now:
+            return f"The wait in the queue {queue} is unknown, because a clock was wrong"
+        return f"The queue {queue} is up to {format_age(self.late_queues[queue], now)} behind"
+
     def describe_jobs(self, queues: Collection[str] | None = None) -> dict[str, str]:
         """Return a sentence for each job that waits, or only for those that wait for one of these queues."""
         sentences = {}
@@ -53,7 +52,7 @@ class Delays:
 
     def list_effects(self, queues: Collection[str]) -> list[str]:
         """Return a sentence for each effect of these queues' delay."""
-        warnings = [_REPORTS_WARN] if any(queue in self.warning_queues for queue in queues) else []
+        warnings = [REPORTS_WARN] if any(queue in self.warning_queues for queue in queues) else []
         return [*warnings, *self.describe_jobs(queues).values()]
 
 
@@ -93,65 +92,3 @@ async def _find_waiting_jobs(tx: Transaction, status: Status, policy: Policy) ->
             if now - due_at > queue_samples.BEHIND_AFTER:
                 blockers_by_job[job] = await list_job_blockers(tx, awaited, due_at, now)
     return {job: blockers for job, blockers in blockers_by_job.items() if blockers}
-
-
-def explain_delays(
-    alerts: Sequence[OperatorAlert], delays: Delays, status: Status, pauses: Sequence[Pause], policy: Policy
-) -> list[OperatorAlert]:
-    """Return the alerts with the cause and the effects of each delay. A job that waits is not overdue."""
-    explained: list[OperatorAlert] = []
-    for alert in alerts:
-        if alert.name == "sweep_missed":
-            explained += alert_checks.check_sweeps(status, pauses, policy, delays.blockers_by_job)
-        elif alert.name not in ("paused", "backlog_late"):
-            explained.append(alert)
-    explained += _check_pauses(alerts, delays, status, pauses)
-    explained += _check_running_queues(alerts, delays, status, pauses)
-    explained += _check_projection(alerts, delays, status)
-    return explained
-
-
-def _add_detail(alert: OperatorAlert, sentences: Sequence[str]) -> OperatorAlert:
-    return replace(alert, detail=" ".join([*sentences, alert.detail]))
-
-
-def _check_pauses(
-    alerts: Sequence[OperatorAlert], delays: Delays, status: Status, pauses: Sequence[Pause]
-) -> Iterator[OperatorAlert]:
-    long_pauses = {alert.about for alert in alerts if alert.name == "paused"}
-    for pause in pauses:
-        effects = delays.list_effects([pause.part])
-        if effects or pause.part in long_pauses or pause.part in delays.late_queues:
-            yield _add_detail(alert_checks.describe_pause(pause, status.seen_at), effects)
-
-
-def _check_running_queues(
-    alerts: Sequence[OperatorAlert], delays: Delays, status: Status, pauses: Sequence[Pause]
-) -> Iterator[OperatorAlert]:
-    paused = {pause.part for pause in pauses}
-    queues = [queue for queue in delays.late_queues if queue not in paused and alert_checks.is_readable(queue, status)]
-    lags = [_describe_lag(queue, delays.late_queues[queue], status.seen_at) for queue in queues]
-    sentences = [f"{lag}." for lag in lags]
-    if backlog_alert := next((alert for alert in alerts if alert.name == "backlog_late"), None):
-        jobs = delays.describe_jobs({*queues, *delays.warning_queues} - paused)
-        yield _add_detail(backlog_alert, [*sentences, *jobs.values()])
-    elif queues:
-        alert = OperatorAlert(
-            "backlog_late", "today", lags[0], "Check that the wait is decreasing.", "pmp status", queues[0]
-        )
-        yield _add_detail(alert, [*sentences[1:], *delays.list_effects(queues)])
-
-
-def _describe_lag(queue: str, watermark: datetime, now: datetime) -> str:
-    if watermark > now:
-        return f"The wait in the queue {queue} is unknown, because a clock was wrong"
-    return f"The queue {queue} is up to {format_age(watermark, now)} behind"
-
-
-def _check_projection(alerts: Sequence[OperatorAlert], delays: Delays, status: Status) -> Iterator[OperatorAlert]:
-    has_scheduler = any("scheduler" in process.roles for process in list_running_processes(status))
-    is_explained = not has_scheduler and any(alert.name == "sweep_missed" for alert in alerts)
-    if delays.unsearchable_since is not None and not is_explained:
-        text = f"The projection is {format_age(delays.unsearchable_since, status.seen_at)} behind"
-        detail = f"{_REPORTS_WARN} Check that a scheduler is running, and that the projection is catching up."
-        yield OperatorAlert("backlog_late", "today", text, detail, "pmp status", "projection")

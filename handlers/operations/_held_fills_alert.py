@@ -6,17 +6,17 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
-from handlers.operations.held_fills import USUAL_RETRY_MAX
 from handlers.operations.operator_alerts import OperatorAlert
 from store.contract import Transaction
 from store.messaging import held_messages
+from store.operations.waiting import USUAL_WAIT_MAX
 
 _EFFECT: Final = "Patient reports warn that fills from the sender's pharmacies may be missing."
 
 
 async def add_held_fills(tx: Transaction, alerts: list[OperatorAlert], now: datetime) -> list[OperatorAlert]:
     """Make the alert that names the cause urgent, or add one if there is none."""
-    failure = await held_messages.find_warned_failure(tx, retried_since=now - USUAL_RETRY_MAX)
+    failure = await held_messages.find_warned_failure(tx, retried_since=now - USUAL_WAIT_MAX)
     if failure is None:
         return alerts
     candidates = [alert for alert in alerts if (alert.name, alert.about) == ("many_failures", failure.cause)]

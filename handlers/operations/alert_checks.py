@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta
 from typing import Final
 
 from handlers.operations import component_failures
+from handlers.operations._delay_alerts import REPORTS_WARN, Delays
 from handlers.operations._section_alerts import SECTION_UNAVAILABLE
 from handlers.operations.alert_help import HELP, Urgency
 from handlers.operations.alert_keys import COMPONENT_FAILS, describe_component, parse_alert_key
@@ -63,6 +64,7 @@ _UNROUTED_ADVICE: Final = (
 _CHANNEL_LABELS = {"mail": ("email", "emails"), "event": ("event", "events"), "answer": ("reply", "replies")}
 _HELD_STATES: Final = {"held": "on hold", "refused": "rejected", "unknown": "unconfirmed"}
 """The outbox states that require an operator's decision, each with its label."""
+_NO_DELAYS: Final = Delays(late_queues={}, warning_queues=(), blockers_by_job={}, unsearchable_since=None)
 
 
 def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
@@ -91,7 +93,7 @@ def _check_consumers(status: Status, pauses: Sequence[Pause], _: Policy) -> Iter
     yield OperatorAlert("nobody_consumes", "now", text, advice, "pmp doctor")
 
 
-def is_readable(queue: str, status: Status) -> bool:
+def _is_readable(queue: str, status: Status) -> bool:
     """Return False if an alert already says that the workers cannot process this queue."""
     if (
         queue in _list_failing_subjects(status, "queue_stalled")
@@ -180,10 +182,12 @@ def _check_outbox(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterato
         name = "mail_stands_still" if is_mail else "events_stand_still"
         plural = _CHANNEL_LABELS[group.channel][1]
         text = (
-            f"{plural.capitalize()} are not being sent: {format_capped_count(group.count)} pending "
+            f"{plural.capitalize()} are not being sent: {format_capped_count(group.count - group.scheduled)} pending "
             f"(oldest: {format_age(group.oldest_at, status.seen_at)} ago)"
         )
-        yield OperatorAlert(name, "now", text, _explain_stalled_outbox(status, group.channel), "pmp outbox list")
+        cause = explain_unsent(status, group.channel)
+        detail = f"{cause}." if cause else "A relay process is running but is not sending anything. Check its log."
+        yield OperatorAlert(name, "now", text, detail, "pmp outbox list")
 
 
 def _is_stalled(group: OutboxCount, status: Status) -> bool:
@@ -198,14 +202,19 @@ def _is_stalled(group: OutboxCount, status: Status) -> bool:
     return not (has_sent or is_greylisted)
 
 
-def _explain_stalled_outbox(status: Status, channel: str) -> str:
-    """Return the likely reason. Only the code of an SMTP reply is shown, because its text may contain an address."""
-    relays = [process for process in list_running_processes(status) if "relay" in process.roles]
-    if not relays:
-        return "No relay process is running, so nothing in the outbox can be sent. Start a relay."
-    if channel == "mail" and (code := re.match(r"[2-5]\d\d\b", status.last_reply)):
-        return f"The mail server is returning error {code[0]}."
-    return "A relay process is running but is not sending anything. Check its log."
+def explain_unsent(status: Status, channel: str) -> str | None:
+    """Return why a channel sends nothing, if that is known. An SMTP reply may contain an address, so only its code is shown."""
+    if not _has_running(status, "relay"):
+        return "No relay process is running, so nothing in the outbox can be sent. Start a relay"
+    reply = status.last_reply.removeprefix("misconfigured: ") if channel == "mail" else ""
+    if code := re.match(r"[2-5]\d\d\b", reply):
+        return f"The mail server is returning error {code[0]}"
+    # Where the server gave no reply, the transport has stored its own words, such as "the mail server cannot be reached".
+    return f"The last attempt failed, because {reply}" if reply.startswith("the ") else None
+
+
+def _has_running(status: Status, role: str) -> bool:
+    return any(role in process.roles for process in list_running_processes(status))
 
 
 def _check_retries(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
@@ -222,22 +231,36 @@ def _check_retries(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterat
         )
 
 
-def _check_backlog(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
-    paused_queues = _list_paused_components(pauses)
-    backlogs = [backlog for backlog in status.backlog if backlog.queue not in paused_queues]
-    if not backlogs:
-        return
-    oldest_at = backlogs[0].oldest_at  # The sender with the oldest submission comes first.
-    if status.seen_at - oldest_at > USUAL_WAIT_MAX:
+def _check_backlog(
+    status: Status, pauses: Sequence[Pause], _: Policy, delays: Delays = _NO_DELAYS
+) -> Iterator[OperatorAlert]:
+    """Yield one alert for the backlog and all slow queues. A queue that is paused or unreadable has an alert already."""
+    now = status.seen_at
+    paused = _list_paused_components(pauses)
+    queues = [queue for queue in delays.late_queues if queue not in paused and _is_readable(queue, status)]
+    lags = [f"{delays.describe_lag(queue, now)}." for queue in queues]
+    backlogs = [backlog for backlog in status.backlog if backlog.queue not in paused]
+    oldest_at = backlogs[0].oldest_at if backlogs else now  # The sender with the oldest submission comes first.
+    if now - oldest_at > USUAL_WAIT_MAX:
         submissions = format_count(sum(backlog.count for backlog in backlogs), "submission")
-        text = f"{submissions} received but not yet processed (oldest: {format_age(oldest_at, status.seen_at)} ago)"
-        yield OperatorAlert(
-            "backlog_late",
-            "today",
-            text,
-            "Patient reports do not include these records yet. Check that the backlog is decreasing.",
-            "pmp status",
-        )
+        text = f"{submissions} received but not yet processed (oldest: {format_age(oldest_at, now)} ago)"
+        jobs = delays.describe_jobs({*queues, *delays.warning_queues} - paused)
+        advice = "Patient reports do not include these records yet. Check that the backlog is decreasing."
+        yield OperatorAlert("backlog_late", "today", text, " ".join([*lags, *jobs.values(), advice]), "pmp status")
+    elif queues:
+        detail = " ".join([*lags[1:], *delays.list_effects(queues), "Check that the wait is decreasing."])
+        yield OperatorAlert("backlog_late", "today", lags[0].removesuffix("."), detail, "pmp status", queues[0])
+
+
+def _check_projection(
+    status: Status, pauses: Sequence[Pause], policy: Policy, delays: Delays = _NO_DELAYS
+) -> Iterator[OperatorAlert]:
+    """Alert if patient searches skip records, unless the overdue jobs already show that no scheduler runs."""
+    since = delays.unsearchable_since
+    if since is not None and (_has_running(status, "scheduler") or not list_late_sweeps(status, pauses, policy)):
+        text = f"The projection is {format_age(since, status.seen_at)} behind"
+        detail = f"{REPORTS_WARN} Check that a scheduler is running, and that the projection is catching up."
+        yield OperatorAlert("backlog_late", "today", text, detail, "pmp status", "projection")
 
 
 def list_late_sweeps(status: Status, pauses: Sequence[Pause], policy: Policy) -> Sequence[str]:
@@ -274,11 +297,11 @@ def _is_sweep_late(name: str, last_run: LastRun | None, now: datetime, policy: P
     return now - due_at > _DAILY_LATE and not has_run_today
 
 
-def check_sweeps(
-    status: Status, pauses: Sequence[Pause], policy: Policy, waiting_jobs: Collection[str] = ()
+def _check_sweeps(
+    status: Status, pauses: Sequence[Pause], policy: Policy, delays: Delays = _NO_DELAYS
 ) -> Iterator[OperatorAlert]:
     """Alert if scheduled jobs are overdue, other than those that wait for a queue."""
-    late = [name for name in list_late_sweeps(status, pauses, policy) if name not in waiting_jobs]
+    late = [name for name in list_late_sweeps(status, pauses, policy) if name not in delays.blockers_by_job]
     if not late:
         return
     text = f"The scheduled job {late[0]} is overdue" if len(late) == 1 else f"{len(late)} scheduled jobs are overdue"
@@ -407,17 +430,15 @@ def _check_held_messages(status: Status, _: Sequence[Pause], __: Policy) -> Iter
             )
 
 
-def _check_pauses(status: Status, pauses: Sequence[Pause], _: Policy) -> Iterator[OperatorAlert]:
+def _check_pauses(
+    status: Status, pauses: Sequence[Pause], _: Policy, delays: Delays = _NO_DELAYS
+) -> Iterator[OperatorAlert]:
     for pause in pauses:
-        if status.seen_at - pause.since_at > _LONG_PAUSE:
-            yield describe_pause(pause, status.seen_at)
-
-
-def describe_pause(pause: Pause, now: datetime) -> OperatorAlert:
-    """Return the alert about a pause."""
-    text = f"The component {pause.part} has been paused for {format_age(pause.since_at, now)}"
-    advice = "Resume it, or document why it needs to stay paused."
-    return OperatorAlert("paused", "today", text, advice, f"pmp resume {pause.part} --why TEXT", pause.part)
+        effects = delays.list_effects([pause.part])
+        if effects or pause.part in delays.late_queues or status.seen_at - pause.since_at > _LONG_PAUSE:
+            text = f"The component {pause.part} has been paused for {format_age(pause.since_at, status.seen_at)}"
+            detail = " ".join([*effects, "Resume it, or document why it needs to stay paused."])
+            yield OperatorAlert("paused", "today", text, detail, f"pmp resume {pause.part} --why TEXT", pause.part)
 
 
 def check_drug_table(loaded: Mapping[drugs.Source, datetime], now: datetime, policy: Policy) -> Iterator[OperatorAlert]:
@@ -480,19 +501,25 @@ def check_recovery(findings: Sequence[journal.RecoveryFinding]) -> Iterator[Oper
         yield OperatorAlert("recovery_incomplete", "now", "Database recovery is incomplete", detail, "pmp status")
 
 
-CHECKS: tuple[Callable[[Status, Sequence[Pause], Policy], Iterator[OperatorAlert]], ...] = (
+_Check = Callable[[Status, Sequence[Pause], Policy], Iterator[OperatorAlert]]
+_PLAIN_CHECKS: Final[tuple[_Check, ...]] = (
     _check_reported_failures,
     _check_intake,
     _check_consumers,
     _check_failed_messages,
     _check_outbox,
     _check_retries,
-    check_sweeps,
     _check_components,
     _check_integrity,
     _check_held_messages,
-    _check_pauses,
     _check_uploads,
-    _check_backlog,
 )
-"""The checks that need only the status, the pauses and the policy. The other checks above need further queries."""
+_DELAY_CHECKS: Final = (_check_sweeps, _check_pauses, _check_backlog, _check_projection)
+CHECKS: tuple[_Check, ...] = (*_PLAIN_CHECKS, *_DELAY_CHECKS)
+"""The checks that need only the status, the pauses and the policy. The public checks above need further queries."""
+
+
+def run_checks(status: Status, pauses: Sequence[Pause], policy: Policy, delays: Delays) -> list[OperatorAlert]:
+    """Return the alerts of ``CHECKS``, with the cause and the effects of each delay."""
+    alerts = [alert for check in _PLAIN_CHECKS for alert in check(status, pauses, policy)]
+    return alerts + [alert for check in _DELAY_CHECKS for alert in check(status, pauses, policy, delays)]

@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Final
 
 from handlers.operations import alert_checks, bounce_waves, license_lists, mail_quota, recoverability
-from handlers.operations._delay_alerts import explain_delays, find_delays
+from handlers.operations._delay_alerts import find_delays
 from handlers.operations._held_fills_alert import add_held_fills
 from handlers.operations._section_alerts import find_section_alerts
 from handlers.operations._unread_bounces import find_unread_bounces_alert
@@ -41,6 +41,8 @@ class Snapshot:
     """Whether the database accepts no writes. The first alert then says why."""
     waiting_jobs: Mapping[str, str] = field(default_factory=dict)
     """A sentence for each scheduled job that waits for a queue."""
+    is_resuming: bool = False
+    """Whether a standby was lost until a moment ago. The alerts that this alone would explain are then left out."""
 
 
 _EFFECTS_OF_NO_WRITES: Final = frozenset(
@@ -78,9 +80,8 @@ async def take_snapshot(
     """
     status = await overview.status(tx, now)
     pauses = await paused.pauses(tx)
-    alerts = [alert for check in alert_checks.CHECKS for alert in check(status, pauses, policy)]
     delays = await find_delays(tx, status, policy)
-    alerts = explain_delays(alerts, delays, status, pauses, policy)
+    alerts = alert_checks.run_checks(status, pauses, policy, delays)
     alerts = await add_held_fills(tx, alerts, now)
     alerts += alert_checks.check_drug_table(await drugs.last_loads(tx), now, policy)
     alerts += alert_checks.check_future_runs(await clocks.last_future_run(tx, policy.local_date(now), now))
@@ -100,9 +101,11 @@ async def take_snapshot(
         alerts.append(
             OperatorAlert(risk.name, HELP[risk.name].urgency, risk.text, risk.detail, HELP[risk.name].command)
         )
-    return Snapshot(
-        status, pauses, sorted(alerts, key=lambda alert: alert.urgency != "now"), waiting_jobs=delays.describe_jobs()
-    )
+    is_resuming = await failures.was_standby_just_lost(tx, now)
+    if is_resuming:
+        alerts = [alert for alert in alerts if alert.name not in _EFFECTS_OF_NO_WRITES]
+    alerts.sort(key=lambda alert: alert.urgency != "now")
+    return Snapshot(status, pauses, alerts, waiting_jobs=delays.describe_jobs(), is_resuming=is_resuming)
 
 
 def put_root_cause_first(cause: OperatorAlert, snapshot: Snapshot) -> Snapshot:

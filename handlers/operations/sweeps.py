@@ -154,7 +154,8 @@ async def operators_on_call(context: Context) -> AsyncIterator[None]:
             can_wait = is_starting and name in _SOLVED_BY_STARTING
             due_at = context.now + _STARTUP_GRACE if can_wait else None
             await change(context, partial(_begin_alarm, name=name, reasons=reasons, due_at=due_at))
-        for name in sorted(already_emailed - firing):
+        resolved = set() if snapshot.is_resuming else already_emailed - firing  # An alert may only be left out.
+        for name in sorted(resolved):
             await change(context, partial(_end_alarm, name=name, reasons=_list_reasons(snapshot.needs, name)))
     yield
 

@@ -7,14 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction, format_db_timestamp, parse_timestamp
 from store.fields import build_from_row
 
 SERVER_ENDED: Final = "server_fails ended:"
 """The prefix of the failure that says why a server has exited. It is reported once, and counts until the next start."""
+_RESUMING_MAX: Final = timedelta(minutes=2)
+"""Every service has tried again by then, and the heartbeats have reported its work."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,3 +54,9 @@ async def end(tx: Transaction, component: str, now: datetime) -> None:
 async def list_current(tx: Transaction, *, after: datetime) -> Sequence[Failure]:
     """Return the components that are still failing and last failed after this time, the longest failing first."""
     return [build_from_row(Failure, row) for row in await tx.rows("troubles.open", after=format_db_timestamp(after))]
+
+
+async def was_standby_just_lost(tx: Transaction, now: datetime) -> bool:
+    """Return whether a lost standby has stopped all writes so recently that a silent process may be healthy."""
+    row = await tx.row("troubles.last_standby_loss")
+    return row is not None and abs(now - parse_timestamp(row["last_at"])) <= _RESUMING_MAX

@@ -15,3 +15,11 @@ UPDATE troubles SET ended_at = :at WHERE part = :part AND ended_at IS NULL
 -- name: open
 -- Parts that do not work, oldest first. A failing part reports every few minutes. If it is silent, its machine is gone.
 SELECT part, error, failures, since_at, last_at FROM troubles WHERE ended_at IS NULL AND last_at > :after ORDER BY since_at, part
+
+-- name: note_standby_loss
+-- The row is stored as ended, because only a trial write can tell whether the standby is still lost.
+INSERT INTO troubles (part, error, failures, since_at, last_at, ended_at) VALUES ('standby_lost', '', 1, :at, :at, :at)
+ON CONFLICT (part) DO UPDATE SET last_at = excluded.last_at, ended_at = excluded.ended_at
+
+-- name: last_standby_loss
+SELECT last_at FROM troubles WHERE part = 'standby_lost'

@@ -1,7 +1,9 @@
 """PostgreSQL loses its synchronous standby, or a process reaches a standby instead of the primary."""
 
 import asyncio
+import signal
 from contextlib import AsyncExitStack
+from datetime import timedelta
 from functools import partial
 from pathlib import Path
 
@@ -18,6 +20,7 @@ from tests.helpers.web import Browser
 from workers.factory import now, open_store
 from workers.infrastructure.process import open_migrated_store
 from workers.local.private import run_private_server
+from workers.operator_tools.write_probe import WriteProbe
 from workers.settings import load_settings
 from workers.web.health import health_app
 from workers.web.snapshot import SnapshotCache
@@ -66,8 +69,8 @@ def write(store, name):
     return store.write(lambda tx: failures.record(tx, name, "", now()))
 
 
-async def list_alerts(store):
-    return [alert.name for alert in (await SnapshotCache(store, Policy(), now).latest()).needs]
+async def list_alerts(store, clock=now):
+    return [alert.name for alert in (await SnapshotCache(store, Policy(), clock).latest()).needs]
 
 
 async def test_a_lost_standby_is_named_until_it_returns_and_no_commits_pile_up(server, store, monkeypatch):
@@ -86,13 +89,15 @@ async def test_a_lost_standby_is_named_until_it_returns_and_no_commits_pile_up(s
 
     await require_standby(server, "")
     await until(lambda: not count_waiting(server), "the commit ends")
+    assert await list_alerts(store) == ["drugs_missing"], "No process has had the time to write yet."
     await write(store, "afterward")
     assert (await monitor.get("/ready")).status == 200
-    assert "standby_lost" not in await list_alerts(store)
+    later = await list_alerts(store, lambda: now() + timedelta(minutes=2))
+    assert later == ["nobody_consumes", "sweep_missed", "drugs_missing"]
 
 
-async def test_a_slow_standby_stops_no_work(server, store):
-    await require_standby(server, "slow")
+async def test_a_restarting_standby_stops_no_work(server, store):
+    await require_standby(server, "restarting")
     writes = []
     for name in ("first", "second"):
         writes.append(asyncio.create_task(write(store, name)))
@@ -100,6 +105,58 @@ async def test_a_slow_standby_stops_no_work(server, store):
     assert (await Browser(health_app(store, dict, None)).get("/ready")).status == 200
     await require_standby(server, "")
     await asyncio.gather(*writes)
+
+
+@pytest.fixture
+async def connected_standby(server, tmp_path):
+    """Provide the process of a synchronous standby that only stores the log."""
+    primary = Counted(server.facts["url"])
+    [(programs,)] = primary.rows("SELECT setting FROM pg_config WHERE name = 'BINDIR'")
+    process = await asyncio.create_subprocess_exec(
+        f"{programs}/pg_receivewal", "--synchronous", "--directory", tmp_path, "--dbname", server.facts["url"]
+    )
+    try:
+        await until(lambda: primary.number("SELECT count(flush_lsn) FROM pg_stat_replication"), "it streams")
+        await require_standby(server, "pg_receivewal")
+        yield process
+    finally:
+        process.kill()
+        await process.wait()
+        await require_standby(server, "")
+
+
+async def test_a_connected_standby_may_be_slow_but_not_silent(server, store, connected_standby, monkeypatch):
+    monkeypatch.setattr(standby, "_ABSENT_SECONDS", 0)
+    connected_standby.send_signal(signal.SIGSTOP)
+    writes = []
+    for name in ("first", "second"):
+        writes.append(asyncio.create_task(write(store, name)))
+        await until(lambda: count_waiting(server) == len(writes), "the commit waits")
+    assert (await Browser(health_app(store, dict, None)).get("/ready")).status == 200
+    assert "standby_lost" not in await list_alerts(store)
+
+    monkeypatch.setattr(standby, "_LOST_SECONDS", 0)
+    assert "standby_lost" in await list_alerts(store)
+    connected_standby.send_signal(signal.SIGCONT)
+    await asyncio.gather(*writes)
+    assert "standby_lost" not in await list_alerts(store)
+
+
+async def test_the_result_of_a_slow_trial_write_does_not_outlast_the_outage(store, monkeypatch):
+    probe = WriteProbe(store, patience_seconds=0)
+    is_failing = asyncio.Event()
+
+    async def fail(_):
+        await is_failing.wait()
+        raise StoreAway("The database is unavailable.")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(store, "write", fail)
+        await probe.require_writable(now())
+        is_failing.set()
+        assert isinstance(await probe._trial, StoreAway)
+    probe.patience_seconds = None
+    await probe.require_writable(now())
 
 
 async def test_on_a_standby_a_process_waits_and_a_command_fails(server, store, connect):

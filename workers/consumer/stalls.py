@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from importlib import metadata
 from typing import Final, Protocol
 
 from handlers.operations.alert_keys import AlertKey
 from messages.errors import BrokerAway, Misconfigured, PmpError, StoreFull
 from store.operations import flow
+from store.operations.failures import was_standby_just_lost
 from store.operations.overview import DAY
 from workers.broker.management import Management
 from workers.infrastructure.logs import find_code_location
@@ -25,6 +26,8 @@ _CHECKS_WITH_CAUSE: Final = 3
 """A queue is stalled after this many checks. They span 40 s, more than a heartbeat. The alert comes one check later."""
 _CHECKS_WITHOUT_CAUSE: Final = 4
 """The same if no cause is known. It is higher, because the batch may just be large."""
+_HEARTBEAT_LAG_MAX: Final = timedelta(seconds=45)
+"""When commits begin to hang, the workers' last heartbeats are up to 30 seconds apart, and more if commits were slow."""
 
 
 @dataclass(slots=True)
@@ -149,16 +152,15 @@ class StallCheck:
 
         The extra consumer may be a frozen worker or somebody's script. ``readers`` counts each queue's consumers without ours.
         """
-        since = self.failures.clock() - DAY
-        processes = await self.failures.store.read(lambda tx: flow.list_processes(tx, since=since))
+        now = self.failures.clock()
+        processes = await self.failures.store.read(lambda tx: flow.list_processes(tx, since=now - DAY))
         heartbeats = {process.machine: process.seen_at for process in processes if process.queues}
         self._samples.append(_Sample(readers, heartbeats))
-        # A worker is live if its heartbeat has changed since the oldest sample.
-        live_workers = {machine for machine, _ in heartbeats.items() - self._samples[0].heartbeats.items()}
         if len(self._samples) < _CHECKS_WITH_CAUSE:
             return []
-        if not live_workers:  # Not even this process could write its heartbeat, so the count means nothing.
-            return []
+        live_workers = _select_live_workers(heartbeats, earlier=self._samples[0].heartbeats)
+        if not live_workers or await self.failures.store.read(lambda tx: was_standby_just_lost(tx, now)):
+            return []  # Heartbeats could not be written, so the count means nothing.
         # An ordered queue has one reader, but during an upgrade the workers of the previous release may read it, too.
         version = metadata.version("pmp")
         other_workers = live_workers - {self.failures.machine}
@@ -170,6 +172,15 @@ class StallCheck:
             if all(sample.other_readers.get(queue, 0) > expected_others for sample in self._samples):
                 unknown.append(queue)
         return unknown
+
+
+def _select_live_workers(heartbeats: Mapping[str, datetime], *, earlier: Mapping[str, datetime]) -> set[str]:
+    """Return the workers with a new heartbeat, and those whose next one was not overdue when the newest was written."""
+    renewed = dict(heartbeats.items() - earlier.items())
+    if not renewed:
+        return set()
+    newest_at = max(renewed.values())
+    return {*renewed, *(machine for machine, at in heartbeats.items() if abs(newest_at - at) <= _HEARTBEAT_LAG_MAX)}
 
 
 def _describe_stall(queue: str, progress: Progress) -> str | None:

@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from math import ceil
 from typing import Final, Literal, NamedTuple
 
+from handlers.operations.alert_checks import explain_unsent
 from handlers.operations.operator_alerts import OperatorAlert, format_capped_count
 from handlers.operations.status_snapshot import Snapshot
 from handlers.program.dates import format_age, format_count, format_duration
@@ -87,7 +88,13 @@ def assess(snapshot: Snapshot, broker: BrokerCounts) -> Assessment:
     queues.sort(key=lambda queue: _WORST_FIRST.index(queue.state))
     stages = _list_stored_stages(snapshot)
     channels = [_assess_channel(snapshot, channel) for channel in ("mail", "event", "answer")]
-    problems = list(_describe_problems(snapshot, broker, queues, [*stages, *channels]))
+    problems = [
+        *_describe_outages(snapshot, broker),
+        *_describe_queues(queues),
+        *_describe_stages([*stages, *channels]),
+        *_explain_channels(snapshot, channels),
+        *_describe_unknown(snapshot, queues),
+    ]
     exceptions = list(_list_exceptions(snapshot))
     answer = f"Up to date, except for {' and '.join(exceptions)}" if exceptions else "Up to date"
     return Assessment(
@@ -105,24 +112,34 @@ def _is_sampled(snapshot: Snapshot, queue: str) -> bool:
 
 
 def _assess_queue(snapshot: Snapshot, name: str, depth: Depth | None, broker: BrokerCounts) -> Place:
-    """Go by the workers' sample. If that is late or empty, take the length from RabbitMQ, and the wait from the watermark."""
+    """Go by the workers' sample, unless an outage has outdated it or RabbitMQ knows better."""
     now = snapshot.status.seen_at
     sample = snapshot.status.samples.get(name)
     place = Place(name, "unknown", None, None, _select_paused(snapshot, name))
     if sample is not None and sample.assess(now) != "unknown" and not (broker.is_unreachable or snapshot.is_halted):
         place = replace(place, state=sample.assess(now), count=sample.message_count, wait=sample.wait)
-    if depth is not None and depth.depth is None:
-        return replace(place, state="missing", count=None, wait=None)
     if depth is not None:
-        is_late = not _is_sampled(snapshot, name)
-        is_stopped = is_late and not depth.consumers and not snapshot.is_halted
-        # RabbitMQ may leave out the messages that a consumer holds, so its 0 proves nothing unless there is none.
-        if is_stopped or (depth.depth and (is_late or not place.count)):
-            since = sample.watermark if sample is not None and sample.watermark <= now else None
-            place = _build_place(snapshot, name, depth.depth or 0, since, name)
-        if is_stopped:
-            place = replace(place, state="stopped")
+        place = _correct_by_broker(snapshot, place, depth)
     return replace(place, state="paused") if place.paused and place.count is not None else place
+
+
+def _correct_by_broker(snapshot: Snapshot, place: Place, depth: Depth) -> Place:
+    """If a queue's sample is late or empty, take the length from RabbitMQ, and the wait from the watermark."""
+    if depth.depth is None:
+        return replace(place, state="missing", count=None, wait=None)
+    sample = snapshot.status.samples.get(place.name)
+    since = sample.watermark if sample is not None and sample.watermark <= snapshot.status.seen_at else None
+    counted = _build_place(snapshot, place.name, depth.depth, since, place.name)
+    is_late = not _is_sampled(snapshot, place.name)
+    if is_late and not depth.consumers and not _is_interrupted(snapshot):
+        return replace(counted, state="stopped")
+    # RabbitMQ may leave out the messages that a consumer holds, so its 0 proves nothing unless there is none.
+    return counted if depth.depth and (is_late or not place.count) else place
+
+
+def _is_interrupted(snapshot: Snapshot) -> bool:
+    """Return whether the database, and not a process, is to blame if that process seems to be missing."""
+    return snapshot.is_halted or snapshot.is_resuming
 
 
 def _select_paused(snapshot: Snapshot, *components: str) -> tuple[str, ...]:
@@ -182,15 +199,19 @@ def _combine(name: str, places: Sequence[Place]) -> Place:
     count = sum(place.count or 0 for place in places)
     is_lower_bound = any(place.count is None or place.is_lower_bound for place in places)
     is_count_unknown = is_lower_bound and not count
-    is_wait_unknown = is_count_unknown or any(place.count and place.wait is None for place in places)
     return Place(
         name,
         state=min((place.state for place in places), key=_WORST_FIRST.index, default="current"),
         count=None if is_count_unknown else count,
-        wait=None if is_wait_unknown else max((place.wait for place in places if place.wait), default=timedelta()),
+        wait=None if is_count_unknown else _find_longest_wait(places),
         paused=tuple(sorted({component for place in places for component in place.paused})),
         is_lower_bound=is_lower_bound,
     )
+
+
+def _find_longest_wait(places: Sequence[Place]) -> timedelta | None:
+    waits = [place.wait for place in places if place.count]
+    return None if None in waits else max(filter(None, waits), default=timedelta())
 
 
 _QUEUE_PROBLEMS: Final = {"missing": "missing", "stopped": "without a worker", "behind": "behind", "paused": "paused"}
@@ -204,31 +225,39 @@ _WORDING: Final = {
 }
 
 
-def _describe_problems(
-    snapshot: Snapshot, broker: BrokerCounts, queues: Sequence[Place], stored: Sequence[Place]
-) -> Iterator[str]:
-    """Yield the causes that stop everything, then the delays in the order of a message's way, and then what is unknown."""
-    unknown = [queue for queue in queues if queue.state == "unknown"]
-    sampled_at = [
-        snapshot.status.samples[queue.name].sampled_at for queue in unknown if queue.name in snapshot.status.samples
-    ]
+def _describe_outages(snapshot: Snapshot, broker: BrokerCounts) -> Iterator[str]:
     if snapshot.is_halted:
         yield "All work has stopped, because the database cannot save anything"
     if broker.is_unreachable:
         yield "RabbitMQ cannot be reached, so what is waiting there is unknown"
+
+
+def _describe_queues(queues: Sequence[Place]) -> Iterator[str]:
     for state, label in _QUEUE_PROBLEMS.items():
         if group := [queue for queue in queues if queue.state == state and (queue.count or state != "paused")]:
             verb = "is" if len(group) == 1 else "are"
             yield f"{_name_queues(group)} {verb} {label}{_describe_wait(_combine(state, group))}"
-    for place in stored:
+
+
+def _describe_stages(stages: Sequence[Place]) -> Iterator[str]:
+    for place in stages:
         if place.state == "rebuilding":
             yield "Patient data is being rebuilt"
         elif place.state in ("behind", "paused") and place.count:
             subject, *nouns = _WORDING[place.name]
             yield f"{subject} {place.state}{_describe_wait(place, *nouns)}"
-    if unknown:
-        is_dated = sampled_at and min(sampled_at) < snapshot.status.seen_at
-        when = f"for {format_age(min(sampled_at), snapshot.status.seen_at)}" if is_dated else "yet"
+
+
+def _explain_channels(snapshot: Snapshot, channels: Sequence[Place]) -> list[str]:
+    causes = {explain_unsent(snapshot.status, channel.name) for channel in channels if channel.state == "behind"}
+    return [] if _is_interrupted(snapshot) else sorted(filter(None, causes))
+
+
+def _describe_unknown(snapshot: Snapshot, queues: Sequence[Place]) -> Iterator[str]:
+    now, samples = snapshot.status.seen_at, snapshot.status.samples
+    if unknown := [queue for queue in queues if queue.state == "unknown"]:
+        since = min((samples[queue.name].sampled_at for queue in unknown if queue.name in samples), default=now)
+        when = f"for {format_age(since, now)}" if since < now else "yet"
         yield f"Unknown: no worker has measured {_name_queues(unknown, if_all='the queues')} {when}"
 
 

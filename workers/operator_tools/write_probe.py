@@ -100,6 +100,9 @@ class WriteProbe:
 
     async def _try_write(self, now: datetime) -> StoreAway | None:
         """Return the error of the latest finished trial, or None if it succeeded."""
+        if self._trial is not None and self._trial.done():  # Its caller gave up, perhaps hours ago.
+            finished, self._trial = self._trial, None
+            self._last_error = finished.result()
         if self._trial is None:
             self._trial = asyncio.create_task(self._write_and_roll_back(now))
         trial = self._trial

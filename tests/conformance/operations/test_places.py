@@ -23,6 +23,8 @@ NOW = datetime(2026, 3, 2, 15, tzinfo=UTC)
 MINUTE = timedelta(minutes=1)
 EARLIER = NOW - 9 * MINUTE
 NOT_ASKED = BrokerCounts()
+UNSENT = "Sending is behind: 1 email waiting for up to 9 min"
+UNREACHABLE = "the mail server cannot be reached"
 
 
 async def snapshot_of(store, sampled_at=NOW):
@@ -81,6 +83,16 @@ async def test_no_worker_is_blamed_for_leaving_its_queue_while_nothing_can_be_sa
     )
 
 
+@pytest.mark.parametrize("is_resuming", [True, False])
+async def test_silent_processes_are_blamed_unless_a_standby_has_just_returned(store, is_resuming):
+    mail = OutgoingMessage("mail", "ticket.opened", "bo@example.org", {}, key="1")
+    await store.write(lambda tx: outbox.stage_all(tx, [mail], EARLIER))
+    snapshot = replace(await snapshot_of(store, EARLIER), is_resuming=is_resuming)
+    text = ". ".join(assess(snapshot, broker_with(7, 0)).sentences)
+    assert ("7 messages" in text, UNSENT in text) == (True, True)
+    assert ("without a worker" in text, "No relay" in text) == (not is_resuming, not is_resuming)
+
+
 async def test_a_known_outage_outweighs_fresh_samples(store):
     snapshot = await snapshot_of(store)
     unreachable = assess(snapshot, BrokerCounts(is_unreachable=True))
@@ -96,7 +108,10 @@ async def test_a_known_outage_outweighs_fresh_samples(store):
         ("due", NOW + MINUTE, None, "Up to date"),
         ("due", NOW + MINUTE, "delayed: limit of 5 emails", "Up to date"),
         ("due", NOW - 2 * MINUTE, "delayed: limit of 5 emails", "Sending is behind: 1 email waiting for up to 2 min"),
-        ("due", NOW + MINUTE, "451 4.3.0 Try later", "Sending is behind: 1 email waiting for up to 9 min"),
+        ("due", NOW + MINUTE, "451 4.3.0 Try later", f"{UNSENT}. The mail server is returning error 451"),
+        ("due", NOW, "misconfigured: 535 bo@example.org", f"{UNSENT}. The mail server is returning error 535"),
+        ("due", NOW, UNREACHABLE, f"{UNSENT}. The last attempt failed, because {UNREACHABLE}"),
+        ("due", NOW, "released by an operator", UNSENT),
         ("held", NOW, "Connection lost", "Up to date, except for 1 unsent in the outbox"),
     ],
 )
@@ -171,3 +186,12 @@ async def test_an_email_in_line_shares_the_state_of_the_first_also_during_an_att
     assert await answer(store) == expected
     await store.write(lambda tx: lease(tx, NOW + MINUTE))
     assert await answer(store) == expected
+
+
+async def test_the_alert_and_the_answer_both_leave_out_an_email_for_later(store):
+    mail = OutgoingMessage("mail", "ticket.opened", "bo@example.org", {}, key="1")
+    mails = [mail, replace(mail, key="2", due_at=NOW + MINUTE)]
+    await store.write(lambda tx: outbox.stage_all(tx, mails, NOW - 11 * MINUTE))
+    found = assess(await snapshot_of(store), NOT_ASKED)
+    assert found.sentences == ["Sending is behind: 1 email waiting for up to 11 min"]
+    assert found.alerts[0].text.startswith("Emails are not being sent: 1 pending")

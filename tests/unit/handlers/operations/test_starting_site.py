@@ -6,6 +6,7 @@ from functools import partial
 
 import pytest
 
+from store.contract import format_db_timestamp
 from store.messaging.recipients import RecipientRules, lease_mails
 from store.operations import flow, paused
 from store.operations.audit import Operator
@@ -60,3 +61,17 @@ async def test_after_a_pause_the_workers_get_time_to_read_the_queue(bench, minut
         await heartbeat.run_once()
     await bench.sweep(bench.today, "operators_on_call")
     assert await rows(bench.store, "SELECT count(*) FROM outbox WHERE key LIKE '%nobody_consumes%'") == [(alerts,)]
+
+
+async def test_a_standby_that_returns_does_not_resolve_the_alert_about_a_missing_worker(bench):
+    async def count_resolved():
+        await bench.sweep(bench.today, "operators_on_call")
+        bench.now += timedelta(minutes=3)
+        return len(await rows(bench.store, "SELECT no FROM outbox WHERE key LIKE '%nobody_consumes:over%'"))
+
+    bench.programme = replace(bench.programme, operators_on_call=("ops@example.org",))
+    assert await count_resolved() == 0
+    await bench.store.write(lambda tx: tx.run("troubles.note_standby_loss", at=format_db_timestamp(bench.now)))
+    assert await count_resolved() == 0
+    await bench.store.write(lambda tx: runs_well(tx, bench.now - timedelta(minutes=1)))
+    assert await count_resolved() == 1

@@ -6,10 +6,12 @@ from dataclasses import replace
 from importlib import metadata
 
 import pytest
+from structlog.testing import capture_logs
 
 from handlers.operations import status_snapshot
 from handlers.program.policy import Policy
 from messages.errors import BrokerAway, StoreAway, StoreFull
+from store.contract import format_db_timestamp
 from store.operations import flow
 from tests.helpers.clock import Clock
 from tests.helpers.databases import sqlite_store
@@ -139,6 +141,27 @@ async def test_a_workers_own_late_heartbeat_does_not_make_another_worker_unknown
         await worker.beat(process(worker.clock(), "app2:1"))
         await worker.check.run_once()
     assert ("queue_stalled" in await worker.alerts()) == is_reported
+
+
+async def test_a_lost_standby_makes_no_worker_unknown_unless_it_stays_silent(worker):
+    async def check_after_heartbeat_of(*machines):
+        worker.clock.later(seconds=20)
+        for machine in machines:
+            await worker.beat(process(worker.clock(), machine))
+        await worker.check.run_once()
+
+    worker.consumer.other_readers = 1
+    with capture_logs() as log:
+        await check_after_heartbeat_of("app1:1", "app2:1")
+        await check_after_heartbeat_of("app1:1")  # This is the last commit before the loss.
+        for _ in range(9):
+            await check_after_heartbeat_of()
+        await worker.store.write(
+            lambda tx: tx.run("troubles.note_standby_loss", at=format_db_timestamp(worker.clock()))
+        )
+        await check_after_heartbeat_of("app1:1")
+    assert log == []
+    assert "not a running worker" in (await worker.alerts_after(7))["queue_stalled"]
 
 
 class Cluster:
