@@ -1,4 +1,4 @@
-"""Find the accounts that are still active only because we failed to process a message (rules 20, 21)."""
+"""Find the accounts that are still active only because we have not processed a message (rules 20, 21)."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Final
 from handlers.accounts.main_numbers import get_reported_at
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.digest import DigestContext, DigestEntry
+from handlers.program.dates import format_count
 from handlers.rights.held import is_authorized
 from handlers.secrets.held_messages import read_held_message
 from messages.account import AccountDeactivated, AccountRevoked, AccountSuspended
@@ -16,6 +17,8 @@ from store.accounts import accounts, credentials
 from store.contract import format_db_timestamp
 from store.messaging import held_messages
 from store.messaging.held_messages import HeldMessage
+from store.operations import paused, queue_samples
+from store.operations.waiting import USUAL_WAIT_MAX
 
 _DECISIONS: Final = {
     AccountSuspended.kind: "a suspension",
@@ -23,6 +26,7 @@ _DECISIONS: Final = {
     AccountDeactivated.kind: "a deactivation",
 }
 _KINDS: Final = frozenset({*_DECISIONS, CredentialChanged.kind, CredentialRosterReceived.kind})
+_QUEUES: Final = ("pmp.account", "pmp.credential", "pmp.import")
 _CREDENTIALS: Final = {"csp": "CSP registration", "dea": "DEA registration", "license": "license"}
 
 
@@ -30,7 +34,7 @@ async def list_candidates(context: Context) -> list[HeldMessage]:
     """Return the held messages whose type can end an account's access, oldest first."""
     held = await held_messages.list_of_family(context.tx, "account")
     held += await held_messages.list_of_family(context.tx, "credential")
-    return sorted((one for one in held if one.kind in _KINDS), key=lambda one: one.seq)
+    return sorted((message for message in held if message.kind in _KINDS), key=lambda message: message.seq)
 
 
 async def list_tasks(context: DigestContext) -> list[DigestEntry]:
@@ -55,6 +59,32 @@ async def list_tasks(context: DigestContext) -> list[DigestEntry]:
     return list(tasks.values())
 
 
+async def list_queue_tasks(context: DigestContext) -> list[DigestEntry]:
+    """Return an urgent task for each paused or late queue that may hold such a message. We cannot see which ones it holds."""
+    tasks = []
+    for queue, sample in (await queue_samples.load(context.tx)).items():
+        if queue not in _QUEUES or not sample.message_count:
+            continue
+        is_paused = any(pause.part == queue for pause in await paused.pauses(context.tx))
+        is_late = sample.wait > USUAL_WAIT_MAX and queue != "pmp.import"  # An ordinary import takes hours.
+        if is_paused or is_late:
+            text = (
+                f"The queue {queue} is {'paused' if is_paused else 'far behind'} with "
+                f"{format_count(sample.message_count, 'message')}, so a suspension or revocation may be waiting"
+            )
+            since = context.policy.local_date(sample.watermark)
+            tasks.append(DigestEntry(text, item=queue, since=since, is_urgent=True))
+    return tasks
+
+
+async def list_discard_tasks(context: AnyContext) -> list[str]:
+    """Return a task for each account that keeps its access if this message is discarded."""
+    return [
+        f"Account {account_id} still has access, because {decision} was discarded. If it still applies, end that access."
+        async for account_id, decision in _iter_withdrawals(context)
+    ]
+
+
 async def has_newer_status(context: HandlerContext[CredentialChanged]) -> bool:
     """Return whether the credential's status was reported again after this message."""
     message = context.message
@@ -73,8 +103,8 @@ async def _iter_withdrawals(context: AnyContext) -> AsyncIterator[tuple[str, str
         return
     reports: list[tuple[credentials.Kind, str | None, str | None, str]] = []
     if isinstance(message, CredentialRosterReceived):  # A list's expirations do not suspend anyone at once.
-        reports = [("csp", None, one.csp_number, one.status) for one in message.holders if one.status in SANCTIONS]
-    elif message.status != "active":
+        reports = [("csp", None, row.csp_number, row.status) for row in message.holders if row.status in SANCTIONS]
+    elif isinstance(message, CredentialChanged) and message.status != "active":
         reports = [(message.credential, message.account_id, message.number, message.status)]
     for kind, account_id, number, status in reports:
         for holding in await credentials.list_holdings(context.tx, kind, account_id, number):

@@ -1,4 +1,4 @@
-"""Treat a discarded submission as a failed file, with its status report, open errors and email (rules 46, 47).
+"""Treat a discarded submission as a failed file, with its status report and open errors (rules 46, 47).
 
 The advice must not undo a later correction. A file that is sent again keeps the time of its first attempt, but a single
 record or a form counts as new. So only a file may be resent unchanged.
@@ -7,21 +7,18 @@ record or a form counts as new. So only a file may be resent unchanged.
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Final, NamedTuple
-
-from pydantic import JsonValue
 
 from handlers.context import AnyContext
 from handlers.dispensing.delayed_files import find_recipients
-from handlers.dispensing.failed_files import find_missing_data, open_failed_file
+from handlers.dispensing.failed_files import DISCARDED_CHECK, find_missing_data, open_failed_file
 from handlers.dispensing.json_records import get_dispenser_numbers, normalize_record, parse_record_list
 from handlers.dispensing.parsing import ParsedSubmission, build_file_rules
 from handlers.dispensing.salvage import SalvagedFile, SalvagedPharmacy, salvage_file
-from handlers.program.dates import format_local_datetime
 from handlers.program.policy import Policy
 from handlers.secrets.held_messages import get_file
 from messages.asap.reader import FileReader
@@ -38,26 +35,30 @@ from messages.envelope import Envelope
 from messages.message import Message, normalize_address
 from store.contract import format_db_timestamp
 from store.dispensing import submissions
+from store.dispensing.dispensers import Dispenser
 from store.dispensing.failed_files import AwaitedRecord
-from store.messaging import waiting_emails
 
-_CHECK: Final = "discarded"
 _CAUSE: Final = "We could not process this submission and have discarded it."
 _RESEND_FILE: Final = "If its data is still needed, resubmit the file unchanged, with its original creation time."
 _RESEND_VALUES: Final = "If its data is still needed, submit the current values again."
 _REPLACED: Final = "Other submissions have replaced its records, so no action is needed."
-_EMAIL: Final = "submission.failed"
-_EMAIL_DELAY: Final = timedelta(minutes=2)
-"""The email waits this long for the operator's next discard."""
-_EMAIL_ROWS_MAX: Final = 25
 
 
 class FollowUp(NamedTuple):
-    """What a discarded submission's sender is told."""
+    """Who is told what about a discarded submission."""
 
-    text: str
-    recipients: Sequence[str]
-    is_replaced: bool
+    advice: str
+    name: str = ""
+    """What an email calls the submission."""
+    recipients: Sequence[str] = ()
+    tasks: Sequence[str] = ()
+    """What the administrators must do, because fills are missing and there is no recipient."""
+    is_replaced: bool = False
+
+    @property
+    def text(self) -> str:
+        """Return the text of the reply and the status report."""
+        return f"{_CAUSE} {self.advice}"
 
 
 def read_discarded(
@@ -115,37 +116,54 @@ def _salvage_records(records: Sequence[Record]) -> SalvagedFile:
 
 
 async def follow_up_discard(context: AnyContext, read: ParsedSubmission) -> FollowUp:
-    """Store a discarded submission as failed, and ask for what is still missing. The message is None if it is unreadable."""
-    message = context.message
-    contact = normalize_address(getattr(message, "contact", None) or "")
-    file_name = getattr(message, "file_name", None) or context.envelope.file_name
+    """Store a discarded submission as failed, and return whom to ask for it. The message is None if it is unreadable."""
+    contact = normalize_address(getattr(context.message, "contact", None) or "")
+    file_name = getattr(context.message, "file_name", None) or context.envelope.file_name
     missing = await find_missing_data(context, read, contact)
-    has_zero_reports = read.salvaged is not None and any(one.zero_days for one in read.salvaged.pharmacies)
-    is_replaced = bool(missing) and not any(missing.values()) and not has_zero_reports
-    is_file = get_file(message) is not None and not getattr(message, "is_from_form", False)
-    advice = _RESEND_FILE if is_file else _RESEND_VALUES
-    text = f"{_CAUSE} {_REPLACED if is_replaced else advice}"
-    await _store_as_failed(context, read, text, file_name=file_name, contact=contact)
-    if is_replaced:
-        return FollowUp(text, recipients=(), is_replaced=True)
+    affected = [dispenser for dispenser, awaited in missing.items() if awaited]
+    has_zero_reports = read.salvaged is not None and any(pharmacy.zero_days for pharmacy in read.salvaged.pharmacies)
+    if missing and not affected and not has_zero_reports:
+        follow_up = FollowUp(_REPLACED, is_replaced=True)
+    else:
+        follow_up = await _add_recipients(context, _describe(context.message, read, file_name), affected, contact)
+    await _store_as_failed(context, read, follow_up.text, file_name=file_name, contact=contact)
+    return follow_up
 
-    recipients = await find_recipients(context, context.envelope.sender, contact)
-    if not recipients and not contact:
-        affected = [dispenser for dispenser, awaited in missing.items() if dispenser and awaited]
-        recipients = sorted({normalize_address(address) for dispenser in affected for address in dispenser.contacts})
-    name = (is_file and file_name) or f"Submission {read.control_number}".strip()
+
+def _describe(message: Message | None, read: ParsedSubmission, file_name: str) -> FollowUp:
     if isinstance(message, DispensationRecordSubmitted):
-        name = f"Prescription {message.prescription_number}"
-    for address in recipients:
-        await _add_to_email(context, address, name, advice)
-    return FollowUp(text, recipients, is_replaced=False)
+        return FollowUp(_RESEND_VALUES, f"Prescription {message.prescription_number}")
+    name = f"Submission {read.control_number}".strip()
+    if get_file(message) is None or getattr(message, "is_from_form", False):
+        return FollowUp(_RESEND_VALUES, name)
+    return FollowUp(_RESEND_FILE, file_name or name)
+
+
+async def _add_recipients(
+    context: AnyContext, follow_up: FollowUp, affected: Collection[Dispenser | None], contact: str
+) -> FollowUp:
+    """Turn to the sender, or else to its pharmacies, or else to the administrators. None stands for unknown pharmacies."""
+    sender = context.envelope.sender
+    pharmacies = list(filter(None, affected))
+    recipients = await find_recipients(context, sender, contact)
+    if not recipients and not contact:
+        recipients = sorted({normalize_address(address) for pharmacy in pharmacies for address in pharmacy.contacts})
+    if recipients:
+        return follow_up._replace(recipients=recipients)
+    names = [f"{pharmacy.name} ({pharmacy.numbers[0]})" for pharmacy in pharmacies]
+    if None in affected and not contact:
+        names.append(f"the data submitter {sender}")
+    tasks = [
+        f"Call {name}, because we could not email this request about a submission: {follow_up.advice}" for name in names
+    ]
+    return follow_up._replace(tasks=tasks)
 
 
 async def _store_as_failed(
     context: AnyContext, read: ParsedSubmission, text: str, *, file_name: str, contact: str
 ) -> None:
     no_place = dict.fromkeys(("segment", "field", "pharmacy", "prescription", "fill_date"))
-    fault = Fault(_CHECK, "file", line=0, message=text, ending="", for_vendor="", **no_place)
+    fault = Fault(DISCARDED_CHECK, "file", line=0, message=text, ending="", for_vendor="", **no_place)
     report = replace(read.report, transaction=read.control_number or None, faults=(fault,), faults_total=1)
     await submissions.insert(
         context.tx,
@@ -164,17 +182,3 @@ async def _store_as_failed(
         contact=contact,
     )
     await open_failed_file(context, replace(read, report=report), contact)
-
-
-async def _add_to_email(context: AnyContext, address: str, name: str, advice: str) -> None:
-    """List the submission in the email that is waiting for this recipient, or in a new one."""
-    received_at_text = format_local_datetime(context.received_at, context.policy)
-    row: JsonValue = {"check": _CHECK, "severity": "file", "message": f"{name}, received {received_at_text}. {advice}"}
-    due_at = context.now + _EMAIL_DELAY
-    if email := await waiting_emails.find(context.tx, _EMAIL, address, occasion=_CHECK, now=context.now):
-        rows = [*email.variables["faults"], row][:_EMAIL_ROWS_MAX]
-        extended = email.variables | {"faults": rows, "faults_total": email.variables["faults_total"] + 1}
-        if await waiting_emails.update(context.tx, email, extended, due_at=due_at):
-            return
-    variables: dict[str, JsonValue] = {"received_at_text": received_at_text, "faults": [row], "faults_total": 1}
-    context.notify(_EMAIL, address, variables, occasion=f"{_CHECK}:{context.seq}", due_at=due_at)

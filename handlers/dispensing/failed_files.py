@@ -26,6 +26,7 @@ from store.dispensing.submissions import UncorrectedSubmission
 
 NAMED_RECORDS_MAX: Final = 50
 """A reminder or a page names this many missing records of a file. If more are missing, the remedy is to resend it all."""
+DISCARDED_CHECK: Final = "discarded"
 _EXPORT_DELAY: Final = timedelta(hours=12)
 """An export that runs before noon is taken to end with the previous day."""
 
@@ -127,9 +128,11 @@ async def _open_error(
     sender = context.envelope.sender
     own_numbers = _list_numbers(dispenser)
     awaited = set(missing)
-    for earlier in await failed_files.load_open(context.tx, own_numbers, [sender]):
-        if earlier.number in own_numbers and _is_own(earlier, own_numbers, sender, contact):
-            awaited.difference_update(earlier.awaited_records)
+    # Single records can be discarded by the thousand, and comparing each with all the others would take quadratic time.
+    if checks != DISCARDED_CHECK or len(missing) > 1:
+        for earlier in await failed_files.load_open(context.tx, own_numbers, [sender]):
+            if earlier.number in own_numbers and _is_own(earlier, own_numbers, sender, contact):
+                awaited.difference_update(earlier.awaited_records)
     if awaited:
         await failed_files.insert(
             context.tx,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Final, NamedTuple
 
 from handlers.context import Context
@@ -21,9 +21,7 @@ from store.contract import Transaction
 from store.dispensing.dispensers import Dispenser
 from store.messaging import held_messages
 from store.messaging.held_messages import Hold
-
-USUAL_RETRY_MAX: Final = timedelta(minutes=30)
-"""Readers are warned of a submission that is still being retried this long after its receipt."""
+from store.operations.waiting import USUAL_WAIT_MAX
 
 _OUR_FAILURES: Final = frozenset(
     {"conflict", "delivery_limit", "ends_the_process", "handler_failed", "not_reconciled", "not_routed", "replayed"}
@@ -44,11 +42,11 @@ class HeldFills(NamedTuple):
 
 async def find_held_fills(tx: Transaction, register: Mapping[str, Dispenser], now: datetime) -> HeldFills:
     """Return what we hold from the registered submitters and contacts of these pharmacies, which are keyed by number."""
-    owners = {number: list_owner_keys(one.submitters, one.contacts) for number, one in register.items()}
+    owners = {number: list_owner_keys(entry.submitters, entry.contacts) for number, entry in register.items()}
     oldest = await held_messages.list_oldest_holds(tx, {key for keys in owners.values() for key in keys})
-    doubtful = {one.owner_key for one in oldest if one.hold == "failed" or now - one.received_at > USUAL_RETRY_MAX}
+    doubtful = {held.owner_key for held in oldest if held.hold == "failed" or now - held.received_at > USUAL_WAIT_MAX}
     return HeldFills(
-        since=min((one.received_at for one in oldest), default=None),
+        since=min((held.received_at for held in oldest), default=None),
         doubtful_numbers={number for number, keys in owners.items() if doubtful.intersection(keys)},
     )
 

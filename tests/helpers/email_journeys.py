@@ -11,6 +11,7 @@ from handlers.dispensing.delayed_files import notify_of_delay
 from handlers.outcomes import Done
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
+from handlers.replays.discard_emails import email_administrators
 from messages.account import (
     AccountChangeDecided,
     AccountCorrected,
@@ -269,6 +270,7 @@ async def _delayed_file(bench: HandlerBench) -> None:
     async def fail_file(tx):
         context = Context(tx=tx, programme=programme, now=bench.now, seq=1)
         await notify_of_delay(context, envelope, code="ends_the_process", received_at=bench.now)
+        await email_administrators(context, ["Call the data submitter gateway."])
         return context.outgoing
 
     bench._note(await bench.store.write(fail_file))

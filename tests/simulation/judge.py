@@ -22,7 +22,7 @@ NOT_IN_OUTBOX = {"administrators.test_message", *(one.listed_in for one in load_
 """Only `pmp mail test` sends the first. The others replace several emails when these are sent."""
 
 NOT_IN_A_MONTH = {
-    "conduct.needs_reviewer", "ticket.awaiting",
+    "conduct.needs_reviewer", "ticket.awaiting", "administrators.discarded",
     "administrators.need", "history.decided", "registration.waits_for_supervisor", "account.invited",
     "account.entry_link", "account.factor_added", "account.factor_removed", "account.recovery_code_used",
     "registration.address_in_use", "registration.supervisors_unknown", "review.quarter_figures",

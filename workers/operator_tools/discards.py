@@ -8,11 +8,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from handlers.accounts.held_withdrawals import has_newer_status
+from handlers.accounts.held_withdrawals import has_newer_status, list_discard_tasks
 from handlers.context import AnyContext, Context, Programme
 from handlers.dispensing.discarded import follow_up_discard, read_discarded
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.registry import handlers
+from handlers.replays.discard_emails import email_administrators, email_submitters
 from handlers.replays.ordering import SUPERSEDED, is_superseded
 from handlers.rights.held import is_authorized
 from handlers.secrets.held_messages import read_held_message
@@ -137,11 +138,15 @@ async def _follow_up(
     if letter.hold != "failed" and (context.message is None or not await is_authorized(context)):
         return answers.DISCARDED, ()
     if read is None:
-        return _SUPERSEDED if await _is_outdated(context) else answers.DISCARDED, ()
-    text, recipients, is_replaced = await follow_up_discard(context, read)
-    if is_replaced:
-        return Reason(SUPERSEDED, text), ()
-    return Reason(answers.DISCARDED.code, f"{text} Use a new message ID."), recipients
+        if await _is_outdated(context):
+            return _SUPERSEDED, ()
+        return answers.DISCARDED, await email_administrators(context, await list_discard_tasks(context))
+    follow_up = await follow_up_discard(context, read)
+    if follow_up.is_replaced:
+        return Reason(SUPERSEDED, follow_up.text), ()
+    await email_submitters(context, follow_up)
+    recipients = follow_up.recipients or await email_administrators(context, follow_up.tasks)
+    return Reason(answers.DISCARDED.code, f"{follow_up.text} Use a new message ID."), recipients
 
 
 async def _is_outdated(context: AnyContext) -> bool:

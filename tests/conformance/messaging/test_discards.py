@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.accounts.held_withdrawals import list_tasks
+from handlers.accounts.digest import withdrawals_not_applied
 from handlers.digest import DigestContext
 from handlers.dispensing import discarded
 from handlers.program.publishers import Publishers
@@ -16,9 +16,9 @@ from messages import account, dispensation
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
 from messages.dispenser import DispenserRegistered
 from messages.errors import Misconfigured
-from store.dispensing import submissions
+from store.dispensing import failed_files, submissions
 from store.messaging import dead_letters, inbox
-from store.operations import overview
+from store.operations import overview, paused
 from store.operations.audit import Operator
 from tests.helpers import people
 from tests.helpers.asap_writer import write_void
@@ -26,6 +26,7 @@ from tests.helpers.databases import rows
 from tests.helpers.help_desk import opened
 from tests.helpers.late_messages import ADMINISTRATOR, START, LateMessageOffice
 from tests.helpers.pharmacy_files import CREATED, as_test, dispensing, file, json_record
+from tests.helpers.queue_delays import sample_queues
 from workers.consumer.answers import finalize_stored
 from workers.operator_tools.discards import preview_discard
 
@@ -201,8 +202,11 @@ async def test_the_reply_queue_gets_a_final_answer_unless_nobody_waits(office, m
 
 async def list_urgent(office):
     programme = office.processor.programme
-    tasks = await office.store.read(lambda tx: list_tasks(DigestContext(tx=tx, programme=programme, now=office.now)))
-    return [task.reference for task in tasks if task.is_urgent]
+    midnight = programme.policy.day_begins(START.date())  # This is the time that the daily email sees.
+    tasks = await office.store.read(
+        lambda tx: withdrawals_not_applied(DigestContext(tx=tx, programme=programme, now=midnight))
+    )
+    return [task.identity for task in tasks.entries if task.is_urgent]
 
 
 @pytest.mark.parametrize(
@@ -236,3 +240,70 @@ async def test_a_renewal_or_an_unauthorized_withdrawal_is_no_task(office):
     assert await list_urgent(office) == ["doctor"]
     office.processor.programme = replace(office.processor.programme, publishers=Publishers({}))
     assert await list_urgent(office) == []
+
+
+@pytest.mark.parametrize(
+    ("queue", "minutes", "is_paused", "is_task"),
+    [
+        ("pmp.account", 1, True, True),
+        ("pmp.credential", 31, False, True),
+        ("pmp.credential", 30, False, False),
+        ("pmp.import", 600, False, False),
+        ("pmp.import", 1, True, True),
+        ("pmp.ticket", 600, True, False),
+    ],
+)
+async def test_a_queue_that_may_hold_a_withdrawal_is_a_task_until_it_is_empty(
+    office, queue, minutes, is_paused, is_task
+):
+    if is_paused:
+        await office.store.write(lambda tx: paused.pause(tx, queue, operator=Operator("kim"), reason="", now=START))
+    await sample_queues(office.store, START, {queue: START - timedelta(minutes=minutes)})
+    assert await list_urgent(office) == ([queue] if is_task else [])
+    await sample_queues(office.store, START)
+    assert await list_urgent(office) == []
+
+
+async def list_emailed_tasks(office):
+    query = f"SELECT facts FROM outbox WHERE name = 'administrators.discarded' AND destination = '{ADMINISTRATOR}'"
+    return [json.loads(facts)["tasks"] for (facts,) in await rows(office.store, query)]
+
+
+async def test_one_email_tells_the_administrators_what_nobody_else_will_follow_up(office):
+    await people.open_account(office.store, "pat", "Pharmacist")
+    for message in (UPLOAD, UPLOAD, REVOKE, csp("active"), opened("T-1")):
+        await office.fail(message)
+    await office.accept(REVOKE.model_copy(update={"account_id": "pat"}))
+    assert (await office.discard_all()).recipients == {ADMINISTRATOR, "b@example.org"}
+    ((access, fills),) = await list_emailed_tasks(office)
+    assert access.startswith("Account doctor still has access, because a revocation")
+    assert fills.startswith(f"Call EXAMPLE ({DEA})")
+
+
+async def test_the_administrators_hear_of_an_unreadable_file_whose_sender_has_no_address(store):
+    with ThreadPoolExecutor(1) as threads:
+        office = LateMessageOffice(store, threads)
+        await office.fail(FILE.model_copy(update={"body": BODY[:80]}))
+        await office.discard_all()
+    ((task,),) = await list_emailed_tasks(office)
+    assert task.startswith("Call the data submitter portal")
+
+
+async def test_a_discarded_withdrawal_needs_no_email_if_it_was_unauthorized_or_the_access_has_ended(office):
+    await office.fail(REVOKE.model_copy(update={"administrator": "stranger@example.org"}))
+    await office.discard_all()
+    await office.fail(csp("revoked"))
+    await office.accept(REVOKE)
+    await office.discard_all()
+    assert await list_emailed_tasks(office) == []
+
+
+async def test_discarded_records_are_not_compared_with_each_other_but_one_resend_settles_all(office, monkeypatch):
+    for _ in range(2):
+        await office.fail(record())
+    with monkeypatch.context() as patch:
+        patch.setattr(failed_files, "load_open", None)
+        await office.discard_all()
+    assert (DEA,) in await rows(office.store, OPEN_ERRORS)
+    await office.accept(record())
+    assert await rows(office.store, OPEN_ERRORS) == []

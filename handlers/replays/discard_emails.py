@@ -1,0 +1,57 @@
+"""Email the people who must act after a discard. A series of discards makes one email for each recipient."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from datetime import timedelta
+from typing import Any, Final
+
+from handlers.context import AnyContext, Context
+from handlers.dispensing.discarded import FollowUp
+from handlers.dispensing.failed_files import DISCARDED_CHECK
+from handlers.program.dates import format_local_datetime
+from handlers.rights.administrators import list_administrator_addresses
+from store.messaging import waiting_emails
+
+_DELAY: Final = timedelta(minutes=2)
+"""An email waits this long for the operator's next discard."""
+_SUBMISSIONS_MAX: Final = 25
+
+_Variables = dict[str, Any]
+
+
+async def email_submitters(context: AnyContext, follow_up: FollowUp) -> None:
+    """Ask for the data of a discarded submission."""
+    received_at_text = format_local_datetime(context.received_at, context.policy)
+    message = f"{follow_up.name}, received {received_at_text}. {follow_up.advice}"
+    row = {"check": DISCARDED_CHECK, "severity": "file", "message": message}
+
+    def add_submission(earlier: _Variables) -> _Variables:
+        return {
+            "received_at_text": received_at_text,
+            "faults": [*earlier.get("faults", ()), row][:_SUBMISSIONS_MAX],
+            "faults_total": earlier.get("faults_total", 0) + 1,
+        }
+
+    for address in follow_up.recipients:
+        await _notify_once("submission.failed", context, address, add_submission)
+
+
+async def email_administrators(context: Context, tasks: Sequence[str]) -> list[str]:
+    """Tell all administrators what a discard has left for them to do, if anything. Return their addresses."""
+
+    def add_tasks(earlier: _Variables) -> _Variables:
+        return {"tasks": sorted({*earlier.get("tasks", ()), *tasks})}
+
+    addresses = await list_administrator_addresses(context) if tasks else []
+    for address in addresses:
+        await _notify_once("administrators.discarded", context, address, add_tasks)
+    return addresses
+
+
+async def _notify_once(name: str, context: Context, address: str, extend: Callable[[_Variables], _Variables]) -> None:
+    """Change the variables of the email that is waiting for this recipient, or begin a new one."""
+    due_at = context.now + _DELAY
+    email = await waiting_emails.find(context.tx, name, address, occasion="discarded", now=context.now)
+    if email is None or not await waiting_emails.update(context.tx, email, extend(email.variables), due_at=due_at):
+        context.notify(name, address, extend({}), occasion=f"discarded:{context.seq}", due_at=due_at)
