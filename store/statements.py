@@ -16,6 +16,7 @@ alias. A list of columns can have an alias too, as in ``{d.fill}``.
 These placeholders let both engines share a statement:
 
 * ``ndc {in texts :ndcs}``, ``seq {in integers :seqs}``: the value is an item of the JSON array in that parameter.
+* ``FROM {texts :ndcs} AS asked``: a row for each item of such an array, which is in ``asked.value``.
 * ``CAST(applicant AS {json})``: the type from which ``->>`` reads a field.
 * ``{for_update}``: PostgreSQL locks the selected rows. SQLite has only one writer, so it needs no lock.
 """
@@ -53,6 +54,7 @@ _KEY_CONDITION_PLACEHOLDER = re.compile(
 )
 _SPAN_PLACEHOLDER = re.compile(r"\{(?P<prefix>\w+\.|)(?P<column>\w+) in span\}")
 _ARRAY_PLACEHOLDER = re.compile(r"\{in (?P<item_type>texts|integers) (?P<parameter>:\w+)\}")
+_TEXTS_PLACEHOLDER = re.compile(r"\{texts (:\w+)\}")
 _COLUMN_GROUPS = {"fill": FILL_COLUMN_NAMES, "fill_key": FillKey._fields, "fill_patient": PATIENT_COLUMN_NAMES}
 _INTEGER_KEY_COLUMNS = frozenset(name for name, field_type in get_type_hints(FillKey).items() if field_type is int)
 
@@ -135,17 +137,22 @@ def _expand_placeholders(sql: str, engine: Engine) -> str:
     """Replace the placeholders, which the module's docstring lists."""
     sql = sql.replace("{json}", "TEXT" if engine == "sqlite" else "jsonb")
     sql = sql.replace("{for_update}", "" if engine == "sqlite" else "FOR UPDATE")
+    sql = _TEXTS_PLACEHOLDER.sub(lambda placeholder: _format_items(placeholder[1], engine), sql)
     sql = _ARRAY_PLACEHOLDER.sub(lambda placeholder: _format_array_condition(placeholder, engine), sql)
     sql = _SPAN_PLACEHOLDER.sub(lambda placeholder: _format_span_condition(placeholder, engine), sql)
     sql = _COLUMN_LIST_PLACEHOLDER.sub(_format_column_list, sql)
     return _KEY_CONDITION_PLACEHOLDER.sub(lambda placeholder: _format_key_condition(placeholder, engine), sql)
 
 
+def _format_items(parameter: str, engine: Engine) -> str:
+    return f"json_each({parameter})" if engine == "sqlite" else f"jsonb_array_elements_text(CAST({parameter} AS jsonb))"
+
+
 def _format_array_condition(placeholder: re.Match[str], engine: Engine) -> str:
     item_type, parameter = placeholder.groups()
+    items = _format_items(parameter, engine)
     if engine == "sqlite":
-        return f"IN (SELECT value FROM json_each({parameter}))"  # noqa: S608 - a name in our own SQL files
-    items = f"jsonb_array_elements_text(CAST({parameter} AS jsonb))"
+        return f"IN (SELECT value FROM {items})"  # noqa: S608 - a name in our own SQL files
     selection = items if item_type == "texts" else f"value::bigint FROM {items}"
     return f"= ANY (ARRAY(SELECT {selection}))"
 

@@ -1,16 +1,9 @@
 -- name: of_open_dispensers
 SELECT dispenser, contact_email, further_contacts FROM dispensers WHERE closed_on IS NULL OR closed_on >= :today
 
--- name: without_active_holder sqlite
+-- name: without_active_holder
 -- The addresses that an account or registration once had, and that no active account has now.
-SELECT asked.value AS address_key FROM json_each(:addresses) AS asked
-WHERE (SELECT count(*) FROM accounts WHERE email_key = asked.value AND (state = 'active') IS TRUE) = 0
-    AND (SELECT count(*) FROM accounts WHERE email_key = asked.value)
-        + (SELECT count(*) FROM registrations WHERE email_key = asked.value)
-        + (SELECT count(*) FROM address_changes WHERE lower(new_email) = asked.value AND state = 'used') > 0
-
--- name: without_active_holder postgres
-SELECT asked.value AS address_key FROM jsonb_array_elements_text(CAST(:addresses AS jsonb)) AS asked(value)
+SELECT asked.value AS address_key FROM {texts :addresses} AS asked
 WHERE (SELECT count(*) FROM accounts WHERE email_key = asked.value AND (state = 'active') IS TRUE) = 0
     AND (SELECT count(*) FROM accounts WHERE email_key = asked.value)
         + (SELECT count(*) FROM registrations WHERE email_key = asked.value)

@@ -48,22 +48,10 @@ UPDATE number_holders SET facility = 'treatment_programme' WHERE number = :numbe
 SELECT since_seq FROM number_holders
 WHERE number = :number AND dispenser = :dispenser AND state = 'held' AND facility = 'treatment_programme' LIMIT 1
 
--- name: treatment_programs sqlite
+-- name: treatment_programs
 -- Rule 98: The protected ones among these numbers. Each holder of a number gives 1 if it is or may be a program, 0 if it was
 -- decided not to be one, and otherwise NULL. If no holder gives an answer, the marks of the records do.
-SELECT asked.value AS number FROM json_each(:numbers) AS asked
-WHERE (SELECT s.status FROM treatment_statuses AS s WHERE s.dispenser = '' AND s.number = asked.value) IN ('records', 'shared')
-    OR coalesce(
-        (SELECT max(CASE
-            WHEN 'treatment_programme' IN (holder.facility, (SELECT d.facility FROM dispensers AS d WHERE d.dispenser = holder.dispenser)) THEN 1
-            ELSE (SELECT CASE WHEN s.status = 'denied' THEN 0 WHEN s.status NOT IN ('typed', 'overruled', 'lapsed') THEN 1 END
-                FROM treatment_statuses AS s WHERE s.dispenser = holder.dispenser AND s.number = '') END)
-        FROM (SELECT n.dispenser, '' AS facility FROM dispenser_numbers AS n WHERE n.number = asked.value
-            UNION ALL SELECT h.dispenser, h.facility FROM number_holders AS h WHERE h.number = asked.value AND h.state = 'held') AS holder),
-        (SELECT 1 FROM dispensations AS r WHERE r.dispenser = asked.value AND r.marks LIKE '%exempt:treatment%' LIMIT 1)) = 1
-
--- name: treatment_programs postgres
-SELECT asked.value AS number FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)) AS asked(value)
+SELECT asked.value AS number FROM {texts :numbers} AS asked
 WHERE (SELECT s.status FROM treatment_statuses AS s WHERE s.dispenser = '' AND s.number = asked.value) IN ('records', 'shared')
     OR coalesce(
         (SELECT max(CASE

@@ -3,27 +3,16 @@
 INSERT INTO query_origins (seq, sender, operator, operator_id, account_id, asked_at)
 VALUES (:seq, :sender, :operator, :operator_id, :account_id, :asked_at) ON CONFLICT DO NOTHING
 
--- name: of_messages sqlite
+-- name: of_messages
 SELECT m.seq, coalesce((SELECT sender FROM query_origins WHERE seq = m.seq), (SELECT sender FROM inbox WHERE seq = m.seq),
         (SELECT sender FROM origins WHERE seq = m.seq), '') AS sender,
     coalesce((SELECT operator FROM query_origins WHERE seq = m.seq), '') AS operator
-FROM (SELECT CAST(value AS bigint) AS seq FROM json_each(:seqs)) AS m
+FROM (SELECT CAST(value AS bigint) AS seq FROM {texts :seqs}) AS m
 
--- name: of_messages postgres
-SELECT m.seq, coalesce((SELECT sender FROM query_origins WHERE seq = m.seq), (SELECT sender FROM inbox WHERE seq = m.seq),
-        (SELECT sender FROM origins WHERE seq = m.seq), '') AS sender,
-    coalesce((SELECT operator FROM query_origins WHERE seq = m.seq), '') AS operator
-FROM (SELECT CAST(value AS bigint) AS seq FROM jsonb_array_elements_text(CAST(:seqs AS jsonb))) AS m
-
--- name: of_requests sqlite
+-- name: of_requests
 SELECT value AS request_id,
     (SELECT operator FROM query_origins WHERE seq = (SELECT seq FROM history_requests WHERE request_id = value)) AS operator
-FROM json_each(:request_ids)
-
--- name: of_requests postgres
-SELECT value AS request_id,
-    (SELECT operator FROM query_origins WHERE seq = (SELECT seq FROM history_requests WHERE request_id = value)) AS operator
-FROM jsonb_array_elements_text(CAST(:request_ids AS jsonb))
+FROM {texts :request_ids}
 
 -- name: by_operator
 -- An operator's queries, newest first. searches.sql explains the period.
