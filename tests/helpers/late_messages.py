@@ -127,3 +127,20 @@ class LateMessageOffice:
         if entry.answer is None:
             return Answer(status="accepted" if entry.state == "done" else "waiting", message_id=message_id, kind="")
         return Answer.model_validate_json(entry.answer)
+
+
+async def copy_last_message(store, copies):
+    """Store more messages like the last one, with its dead letter if it has one. Sending them would take a minute."""
+    columns = "sender, kind, digest, body_bytes, state, answer, traceparent, received_at, settled_at, owner_key, hold"
+    await change(
+        store,
+        f"""WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < {copies})
+        INSERT INTO inbox (message_id, {columns}) SELECT message_id || '-' || n, {columns} FROM inbox, numbers
+        WHERE seq = (SELECT max(seq) FROM inbox)""",
+    )
+    columns = "kind, sender, properties, body, origin, code, text, faults, attempts, died_at, state, cause"
+    await change(
+        store,
+        f"""INSERT INTO dead_letters (seq, message_id, {columns}) SELECT copy.seq, copy.message_id, {columns}
+        FROM dead_letters, (SELECT seq, message_id FROM inbox WHERE state = 'dead') AS copy WHERE copy.seq > dead_letters.seq""",
+    )

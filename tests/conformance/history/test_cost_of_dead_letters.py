@@ -10,7 +10,7 @@ from messages.dispensation import DispensationFileUploaded
 from messages.dispenser import DispenserRegistered
 from store.engines.sqlite import SqliteStore
 from tests.helpers.databases import change
-from tests.helpers.late_messages import LateMessageOffice
+from tests.helpers.late_messages import LateMessageOffice, copy_last_message
 from tests.helpers.lists import read
 from tests.helpers.metered import Metered
 from tests.helpers.pharmacy_files import dispensing, file
@@ -25,23 +25,6 @@ async def list_missing_days(office):
 
 async def request_report(office):
     assert len((await office.ask("ADA", *MARIA)).report.fills) == 12
-
-
-async def copy_last_message(store, copies):
-    """Store more messages like the last one, with its dead letter if it has one. Sending them would take a minute."""
-    columns = "sender, kind, digest, body_bytes, state, answer, traceparent, received_at, settled_at, owner_key, hold"
-    await change(
-        store,
-        f"""WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < {copies})
-        INSERT INTO inbox (message_id, {columns}) SELECT message_id || '-' || n, {columns} FROM inbox, numbers
-        WHERE seq = (SELECT max(seq) FROM inbox)""",
-    )
-    columns = "kind, sender, properties, body, origin, code, text, faults, attempts, died_at, state, cause"
-    await change(
-        store,
-        f"""INSERT INTO dead_letters (seq, message_id, {columns}) SELECT copy.seq, copy.message_id, {columns}
-        FROM dead_letters, (SELECT seq, message_id FROM inbox WHERE state = 'dead') AS copy WHERE copy.seq > dead_letters.seq""",
-    )
 
 
 async def measure(office, ask):
