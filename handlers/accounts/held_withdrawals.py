@@ -13,6 +13,7 @@ from handlers.rights.held import is_authorized
 from handlers.secrets.held_messages import read_held_message
 from messages.account import AccountDeactivated, AccountRevoked, AccountSuspended
 from messages.credential import SANCTIONS, CredentialChanged, CredentialRosterReceived
+from messages.message import Message
 from store.accounts import accounts, credentials
 from store.contract import format_db_timestamp
 from store.messaging import held_messages
@@ -101,12 +102,16 @@ async def _iter_withdrawals(context: AnyContext) -> AsyncIterator[tuple[str, str
         if account is not None and account.state == "active" and not is_over:
             yield account.account_id, _DECISIONS[message.kind]
         return
-    reports: list[tuple[credentials.Kind, str | None, str | None, str]] = []
-    if isinstance(message, CredentialRosterReceived):  # A list's expirations do not suspend anyone at once.
-        reports = [("csp", None, row.csp_number, row.status) for row in message.holders if row.status in SANCTIONS]
-    elif isinstance(message, CredentialChanged) and message.status != "active":
-        reports = [(message.credential, message.account_id, message.number, message.status)]
-    for kind, account_id, number, status in reports:
+    for kind, account_id, number, status in _list_ended_credentials(message):
         for holding in await credentials.list_holdings(context.tx, kind, account_id, number):
             if holding.state == "active" and holding.role in context.programme.roles.needing(kind):
                 yield holding.account_id, f"a report that the {_CREDENTIALS[kind]} is {status}"
+
+
+def _list_ended_credentials(message: Message) -> list[tuple[credentials.Kind, str | None, str | None, str]]:
+    """Return the type, account ID, number and status of each credential that a message reports as no longer valid."""
+    if isinstance(message, CredentialRosterReceived):  # A list's expirations do not suspend anyone at once.
+        return [("csp", None, row.csp_number, row.status) for row in message.holders if row.status in SANCTIONS]
+    if isinstance(message, CredentialChanged) and message.status != "active":
+        return [(message.credential, message.account_id, message.number, message.status)]
+    return []
