@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from store.operations import queue_history
+from store.recovery import coverage
 from tests.helpers.console import site_of
 from tests.helpers.running import QUEUES, runs_well, sample_queue
 from tests.helpers.web import Browser
@@ -68,6 +69,14 @@ async def test_the_first_screen_has_its_time_names_a_lesser_alert_and_explains_g
     assert "Last updated at 10:04:00 AM" in answer
     assert "1 non-urgent alert</a>: The queue pmp.review is up to" in answer
     assert "Not measured" in rest.partition("<details>")[0]
+
+
+@pytest.mark.parametrize("path", ["/", "/help/journal_incomplete"])
+async def test_an_alert_shows_its_command_as_code(desk, path):
+    await desk.site.store.write(lambda tx: coverage.record_loss(tx, 1))
+    page = (await (await watch(desk, 0)).browser.get(path)).text
+    assert "a journal instead, run <code>pmp backup --give-up-journal</code>." in page
+    assert "`" not in page
 
 
 def test_a_time_without_samples_is_a_gap_and_zero_is_a_line():
