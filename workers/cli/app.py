@@ -268,7 +268,7 @@ def parse_date_option(text: str, *, option: str) -> date:
     try:
         return read_date(text)
     except ValueError:
-        raise WrongUse(f"Enter {option} in the format 1980-01-31 or 1/31/1980.") from None
+        raise WrongUse(f"Enter {option} as a valid date, in the format 1980-01-31 or 1/31/1980.") from None
 
 
 def _convert_date_option(_: object, tokens: Sequence[Token]) -> date:

@@ -60,7 +60,10 @@ async def preview_job(
     notifications = await scheduler.rehearse_notifications(job, day)
     emails = await _list_emails(scheduler, job, day, notifications)
     if recipient:
+        total = len(emails)
         emails = [email for email in emails if normalize_address(email.destination) == normalize_address(recipient)]
+        if total and not emails:
+            cautions.append(f"Other addresses get {format_count(total, 'email')}. Check the spelling of --to.")
     first_emails = sorted(emails, key=lambda email: (normalize_address(email.destination), email.key))[:limit]
     addresses = {normalize_address(email.destination) for email in first_emails}
     sent_at = max(scheduler.clock(), scheduler.programme.policy.day_begins(day))

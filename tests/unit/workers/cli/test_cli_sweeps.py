@@ -108,6 +108,13 @@ def test_show_prints_the_same_email_before_and_after_the_run(pmp):
     assert before["subject"] in output
 
 
+def test_a_mistyped_recipient_does_not_look_like_a_day_without_emails(pmp):
+    show = ("sweep", "ticket_targets", "--dry-run", "--show")
+    (email,) = json.loads(pmp(*show, "--json"))["emails"]
+    assert "Other addresses get 1 email." in pmp(*show, "--to", f"x{email['to']}")
+    assert "Other addresses" not in pmp(*show, "--to", email["to"])
+
+
 @pytest.mark.parametrize("options", ["--show", "--to a@example.org", "--dry-run --to a@example.org", "--on 2999-01-01"])
 def test_a_wish_to_look_never_runs_the_job(store, capsys, options):
     assert main(["sweep", "ticket_targets", *options.split()]) == 2
