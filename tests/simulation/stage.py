@@ -16,6 +16,7 @@ from typing import Any
 from unittest.mock import patch
 
 from handlers._legacy import read_drugs
+from handlers.history.completeness import assess_completeness
 from handlers.operations import status_snapshot
 from handlers.secrets import Vault
 from handlers.secrets.links import decrypt_links
@@ -24,10 +25,10 @@ from messages.errors import BrokerAway
 from store.contract import Store, Transaction
 from store.dispensing import drugs
 from store.messaging.recipients import RecipientRules
-from store.operations import queue_samples
-from store.operations.waiting import SUBMISSION_QUEUES
+from store.operations import postponements
 from tests.helpers.clock import Clock
 from tests.helpers.contexts import QUICK_HASHER
+from tests.helpers.queue_delays import sample_queues
 from tests.simulation.mail_server import BouncingMailServer, mail_server
 from tests.simulation.senders import Senders
 from tests.simulation.sent import SentMessage
@@ -77,7 +78,7 @@ class Stage:
     """What each run of `pmp prove` has printed if it failed, and otherwise an empty string."""
     _last_night: date | None = None
     alerts: list[dict[str, str]] = field(default_factory=list)
-    """The operator alerts after each look."""
+    """The operator alerts after each look, with each job that waits and any caution about a delay."""
 
     async def look(self, at: datetime) -> None:
         """Run everything that is due at that time."""
@@ -86,7 +87,9 @@ class Stage:
         await self._run_nightly_jobs()
         await self.turns(at)
         await self.project()
-        await self.scheduler.run_due(waits_for_reports=False)  # no report is on its way, but the clock has jumped
+        # The queues are at rest, but their consumers would need seconds to notice the clock's jump.
+        await sample_queues(self.store, at, after_outage=True)
+        await self.scheduler.run_due()
         await self.rest()
         await self._monitor()
 
@@ -117,18 +120,16 @@ class Stage:
 
     async def _monitor(self) -> None:
         now = self.clock.now
-        for (
-            queue
-        ) in SUBMISSION_QUEUES:  # They are at rest, but their consumers need seconds to notice the clock's jump.
-            await self.store.write(
-                partial(queue_samples.put, queue=queue, message_count=0, watermark=now, sampled_at=now)
-            )
         await self.stalls.run_once()
         await check_disks(self.site, bootstrap.ROLES, self.stalls.failures)
         stored = await self.store.read(
             lambda tx: status_snapshot.take_snapshot(tx, self.site.programme, self.clock.now)
         )
-        self.alerts.append({need.name: need.text for need in (await WriteProbe(self.store).complete(stored)).needs})
+        alerts = {need.name: need.text for need in (await WriteProbe(self.store).complete(stored)).needs}
+        alerts |= dict.fromkeys([*stored.waiting_jobs, *await self.store.read(postponements.load)], "The job waits.")
+        if (await self.store.read(lambda tx: assess_completeness(tx, None, now))).is_doubtful:
+            alerts["records_pending"] = "Patient reports warn of a delay."
+        self.alerts.append(alerts)
 
     async def say(self, at: datetime, all_sent: Sequence[SentMessage]) -> None:
         """Publish messages in order, and wait until they are handled."""
