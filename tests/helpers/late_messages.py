@@ -18,6 +18,7 @@ from messages.answer import Answer
 from messages.codec import Limits, encode
 from messages.envelope import Envelope
 from messages.message import GROUPS, Message, sealed_fields
+from store.contract import Store
 from store.messaging import dead_letters, inbox
 from store.operations.audit import Operator
 from store.statements import migrations, split_script
@@ -129,7 +130,7 @@ class LateMessageOffice:
         return Answer.model_validate_json(entry.answer)
 
 
-async def copy_last_message(store, copies):
+async def copy_last_message(store: Store, copies: int) -> None:
     """Store more messages like the last one, with its dead letter if it has one. Sending them would take a minute."""
     columns = "sender, kind, digest, body_bytes, state, answer, traceparent, received_at, settled_at, owner_key, hold"
     await change(

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from handlers.sweeps import sweeps
-from store.contract import format_db_timestamp
+from store.contract import Store, format_db_timestamp
 from store.operations import queue_samples
 from tests.helpers.databases import change
 from workers.broker.topology import plan_topology
 from workers.scheduler.scheduler import Scheduler
 
 
-async def sample_queues(store, now, behind=None, *, after_outage=False):
+async def sample_queues(
+    store: Store, now: datetime, behind: dict[str, datetime] | None = None, *, after_outage: bool = False
+) -> None:
     """Sample all queues. ``behind`` has the watermarks of those with messages. By default, no outage is recent."""
     behind = behind or {}
 
