@@ -31,8 +31,7 @@ UNION ALL SELECT 'record ' || prescription_number FROM ({_RECORDS}) AS records
 UNION ALL SELECT 'record ' || prescription_number || CASE state WHEN 'voided' THEN ' voided' ELSE ' revised' END
     FROM ({_RECORDS}) AS records WHERE state = 'voided' OR basis = 'revise'
 UNION ALL SELECT 'email ' || name || ' held for an operator' FROM outbox WHERE seq IN ({_OURS}) AND state = 'held'
-UNION ALL SELECT 'email ' || name || ' of a sequence is not sent yet' FROM outbox
-    WHERE seq IN ({_OURS} AND message_id LIKE '%-order%')
+UNION ALL SELECT 'email ' || name || ' is not sent yet' FROM outbox WHERE seq IN ({_OURS})
     AND channel = 'mail' AND state IN ('due', 'claimed', 'handed_over', 'unknown')
 UNION ALL {ENDINGS.format(prefix="order{seed}-")}
 """
