@@ -66,10 +66,11 @@ async def _lose_and_recover(template: Template, versions: list[Stage], fills: in
             async with _running(stage, lost, "worker", "relay", "scheduler") as site:
                 await _work(site, fills)
             for version in versions:
-                async with new_store(stage, server, backup) as restored:
+                async with new_store(stage, server, backup) as restored, new_store(stage, server, lost) as expected:
+                    await version.complete(expected, "migrate", PMP_AMQP_URL="")  # A recovery migrates too.
                     costs.append(await _measure_recovery(version, restored))
                     print(f"{version.checkout}, {fills:,} fills: {costs[-1]}", flush=True)
-                    await _require_same_rows(lost, restored)
+                    await _require_same_rows(expected, restored)
     return costs
 
 
