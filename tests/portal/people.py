@@ -50,7 +50,8 @@ class Person:
 
 def made_up(role=PRESCRIBER, email="", **form):
     """Return a person with an address, a last name and numbers that nobody else has. Nothing is sent."""
-    tag = "".join(secrets.choice("bdfgklmnprst") + secrets.choice("aeiou") for _ in range(4))
+    # With an f, a name could spell "file", which some emails must not contain.
+    tag = "".join(secrets.choice("bdgklmnprstz") + secrets.choice("aeiou") for _ in range(4))
     last_name = form.get("last_name", tag.capitalize())
     whole = {
         "date_of_birth": date(1980, 1, 31), "phone": "860-555-0100", "employer_name": "Example Clinic",
