@@ -197,6 +197,11 @@ def cancellation_as_broker_away() -> Iterator[None]:
         if task is None or task.cancelling():
             raise
         raise BrokerAway("The connection to RabbitMQ was lost.") from error
+    except Exception as error:
+        # If a channel is closed without a reason, aiormq ends the waits with a bare Exception instead.
+        if type(error) is not Exception or error.args:
+            raise
+        raise BrokerAway("The channel to RabbitMQ was closed.") from error
 
 
 def to_envelope(message: Delivered) -> Envelope:
