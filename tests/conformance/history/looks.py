@@ -61,7 +61,7 @@ def describe(patient):
 
 
 async def _audit(office, kind, **fields):
-    period = Period(from_on=NOW.date() - timedelta(days=1), to_on=office.now.date())
+    period = Period(from_on=NOW.date() - timedelta(days=1), to_on=office.programme.policy.local_date(office.now))
     return (await office.open(kind, requester="AL", reason="A complaint.", period=period, **fields)).audit
 
 

@@ -45,7 +45,7 @@ async def test_the_alert_about_a_pause_links_to_the_page_that_can_resume_it(benc
 
     overview = await open_page(bench, "/")
 
-    after_the_alert = overview.partition(f"The component {component} has been paused")[2]
+    after_the_alert = overview.rpartition(f"The component {component} has been paused")[2]
     assert re.search(r'class="button[^>]*href="([^"]+)"', after_the_alert)[1] == path
     assert re.search(rf'<option[^>]*(value="{component}"|>{component}<)', await open_page(bench, path))
 
