@@ -441,12 +441,8 @@ async def _store_record(record: CheckedRecord) -> Outcome:
     content = record.content
     counts = Counts()  # The store adds the result to these counts.
     is_outdated = False  # Whether a newer message has already changed the record.
-    if context.message.status != "new":
-        # This keeps the sender's timestamp if it is later than the time of receipt, because our own clock may be the wrong
-        # one.
-        await receipts.store_header_time(
-            context.tx, context.seq, context.envelope.sent_at, received_at=context.received_at
-        )
+    # This keeps the sender's timestamp if it is later than the time of receipt, because our own clock may be the wrong one.
+    await receipts.store_header_time(context.tx, context.seq, context.envelope.sent_at, received_at=context.received_at)
     match context.message.status:
         case "new":
             if await dispensations.is_from_message(context.tx, content, context.seq):

@@ -49,22 +49,13 @@ class _Message:
 
     said: MessageStamp
     receipt: Receipt
+    arrived_at: datetime
     effective_at: datetime
     """The time by which the message is ordered. It starts as the sender's time, and is then capped."""
     is_change: bool
     """Whether the message only revises or voids the record."""
     clock_resets: int = 0
     """How often our clock was set back before the message was received."""
-
-    @property
-    def arrived_at(self) -> datetime:
-        """The time of arrival. The broker's timestamps have whole seconds, and within a second a change follows its record."""
-        arrived_at = self.receipt.arrived_at
-        # A place is an inbox number and a backlog position, which is 0 unless the message waited in a backlog.
-        _inbox_seq, backlog_position = self.receipt.place
-        if self.is_change and not arrived_at.microsecond and backlog_position:
-            return min(arrived_at.replace(microsecond=999_999), self.receipt.taken_at)
-        return arrived_at
 
     @property
     def receipt_order(self) -> tuple[int, datetime, tuple[int, int]]:
@@ -145,17 +136,32 @@ class MessageOrder:
     def _sort_by_receipt(self, messages: Iterable[MessageStamp], changes: Collection[MessageStamp]) -> list[_Message]:
         """Return the messages in the order in which they were received, even if our clock was set back in between."""
         received: list[_Message] = []
+        last_arrivals: dict[tuple[str, str], datetime] = {}
         for said in sorted(messages, key=lambda said: (self.receipts[said.seq].place, said.at)):
             receipt = self.receipts[said.seq]
             senders_time = receipt.made_at or parse_timestamp(said.at)
-            message = _Message(said, receipt, effective_at=senders_time, is_change=said in changes)
+            arrived_at = _estimate_arrival(receipt, is_change=said in changes)
+            message = _Message(said, receipt, arrived_at, effective_at=senders_time, is_change=said in changes)
             if received:
                 previous = received[-1]
                 message.clock_resets = previous.clock_resets
                 if receipt.taken_at < previous.receipt.taken_at - _JITTER:
                     message.clock_resets += 1
+                    last_arrivals.clear()
+            if receipt.route:  # A backdated message must not overtake the one that was ahead of it in the queue.
+                message.arrived_at = max(arrived_at, last_arrivals.get(receipt.route, arrived_at))
+                last_arrivals[receipt.route] = message.arrived_at
             received.append(message)
         return sorted(received, key=lambda message: message.receipt_order)
+
+
+def _estimate_arrival(receipt: Receipt, *, is_change: bool) -> datetime:
+    """Return the time of arrival. The broker's timestamps have whole seconds, and within a second a change follows its record."""
+    # A place is an inbox number and a backlog position, which is 0 unless the message waited in a backlog.
+    _inbox_seq, backlog_position = receipt.place
+    if is_change and not receipt.arrived_at.microsecond and backlog_position:
+        return min(receipt.arrived_at.replace(microsecond=999_999), receipt.taken_at)
+    return receipt.arrived_at
 
 
 def _get_effective_time(message: _Message) -> datetime:

@@ -29,6 +29,8 @@ class Receipt:
     """When it reached the broker, as far as we know."""
     made_at: datetime | None = None
     """The creation time in the submission's header, if that was later than our clock."""
+    route: tuple[str, str] | None = None
+    """Its sender and type. Messages with the same route arrived in the order of their places. A recovered message has none."""
 
 
 async def load_receipts(tx: Transaction, seqs: Collection[int]) -> dict[int, Receipt]:
@@ -42,6 +44,7 @@ def _read_receipt(row: Row) -> Receipt:
         taken_at=parse_timestamp(row["taken_at"]),
         arrived_at=parse_timestamp(row["arrived_at"]),
         made_at=parse_optional_timestamp(row["made_at"]),
+        route=None if row["is_recovered"] else (row["sender"], row["kind"]),
     )
 
 

@@ -19,12 +19,14 @@ UPDATE inbox SET made_at = :made_at WHERE seq = :seq
 
 -- name: among sqlite
 SELECT i.seq, i.after_seq, i.line_no, i.made_at, coalesce(i.taken_at, i.settled_at, i.received_at) AS taken_at,
-    coalesce(i.arrived_at, i.received_at) AS arrived_at
+    coalesce(i.arrived_at, i.received_at) AS arrived_at, i.sender, i.kind,
+    i.after_seq IS NULL AND i.taken_at IS NOT NULL AS is_recovered
 FROM json_each(:seqs) AS asked CROSS JOIN inbox AS i WHERE i.seq = asked.value
 
 -- name: among postgres
 SELECT seq, after_seq, line_no, made_at, coalesce(taken_at, settled_at, received_at) AS taken_at,
-    coalesce(arrived_at, received_at) AS arrived_at
+    coalesce(arrived_at, received_at) AS arrived_at, sender, kind,
+    after_seq IS NULL AND taken_at IS NOT NULL AS is_recovered
 FROM inbox WHERE seq = ANY (ARRAY(SELECT CAST(jsonb_array_elements_text(CAST(:seqs AS jsonb)) AS BIGINT)))
 
 -- name: last_in_backlog

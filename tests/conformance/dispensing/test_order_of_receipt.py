@@ -23,6 +23,7 @@ from tests.helpers.databases import rows
 from tests.helpers.pharmacy_files import dispensing, file, json_record
 from workers.backlog.intake import Intake
 from workers.backlog.sender_batches import SenderBatches
+from workers.consumer.attempt import Attempt
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery, Quarantine
 
@@ -32,6 +33,7 @@ SENDERS = dict.fromkeys("abcdefgh", ("dispensation.*",))
 PROGRAMME = Programme(Policy(), Vault({}), (), publishers=Publishers(SENDERS, dict.fromkeys(SENDERS, GROUPS)))
 QUEUE, WAYS = "pmp.files", ("file", "list", "single")
 CHANGES = {"void": ("voided", 10), "revise": ("active", 20)}
+STEPS = {"voided": [("new", 10), ("revise", 20), ("void", 20)], "active": [("new", 10), ("void", 10), ("new", 20)]}
 
 
 @dataclass
@@ -170,6 +172,51 @@ async def test_a_record_sent_again_follows_its_void_although_another_worker_take
     while await SenderBatches(site.quarantine, queue, 1).run_once():
         pass
     assert await site.record() == ("active", 20)
+
+
+async def test_steps_of_one_second_keep_their_order_if_the_last_waits_past_midnight(site):
+    for record, (way, ending) in enumerate(product(WAYS, STEPS)):
+        site.now = PROGRAMME.policy.day_begins(NOON.date() + timedelta(days=record + 1)) - MINUTE
+        *steps, last = [site.message(way, status, record=str(record), days=days) for status, days in STEPS[ending]]
+        site.tick(5 * SECOND)
+        await site.store.write(lambda tx: unprocessed.set_watermark(tx, QUEUE, site.now))
+        for step in steps:
+            site.tick(SECOND)
+            await site.receive(step)
+        site.tick()
+        await site.receive(last)
+        await site.finish()
+        assert await site.record(record) == (ending, 20), way
+
+
+@pytest.mark.parametrize("way", WAYS)
+async def test_steps_keep_their_order_whenever_our_clock_jumps(site, monkeypatch, way):
+    def read_clock(_):
+        if chance.random() < 0.3:
+            site.wrong_by = chance.choice([RIGHT, MINUTE, HOUR, 24 * HOUR]) * chance.choice([-1, 1])
+        site.now += SECOND / 1000
+        return site.now + site.wrong_by
+
+    monkeypatch.setattr(Clock, "__call__", read_clock)
+    for seed in range(40):
+        chance, record = random.Random(seed), str(seed)
+        ending = chance.choice(list(STEPS))
+        site.tick(24 * HOUR)
+        await site.store.write(lambda tx: unprocessed.set_watermark(tx, QUEUE, site.now))
+        for step in [site.message(way, status, record=record, days=days) for status, days in STEPS[ending]]:
+            site.tick(chance.choice([RIGHT, SECOND, MINUTE]))
+            await site.receive(step, waits=chance.random() < 0.5)
+        await site.finish()
+        state, days = await site.record(record)
+        assert state == ending and (days == 20 or state == "voided"), seed
+
+
+async def test_a_recovered_record_precedes_its_senders_void_of_the_same_second(site):
+    lost, void = site.message("single", "new"), site.message("single", "void")
+    site.tick(SECOND / 10)
+    await site.receive(void)
+    await site.quarantine.run(Attempt([lost], received_at=NOON, recovered_at=NOON + HOUR))
+    assert await site.record() == ("voided", 10)
 
 
 async def test_a_timestamp_from_before_the_queue_was_empty_caps_nothing(site):
