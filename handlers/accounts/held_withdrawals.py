@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from datetime import datetime
 from typing import Final
 
 from handlers.accounts.main_numbers import get_reported_at
@@ -61,21 +62,31 @@ async def list_tasks(context: DigestContext) -> list[DigestEntry]:
 
 
 async def list_queue_tasks(context: DigestContext) -> list[DigestEntry]:
-    """Return an urgent task for each paused or late queue that may hold such a message. We cannot see which ones it holds."""
-    tasks = []
-    for queue, sample in (await queue_samples.load(context.tx)).items():
-        if queue not in _QUEUES or not sample.message_count:
-            continue
-        is_paused = any(pause.part == queue for pause in await paused.pauses(context.tx))
-        is_late = sample.wait > USUAL_WAIT_MAX and queue != "pmp.import"  # An ordinary import takes hours.
-        if is_paused or is_late:
-            text = (
-                f"The queue {queue} is {'paused' if is_paused else 'far behind'} with "
-                f"{format_count(sample.message_count, 'message')}, so a suspension or revocation may be waiting"
-            )
-            since = context.policy.local_date(sample.watermark)
-            tasks.append(DigestEntry(text, item=queue, since=since, is_urgent=True))
-    return tasks
+    """Return an urgent task for each delayed queue that may hold such a message. We cannot see which ones it holds."""
+    samples = await queue_samples.load(context.tx)
+    paused_components = {pause.part for pause in await paused.pauses(context.tx)}
+    # Samples are compared with the newest one, because a daily job's time is midnight, and a dry run's may be in the future.
+    newest_at = max((sample.sampled_at for sample in samples.values()), default=context.now)
+    return [
+        DigestEntry(
+            f"The queue {queue} {delay}, so a suspension or revocation may be waiting",
+            item=queue,
+            since=context.policy.local_date(sample.watermark),
+            is_urgent=True,
+        )
+        for queue, sample in samples.items()
+        if queue in _QUEUES and (delay := _describe_delay(sample, newest_at, is_paused=queue in paused_components))
+    ]
+
+
+def _describe_delay(sample: queue_samples.QueueSample, newest_at: datetime, *, is_paused: bool) -> str | None:
+    if newest_at - sample.sampled_at > USUAL_WAIT_MAX:
+        return "is not being read"
+    messages = format_count(sample.message_count, "message")
+    if is_paused and sample.message_count:
+        return f"is paused with {messages}"
+    is_late = sample.wait > USUAL_WAIT_MAX and sample.queue != "pmp.import"  # An ordinary import takes hours.
+    return f"is far behind with {messages}" if is_late else None
 
 
 async def list_discard_tasks(context: AnyContext) -> list[str]:

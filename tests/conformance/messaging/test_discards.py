@@ -16,13 +16,14 @@ from messages import account, dispensation
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
 from messages.dispenser import DispenserRegistered
 from messages.errors import Misconfigured
+from store.contract import format_db_timestamp
 from store.dispensing import failed_files, submissions
 from store.messaging import dead_letters, inbox
 from store.operations import overview, paused
 from store.operations.audit import Operator
 from tests.helpers import people
 from tests.helpers.asap_writer import write_void
-from tests.helpers.databases import rows
+from tests.helpers.databases import change, rows
 from tests.helpers.help_desk import opened
 from tests.helpers.late_messages import ADMINISTRATOR, START, LateMessageOffice
 from tests.helpers.pharmacy_files import CREATED, as_test, dispensing, file, json_record
@@ -261,6 +262,21 @@ async def test_a_queue_that_may_hold_a_withdrawal_is_a_task_until_it_is_empty(
     await sample_queues(office.store, START, {queue: START - timedelta(minutes=minutes)})
     assert await list_urgent(office) == ([queue] if is_task else [])
     await sample_queues(office.store, START)
+    assert await list_urgent(office) == []
+
+
+@pytest.mark.parametrize(("minutes", "expected"), [(30, []), (31, ["pmp.account"])])
+async def test_a_queue_that_nobody_reads_is_a_task_although_it_was_empty(office, minutes, expected):
+    await sample_queues(office.store, START)
+    last_read_at = format_db_timestamp(START - timedelta(minutes=minutes))
+    await change(office.store, f"UPDATE queue_samples SET sampled_at = '{last_read_at}' WHERE queue = 'pmp.account'")
+    assert await list_urgent(office) == expected
+    await sample_queues(office.store, START)
+    assert await list_urgent(office) == []
+
+
+async def test_a_preview_of_a_later_day_calls_no_queue_unread(office):
+    await sample_queues(office.store, START - timedelta(days=7))
     assert await list_urgent(office) == []
 
 
