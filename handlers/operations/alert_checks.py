@@ -14,7 +14,7 @@ from datetime import date, datetime, timedelta
 from typing import Final
 
 from handlers.operations import component_failures
-from handlers.operations._delay_alerts import REPORTS_WARN, Delays
+from handlers.operations._delays import REPORTS_WARN, Delays
 from handlers.operations._section_alerts import SECTION_UNAVAILABLE
 from handlers.operations.alert_help import HELP, Urgency
 from handlers.operations.alert_keys import COMPONENT_FAILS, describe_component, parse_alert_key

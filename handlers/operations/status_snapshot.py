@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Final
 
 from handlers.operations import alert_checks, bounce_waves, license_lists, mail_quota, recoverability
-from handlers.operations._delay_alerts import find_delays
+from handlers.operations._delays import find_delays
 from handlers.operations._held_fills_alert import add_held_fills
 from handlers.operations._section_alerts import find_section_alerts
 from handlers.operations._unread_bounces import find_unread_bounces_alert
@@ -43,6 +43,11 @@ class Snapshot:
     """A sentence for each scheduled job that waits for a queue."""
     is_resuming: bool = False
     """Whether a standby was lost until a moment ago. The alerts that this alone would explain are then left out."""
+
+    @property
+    def is_interrupted(self) -> bool:
+        """Return whether the database, and not a process, is to blame if that process seems to be missing."""
+        return self.is_halted or self.is_resuming
 
 
 _EFFECTS_OF_NO_WRITES: Final = frozenset(

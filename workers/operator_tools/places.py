@@ -131,15 +131,10 @@ def _correct_by_broker(snapshot: Snapshot, place: Place, depth: Depth) -> Place:
     since = sample.watermark if sample is not None and sample.watermark <= snapshot.status.seen_at else None
     counted = _build_place(snapshot, place.name, depth.depth, since, place.name)
     is_late = not _is_sampled(snapshot, place.name)
-    if is_late and not depth.consumers and not _is_interrupted(snapshot):
+    if is_late and not depth.consumers and not snapshot.is_interrupted:
         return replace(counted, state="stopped")
     # RabbitMQ may leave out the messages that a consumer holds, so its 0 proves nothing unless there is none.
     return counted if depth.depth and (is_late or not place.count) else place
-
-
-def _is_interrupted(snapshot: Snapshot) -> bool:
-    """Return whether the database, and not a process, is to blame if that process seems to be missing."""
-    return snapshot.is_halted or snapshot.is_resuming
 
 
 def _select_paused(snapshot: Snapshot, *components: str) -> tuple[str, ...]:
@@ -250,7 +245,7 @@ def _describe_stages(stages: Sequence[Place]) -> Iterator[str]:
 
 def _explain_channels(snapshot: Snapshot, channels: Sequence[Place]) -> list[str]:
     causes = {explain_unsent(snapshot.status, channel.name) for channel in channels if channel.state == "behind"}
-    return [] if _is_interrupted(snapshot) else sorted(filter(None, causes))
+    return [] if snapshot.is_interrupted else sorted(filter(None, causes))
 
 
 def _describe_unknown(snapshot: Snapshot, queues: Sequence[Place]) -> Iterator[str]:

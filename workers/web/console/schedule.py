@@ -25,7 +25,7 @@ async def schedule_page(context: ConsoleContext) -> Response:
     missed_alert = next((alert for alert in snapshot.needs if alert.name == "sweep_missed"), None)
     summary = "Some jobs are waiting for a queue" if snapshot.waiting_jobs else "All jobs are on schedule"
     late = list_late_sweeps(snapshot.status, snapshot.pauses, policy)
-    if late and (snapshot.is_halted or snapshot.is_resuming):
+    if late and snapshot.is_interrupted:
         summary = "Some jobs are late because of a database outage"
     title = summary if missed_alert is None else missed_alert.text
     timetable = {name: _describe_schedule(sweep, context.now, policy.zone) for name, sweep in sweeps().items()}

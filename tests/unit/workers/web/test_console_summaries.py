@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from datetime import timedelta
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -12,6 +13,7 @@ from store.operations import paused
 from store.operations.audit import Operator
 from store.reviews import imported_history
 from tests.helpers.console import every_page, site_of
+from tests.helpers.running import runs_well
 from tests.helpers.site_at_night import at_night
 from tests.unit.workers.processing import bench, threads, ticket
 from workers.broker.queue_depths import Depth
@@ -85,6 +87,16 @@ async def test_the_dead_letters_headline_counts_messages_that_are_being_retried(
     bench.refuse_tickets_like("bad%")
     await bench.process(ticket("bad1"), ticket("bad2"), ticket("good"))
     assert headline(await open_page(bench, "/failures")) == "2 messages are being retried"
+
+
+async def test_jobs_are_not_on_schedule_while_a_database_outage_delays_them(bench, monkeypatch):
+    await bench.store.write(lambda tx: runs_well(tx, bench.clock()))
+    assert headline(await open_page(bench, "/schedule")) == "All jobs are on schedule"
+
+    bench.clock.later(hours=3)
+    assert "outage" not in headline(await open_page(bench, "/schedule"))
+    monkeypatch.setattr("store.operations.failures.was_standby_just_lost", AsyncMock(return_value=True))
+    assert headline(await open_page(bench, "/schedule")) == "Some jobs are late because of a database outage"
 
 
 async def test_every_scheduled_job_has_a_description(bench):
