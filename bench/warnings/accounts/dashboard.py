@@ -11,6 +11,7 @@ from functools import partial
 from operator import truediv
 from pathlib import Path
 from random import Random
+from select import PIPE_BUF
 from statistics import median
 
 from bench.warnings.accounts.bans import add_bans
@@ -42,7 +43,10 @@ def _measure(version: Version, account_count: int, own_pipe: str, other_pipe: st
     if version.code == CHECKOUT:
         script.add(day, 12, "run_job", name="access_check")
     steps["After the scheduled jobs"] = time_at(13)
-    transcript = version.play(script, player=Path(__file__).with_name("player.py"))
+    try:
+        transcript = version.play(script, player=Path(__file__).with_name("player.py"))
+    finally:
+        Path(other_pipe).write_bytes(b"." * PIPE_BUF)  # Each byte is a turn, so nobody waits for a player that failed.
     return {moment: transcript.results[step] for moment, step in steps.items()}
 
 
@@ -59,6 +63,7 @@ def main() -> None:
         pipes = [f"{folder}/ours", f"{folder}/theirs"]
         for pipe in pipes:
             os.mkfifo(pipe)
+            stack.callback(os.close, os.open(pipe, os.O_RDWR))  # An open pipe keeps its bytes, and blocks no writer.
         versions = [Version(code, postgres_url=url) for code in (CHECKOUT, arguments.other.resolve())]
         with ProcessPoolExecutor(2) as pool:
             ours, theirs = pool.map(_measure, versions, [arguments.accounts] * 2, pipes, reversed(pipes))

@@ -262,13 +262,16 @@ class _Player:
     async def time_dashboard_in_turns(self, own_pipe: str, other_pipe: str, *, begins: bool) -> list[float]:
         """Take turns with another player through two named pipes, so that both see the machine at the same speed."""
         durations = []
+        own, other = os.open(own_pipe, os.O_RDONLY), os.open(other_pipe, os.O_WRONLY)
         if begins:
-            await asyncio.to_thread(Path(other_pipe).write_bytes, b".")
+            os.write(other, b".")
         for turn in range(1, _DASHBOARD_TURNS + 1):
-            await asyncio.to_thread(Path(own_pipe).read_bytes)
+            await asyncio.to_thread(os.read, own, 1)
             durations.append((await self.time_dashboard())["seconds"])
             if not begins or turn < _DASHBOARD_TURNS:
-                await asyncio.to_thread(Path(other_pipe).write_bytes, b".")
+                os.write(other, b".")
+        os.close(own)
+        os.close(other)
         return durations
 
     async def report(self) -> dict[str, Any]:
