@@ -33,6 +33,7 @@ from messages.dispensation import (
 )
 from messages.envelope import Envelope
 from messages.message import Message, normalize_address
+from messages.values.date_display import format_date
 from store.contract import format_db_timestamp
 from store.dispensing import submissions
 from store.dispensing.dispensers import Dispenser
@@ -82,7 +83,7 @@ def read_discarded(
             read = replace(read, salvaged=_salvage_records([message]))
         elif isinstance(message, DispensationRecordsSubmitted):
             read = replace(read, salvaged=_salvage_records(message.records), control_number=message.transaction)
-            parsed = parse_record_list(message, received_at, policy)
+            parsed = parse_record_list(message, received_at, policy, sent_at=envelope.sent_at)
             read = replace(read, created_at=parsed.created_at, content_digest=parsed.content_digest)
         elif (file := get_file(message)) is not None:
             read = replace(read, salvaged=salvage_file(file, read.rules, is_test=False))
@@ -153,10 +154,8 @@ async def _add_recipients(
     names = [f"{pharmacy.name} ({pharmacy.numbers[0]})" for pharmacy in pharmacies]
     if None in affected and not contact:
         names.append(f"the data submitter {sender}")
-    tasks = [
-        f"Call {name}, because we could not email this request about a submission: {follow_up.advice}" for name in names
-    ]
-    return follow_up._replace(tasks=tasks)
+    request = f"this request about each discarded submission of {format_date(context.received_on)}: {follow_up.advice}"
+    return follow_up._replace(tasks=[f"Call {name}, because we could not email {request}" for name in names])
 
 
 async def _store_as_failed(

@@ -357,10 +357,13 @@ class _ListReader:
         return self.pharmacies[values]
 
 
-def parse_record_list(message: DispensationRecordsSubmitted, now: datetime, policy: Policy) -> ParsedSubmission:
+def parse_record_list(
+    message: DispensationRecordsSubmitted, now: datetime, policy: Policy, *, sent_at: datetime | None = None
+) -> ParsedSubmission:
     """Check a list of records like a file. Records with errors are reported, and left out of those to store."""
     rules = build_check_rules(policy, policy.local_date(now))
-    created_at = format_db_timestamp(min(message.created_at or now, now))
+    made_at = message.created_at or sent_at  # An undated list is ordered by its timestamp, as a single record is.
+    created_at = format_db_timestamp(min(made_at or now, now))
     reader = _ListReader(rules, created_at)
     for line, record in enumerate(message.records, start=1):
         reader.read(record, line)
@@ -388,5 +391,5 @@ def parse_record_list(message: DispensationRecordsSubmitted, now: datetime, poli
         runs=runs,
         errors=tuple(reader.errors),
         patients=collect_patients(runs),
-        made_at=message.created_at,  # Unlike ``created_at``, this is not capped at the time of receipt.
+        made_at=made_at,  # Unlike ``created_at``, this is not capped at the time of receipt.
     )

@@ -404,7 +404,7 @@ async def file_submitted(context: HandlerContext[DispensationFileSubmitted, Pars
 
 def prepare_records_submitted(message: DispensationRecordsSubmitted, context: PrepareContext) -> ParsedSubmission:
     """Check the records before any lock is taken."""
-    return parse_record_list(message, context.received_at, context.programme.policy)
+    return parse_record_list(message, context.received_at, context.programme.policy, sent_at=context.envelope.sent_at)
 
 
 @handles(DispensationRecordsSubmitted, prepare=prepare_records_submitted)

@@ -9,8 +9,12 @@ import json
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Final
 
 from store.contract import Row, Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
+
+_SHARED_ROUTES: Final = {"dispensation.records_submitted": "dispensation.record_submitted"}
+"""Lists wait in the same queue as single records."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +48,7 @@ def _read_receipt(row: Row) -> Receipt:
         taken_at=parse_timestamp(row["taken_at"]),
         arrived_at=parse_timestamp(row["arrived_at"]),
         made_at=parse_optional_timestamp(row["made_at"]),
-        route=None if row["is_recovered"] else (row["sender"], row["kind"]),
+        route=None if row["is_recovered"] else (row["sender"], _SHARED_ROUTES.get(row["kind"], row["kind"])),
     )
 
 

@@ -3,7 +3,7 @@
 import json
 import random
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from itertools import count, product
 
@@ -62,7 +62,8 @@ class ReceivingSite:
         if way == "single":
             body = json.dumps(content).encode()
             return Envelope(name, "dispensation.record_submitted", sender, body, sent_at=made_at)
-        body = json.dumps({"transaction": name, "created_at": made_at.isoformat(), "records": [content]}).encode()
+        created_at = None if way == "undated list" else made_at.isoformat()
+        body = json.dumps({"transaction": name, "created_at": created_at, "records": [content]}).encode()
         return Envelope(name, "dispensation.records_submitted", sender, body, sent_at=sent_at)
 
     def whole_void(self, of, *, made_at=None):
@@ -175,9 +176,13 @@ async def test_a_record_sent_again_follows_its_void_although_another_worker_take
 
 
 async def test_steps_of_one_second_keep_their_order_if_the_last_waits_past_midnight(site):
-    for record, (way, ending) in enumerate(product(WAYS, STEPS)):
+    one_queue = [("file",) * 3, *product(("single", "list", "undated list"), repeat=3)]
+    for record, (ways, ending) in enumerate(product(one_queue, STEPS)):
         site.now = PROGRAMME.policy.day_begins(NOON.date() + timedelta(days=record + 1)) - MINUTE
-        *steps, last = [site.message(way, status, record=str(record), days=days) for status, days in STEPS[ending]]
+        *steps, last = [
+            site.message(way, status, record=str(record), days=days)
+            for way, (status, days) in zip(ways, STEPS[ending], strict=True)
+        ]
         site.tick(5 * SECOND)
         await site.store.write(lambda tx: unprocessed.set_watermark(tx, QUEUE, site.now))
         for step in steps:
@@ -186,7 +191,19 @@ async def test_steps_of_one_second_keep_their_order_if_the_last_waits_past_midni
         site.tick()
         await site.receive(last)
         await site.finish()
-        assert await site.record(record) == (ending, 20), way
+        assert await site.record(record) == (ending, 20), ways
+
+
+@pytest.mark.parametrize(("has_timestamp", "state"), [(True, "voided"), (False, "active")])
+async def test_an_undated_list_is_as_old_as_its_timestamp_or_else_new(site, has_timestamp, state):
+    late = site.message("undated list", "new")
+    site.tick()
+    await site.receive(site.message("single", "void"))
+    await site.store.write(lambda tx: unprocessed.set_watermark(tx, QUEUE, site.now))
+    site.tick()
+    await site.receive(late if has_timestamp else replace(late, sent_at=None))
+    await site.finish()
+    assert await site.record() == (state, 10)
 
 
 @pytest.mark.parametrize("way", WAYS)

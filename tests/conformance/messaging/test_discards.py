@@ -16,6 +16,7 @@ from messages import account, dispensation
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
 from messages.dispenser import DispenserRegistered
 from messages.errors import Misconfigured
+from messages.values.date_display import format_date
 from store.contract import format_db_timestamp
 from store.dispensing import failed_files, submissions
 from store.messaging import dead_letters, inbox
@@ -303,6 +304,7 @@ async def test_the_administrators_hear_of_an_unreadable_file_whose_sender_has_no
         await office.discard_all()
     ((task,),) = await list_emailed_tasks(office)
     assert task.startswith("Call the data submitter portal")
+    assert f"each discarded submission of {format_date(START.date())}" in task
 
 
 async def test_a_discarded_withdrawal_needs_no_email_if_it_was_unauthorized_or_the_access_has_ended(office):
