@@ -1,7 +1,6 @@
-"""A connection to RabbitMQ is closed if its opening fails or is canceled, because the caller never gets to close it."""
+"""A connection to RabbitMQ is closed if its opening fails or is canceled, and the cancellation is never lost."""
 
 import asyncio
-from contextlib import suppress
 
 import pytest
 
@@ -22,7 +21,7 @@ def cancel_after(task, iterations):
         asyncio.get_running_loop().call_soon(cancel_after, task, iterations - 1)
 
 
-@pytest.mark.parametrize("iterations", range(6))
+@pytest.mark.parametrize("iterations", range(12))
 async def test_a_connection_canceled_at_the_end_of_its_handshake_is_closed(amqp_url, monkeypatch, iterations):
     """The library passes the finished connection through several tasks. The test cancels at each of these steps."""
     feed_data = asyncio.StreamReader.feed_data
@@ -36,9 +35,10 @@ async def test_a_connection_canceled_at_the_end_of_its_handshake_is_closed(amqp_
     monkeypatch.setattr(asyncio.StreamReader, "feed_data", cancel_at_the_last_frame)
     async with proxy_to(amqp_url) as proxy:
         opening = asyncio.create_task(open_connection(through(proxy, amqp_url), name="test"))
-        with suppress(asyncio.CancelledError):
-            connection = await opening  # This succeeds if the cancellation came too late.
-            await connection.close()
+        await asyncio.wait([opening])
+        if not opening.cancelled():
+            await opening.result().close()
+            assert not opening.cancelling()  # The cancellation came too late.
         await until(lambda: proxy.open_connections == 0, "the connection is closed")
 
 

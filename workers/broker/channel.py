@@ -11,7 +11,7 @@ from aio_pika.abc import AbstractChannel, AbstractConnection
 from aio_pika.exceptions import AMQPError, DeliveryError
 
 from messages.errors import BrokerAway
-from workers.broker.connection import cancellation_as_broker_away, open_connection
+from workers.broker.connection import cancellation_as_broker_away, keep_cancellation, open_connection
 
 _CLOSE_SECONDS = 5.0
 
@@ -108,5 +108,5 @@ class PublishingChannel:
         self._channel = None
         self._confirm_due_at = None
         if connection is not None:
-            with suppress(AMQPError, OSError, TimeoutError, RuntimeError):
+            with suppress(AMQPError, OSError, TimeoutError, RuntimeError), keep_cancellation():
                 await asyncio.wait_for(connection.close(), _CLOSE_SECONDS)

@@ -66,7 +66,7 @@ async def open_connection(
 
 async def close_connection(connection: AbstractConnection) -> None:
     """Close a connection that may be broken, without waiting long for the broker."""
-    with suppress(AMQPError, ChannelInvalidStateError, ConnectionError, TimeoutError):
+    with suppress(AMQPError, ChannelInvalidStateError, ConnectionError, TimeoutError), keep_cancellation():
         await asyncio.wait_for(connection.close(), _CLOSE_SECONDS)
 
 
@@ -95,11 +95,12 @@ async def _connect(
     transport_factory = _AbortableTransportFactory(_choose_transport_factory(url, intake))
     connection.kwargs["transport_factory"] = transport_factory
     try:
-        await connection.connect(timeout_seconds)
+        with keep_cancellation():
+            await connection.connect(timeout_seconds)
     except BaseException:
         transport_factory.abort()
         # Otherwise the garbage collector would close the connection object, perhaps in another thread.
-        await connection.close()
+        await close_connection(connection)
         raise
     return connection
 
@@ -184,6 +185,23 @@ def translate_connection_errors(amqp_url: str) -> Iterator[None]:
 
 
 @contextmanager
+def keep_cancellation() -> Iterator[None]:
+    """Raise ``CancelledError`` if the task was canceled during the block, however the block ends.
+
+    aio-pika drops a cancellation that arrives together with a reply (Python 3.11's ``wait_for``), and replaces it with an error
+    if the connection is closing. A task that runs until it is canceled would then never end. Cleanup after an earlier
+    cancellation is not interrupted.
+    """
+    task = asyncio.current_task()
+    earlier_requests = task.cancelling() if task else 0
+    try:
+        yield
+    finally:
+        if task and task.cancelling() > earlier_requests:
+            raise asyncio.CancelledError
+
+
+@contextmanager
 def cancellation_as_broker_away() -> Iterator[None]:
     """Turn a cancellation by aiormq into an error. When heartbeats stop, aiormq cancels the waiting tasks.
 
@@ -191,7 +209,8 @@ def cancellation_as_broker_away() -> Iterator[None]:
         BrokerAway: the connection was lost while this task waited for it.
     """
     try:
-        yield
+        with keep_cancellation():
+            yield
     except asyncio.CancelledError as error:
         task = asyncio.current_task()
         if task is None or task.cancelling():

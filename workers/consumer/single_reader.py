@@ -25,6 +25,7 @@ from aiormq.exceptions import ChannelLockedResource, ChannelNotFoundEntity
 from messages.errors import BrokerAway, Misconfigured, StoreAway
 from store.contract import Store
 from store.operations import paused
+from workers.broker.connection import keep_cancellation
 from workers.broker.reader_lock import ReaderLock
 from workers.infrastructure.service_loop import wait_for_any
 
@@ -52,11 +53,9 @@ class QueueCounts(NamedTuple):
 
 async def count_queue(channel: AbstractChannel, queue: str, timeout_seconds: float) -> QueueCounts:
     """Ask the broker for a queue's counts."""
-    state = (await channel.declare_queue(queue, passive=True, timeout=timeout_seconds)).declaration_result
-    # In Python 3.11, a reply that arrives with a cancellation swallows it.
-    task = asyncio.current_task()
-    if task is not None and task.cancelling():
-        raise asyncio.CancelledError
+    async with asyncio.timeout(timeout_seconds):
+        with keep_cancellation():
+            state = (await channel.declare_queue(queue, passive=True)).declaration_result
     return QueueCounts(state.message_count or 0, state.consumer_count or 0)
 
 
@@ -113,7 +112,7 @@ class SingleReader:
         while True:
             await asyncio.sleep(_LOOK_SECONDS)
             if has_other_readers():
-                with suppress(*_BROKER_ERRORS):
+                with suppress(*_BROKER_ERRORS), keep_cancellation():
                     if await self.lock.has_rival():
                         return
                 await asyncio.sleep(self.watch_seconds)  # The other consumer ignores the lock, and may stay for long.
@@ -126,7 +125,7 @@ class SingleReader:
         channel = None
         while True:
             await asyncio.sleep(_LOOK_SECONDS)
-            with suppress(*_BROKER_ERRORS):
+            with suppress(*_BROKER_ERRORS), keep_cancellation():
                 if channel is None or channel.is_closed:
                     channel = await self.lock.connection.channel(publisher_confirms=False)
                 try:
