@@ -192,7 +192,9 @@ def keep_cancellation() -> Iterator[None]:
     if the connection is closing. A task that runs until it is canceled would then never end. Cleanup after an earlier
     cancellation is not interrupted.
     """
-    task = asyncio.current_task()
+    task = None
+    with suppress(RuntimeError):  # Errors may also be translated where no event loop runs.
+        task = asyncio.current_task()
     earlier_requests = task.cancelling() if task else 0
     try:
         yield
