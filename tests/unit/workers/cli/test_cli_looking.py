@@ -118,6 +118,20 @@ def test_status_begins_with_one_sentence(site: Path, pmp: Pmp, monkeypatch: pyte
     )
 
 
+@pytest.mark.parametrize(
+    ("consumers", "sentence"),
+    [(0, "not fully operational, but there is no alert yet."), (1, "running, with no active alerts.")],
+)
+def test_status_does_not_say_running_while_a_queue_has_no_worker(site, pmp, monkeypatch, consumers, sentence):
+    async def count(*_):
+        return (Depth("pmp.ticket", 0, consumers),)
+
+    monkeypatch.setenv("PMP_AMQP_URL", "amqp://127.0.0.1:1/")
+    monkeypatch.setattr("workers.broker.queue_depths.depths", count)
+    in_store(site, lambda tx: runs_well(tx, datetime.now(UTC) - timedelta(seconds=31)))
+    assert f"The system is {sentence}" in pmp("status")[1]
+
+
 def test_a_failed_management_api_is_not_called_an_outage_of_rabbitmq(site, pmp, monkeypatch) -> None:
     async def count(url, management):
         if management:
