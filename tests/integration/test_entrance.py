@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import gzip
 import json
@@ -11,7 +12,7 @@ from pydantic import SecretStr
 
 from tests.helpers.console import browser
 from tests.helpers.http_api import SAMPLES, Client, basic, client, entrance_of, site
-from tests.helpers.site import SubprocessSite, example_ticket
+from tests.helpers.site import SubprocessSite, example_ticket, until
 
 __all__ = ["client", "site"]  # fixtures
 
@@ -95,6 +96,19 @@ async def test_the_location_answers_202_in_every_process_until_there_is_a_result
         await site.start()
         await client.send("/messages/ticket.opened", body, key="k1")
         assert [(await other.send(path)).status for path in (location, "/answers/k1")] == [200, 200]
+
+
+async def test_a_request_that_a_stop_interrupts_is_resent_and_takes_effect_once(client, site):
+    body = example_ticket("t1").model_dump_json().encode()
+    await site.start("worker")  # Without a relay, no reply is sent.
+    async with entrance_of(site, site.settings()) as stopped:
+        waiting = asyncio.create_task(stopped.send("/messages/ticket.opened", body, key="k1", Prefer="wait=60"))
+        await until(lambda: site.counted.tickets() == ["t1"], "the ticket is stored")
+    reply = await waiting
+    assert (reply.status, reply.body["code"], reply.headers["retry-after"]) == (503, "unavailable", "10")
+    await site.start("relay")
+    assert (await client.send("/messages/ticket.opened", body, key="k1")).status == 200
+    assert site.counted.tickets() == ["t1"]
 
 
 async def test_a_kind_whose_answer_is_never_kept_gets_no_location(client):

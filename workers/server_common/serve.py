@@ -18,6 +18,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 
 from workers.infrastructure.logs import list_frames
 from workers.infrastructure.systemd import notify, send_keepalives
+from workers.server_common._interrupted import answer_interrupted_requests
 from workers.server_common.watching import until_stopped_or_closed
 
 log = structlog.get_logger("pmp.web")
@@ -135,7 +136,7 @@ async def serve(
     """
     certificate_file = None if isinstance(certificate, ssl.SSLContext) else certificate
     config = uvicorn.Config(
-        app,
+        answer_interrupted_requests(app, stopping),
         log_config=None,
         access_log=False,
         server_header=False,
