@@ -218,7 +218,9 @@ async def stage(site: Settings, senders: Senders, script: Script) -> AsyncIterat
             ),
             server,
         )  # fmt: skip
-        await notes.run_once()  # a process does this all the time, for the work of sweeps and relays
+        # As in a real process, the journal gets the last changes after the consumers have stopped, because idle ones write too.
+        await _ended(tasks, consumers)
+        await notes.run_once()
 
 
 async def load_drugs(store: Store, now: datetime) -> None:
