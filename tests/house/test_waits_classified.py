@@ -3,7 +3,7 @@
 from handlers.program.job_waits import AWAITED_QUEUES
 from handlers.sweeps import sweeps
 from store.operations.waiting import SUBMISSION_QUEUES
-from workers.broker.topology import plan_topology
+from workers.broker.topology import SHARED_QUEUES, plan_topology
 
 JOBS_WITHOUT_QUEUES = {
     "reminds or informs, which must not be late": "access_check administrators_digest clinical_alerts invitations "
@@ -31,3 +31,8 @@ def test_each_queue_is_classified_once():
     awaited = SUBMISSION_QUEUES.union(*(job.queues for job in AWAITED_QUEUES.values()))
     others = [f"pmp.{name}" for name in " ".join(QUEUES_WITHOUT_JOBS.values()).split()]
     assert sorted([*awaited, *others]) == sorted(queue.name for queue in plan_topology().queues)
+
+
+def test_no_job_waits_for_a_shared_queue():
+    """Its watermark can pass the messages that another worker has in hand."""
+    assert not SHARED_QUEUES & SUBMISSION_QUEUES.union(*(job.queues for job in AWAITED_QUEUES.values()))

@@ -47,7 +47,9 @@ async def test_an_overloaded_queue_then_a_pause(amqp_url, tmp_path, monkeypatch,
             for sampler in samplers:
                 await sampler.run_once()
             if sample := (await store.read(queue_samples.load)).get(QUEUE):
-                assert {no for no, at in enumerate(confirmed_at) if at < sample.watermark} <= processed
+                overtaken = {no for no, at in enumerate(confirmed_at) if at < sample.watermark} - processed
+                # In a shared queue, a worker does not know what the other one has in hand.
+                assert len(overtaken) <= (0 if is_ordered else settings.prefetch)
                 if condition(sample):
                     return sample
 
