@@ -30,6 +30,7 @@ from messages.answer import Answer
 from messages.envelope import JSON
 from messages.message import Message
 from tests.helpers.databases import sqlite_with_tables
+from tests.helpers.live_folder import read_files
 from tests.helpers.site import SEALING_KEY, SubprocessSite, site_on, until
 from tests.unit.handlers.bench import PASSWORD, HandlerBench
 from workers.client import Publisher, new_message_id
@@ -66,8 +67,7 @@ async def _data_folder(broker: Broker) -> Path:
 
 def _holding(folder: Path, needle: str, *, but: str = "no-such-suffix") -> list[str]:
     """The files below a folder that hold the text."""
-    files = [path for path in folder.rglob("*") if path.is_file() and path.suffix != but]
-    return [path.name for path in files if needle.encode() in path.read_bytes()]
+    return [path.name for path, content in read_files(folder) if path.suffix != but and needle.encode() in content]
 
 
 class Portal:

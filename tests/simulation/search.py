@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.helpers.every_row import Tables
+from tests.helpers.live_folder import read_files
 from tests.helpers.mail_parser import parsed
 from tests.simulation.checks import Check
 from tests.simulation.sent import SentMessage
@@ -136,9 +137,8 @@ def _contents(places: Places, passwords: set[bytes], secrets: set[bytes]) -> Ite
     yield "log", places.log.read_bytes(), secrets
     for file in places.mails.glob("*.eml"):
         yield "email", file.read_bytes(), passwords
-    for file in places.broker.rglob("*") if places.broker is not None else ():
-        if file.is_file():
-            yield "broker's files", file.read_bytes(), secrets
+    for _, content in read_files(places.broker) if places.broker is not None else ():
+        yield "broker's files", content, secrets
 
 
 def _shown(found: Counter[str]) -> tuple[str, ...]:
