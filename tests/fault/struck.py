@@ -8,11 +8,12 @@ mail_taken      the mail server has said 250, and nothing has marked the mail
 
 from __future__ import annotations
 
+import asyncio
 import os
 import signal
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from dataclasses import dataclass
 from types import TracebackType
 from typing import Self, TypeVar
@@ -20,7 +21,7 @@ from typing import Self, TypeVar
 from messages.envelope import Envelope
 from notifier.render import Mail
 from notifier.transport import Accepted, BeforeFinal, SendResult, ServerMisconfigured, Temporary, Transport
-from store.contract import Store, Transaction
+from store.contract import Store, Transaction, is_postgres
 from tests.helpers import site
 from workers import bootstrap, factory
 from workers.consumer.processor import Processor
@@ -59,8 +60,14 @@ class StruckStore:
 
     store: Store
     strike: Strike
+    write_lock: AbstractAsyncContextManager[None]
+    """On SQLite, it keeps the next write from locking the file before the process has passed ``after_commit``."""
 
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+        async with self.write_lock:
+            return await self._write(unit)
+
+    async def _write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         if unit.__module__ != Processor.__module__:  # only transactions with messages count
             return await self.store.write(unit)
 
@@ -127,7 +134,8 @@ def main(roles: Sequence[str]) -> None:
     @asynccontextmanager
     async def open_struck(settings: Settings, **options) -> AsyncIterator[Store]:
         async with open_store(settings, **options) as store:
-            yield StruckStore(store, strike)
+            write_lock = nullcontext() if is_postgres(settings.store.get_secret_value()) else asyncio.Lock()
+            yield StruckStore(store, strike, write_lock)
 
     def struck_transport_of(settings: Settings) -> Transport:
         return StruckTransport(transport_of(settings), strike)

@@ -3,7 +3,6 @@
 import json
 import os
 import signal
-import socket
 from pathlib import Path
 
 import httpx2
@@ -13,6 +12,7 @@ from messages.dispensation import DispensationFileSubmitted, DispensationRecords
 from tests.helpers.children import children_of, is_alive
 from tests.helpers.forked import Forked
 from tests.helpers.pharmacy_files import CREATED, dispensing, file, json_record
+from tests.helpers.ports import free_port
 from tests.helpers.site import example_ticket, until
 from workers.client import Publisher
 
@@ -39,8 +39,7 @@ def priorities_of(pid):
 
 @pytest.fixture
 def health(file_site):
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        address = file_site.more["PMP_HEALTH_LISTEN"] = f"127.0.0.1:{free.getsockname()[1]}"
+    address = file_site.more["PMP_HEALTH_LISTEN"] = f"127.0.0.1:{free_port()}"
     return lambda path: httpx2.get(f"http://{address}/{path}", trust_env=False, timeout=30)
 
 

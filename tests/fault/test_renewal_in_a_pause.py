@@ -48,9 +48,12 @@ async def test_the_suspension_waits_for_the_queue(site):
         assert site.counted.rows(SUSPENDED) == []
         assert "credential_expiry postpones suspensions" in " ".join((await site.pmp("status"))[1].split())
 
+        resumed_at = format_db_timestamp(now())
         await site.pmp("resume", "pmp.credential", "--why", "It is over.")
         await scheduler.run_sweep(sweeps()["credential_expiry"], today, waits=True)
         assert ("KIM",) not in site.counted.rows(SUSPENDED)
-        await until(lambda: site.counted.rows(LENGTH) == [(0,)], "the queue has caught up")
+        await until(
+            lambda: site.counted.rows(f"{LENGTH} AND watermark > ?", resumed_at) == [(0,)], "the queue has caught up"
+        )
         await scheduler.run_sweep(sweeps()["credential_expiry"], today, waits=True)
         assert site.counted.rows(SUSPENDED) == [("ANA",)]

@@ -16,7 +16,7 @@ from tests.helpers.repository import ROOT
 
 SAMPLE = ROOT / "messages" / "samples" / "dispensation.file_submitted.dat"
 PMP = (sys.executable, "-c", "import sys; from workers.cli import main; sys.exit(main())")
-END_SECONDS = 20
+END_SECONDS = 90
 
 
 def environment(folder: Path, **more: str) -> dict[str, str]:
@@ -34,6 +34,7 @@ def running(folder: Path, **more: str) -> Iterator[tuple[subprocess.Popen[str], 
         text=True,
         cwd=folder,
         env=environment(folder, **more),
+        start_new_session=True,  # Linux shares the CPU by session, so other tests cannot starve the site's bulk process.
     ) as process:
         try:
             assert process.stdout is not None

@@ -14,6 +14,7 @@ from playwright.async_api import Page
 from tests.helpers.console import browser, real_time, served_console, signed_in
 from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.running import runs_well
+from tests.helpers.site import until
 from tests.helpers.site_at_night import at_night
 from tests.portal.chromium import violations
 from tests.unit.workers.processing import ProcessorBench, bench, threads, ticket
@@ -81,7 +82,7 @@ async def test_from_the_alarm_to_the_replay_by_keyboard_and_without_scripts(fail
         while "No active alerts" not in await page.inner_text("main"):
             await asyncio.sleep(0.1)
             await page.goto(f"http://{site.settings.console_listen}/")
-        assert len(failed.counted.tickets()) == 3
+        await until(lambda: len(failed.counted.tickets()) == 3, "the relay has replayed all messages")
         running.cancel()
     assert len(await rows(failed.store, "SELECT no FROM operator_acts WHERE why = 'Repaired.'")) == 3
 

@@ -60,7 +60,7 @@ async def test_a_lost_database_is_restored_and_recovered(rabbitmq: Broker, amqp_
         assert (code, json.loads(told)["faults"]) == (0, 0), told
 
         mails = len(list((tmp_path / "mail").iterdir()))
-        await site.start()
+        await site.start("worker", "relay")  # The scheduler could add today's daily email.
         await publish(site.amqp_url, load[:1])
         await each_once(site, load)
         again = site.counted.rows("SELECT number, opened_at FROM tickets ORDER BY number")

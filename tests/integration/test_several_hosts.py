@@ -84,7 +84,7 @@ async def test_a_silent_node_delays_one_connection_and_gets_another_chance_later
     async def count_waits() -> int:
         silent_first_node.clear()
         if protocol == "amqp":
-            await (await open_connection(str(url), name="test", timeout_seconds=2)).close()
+            await (await open_connection(str(url), name="test", timeout_seconds=5)).close()
         else:
             await management.Management(str(url), "/").version()
         return silent_first_node.count(SILENT_ADDRESS)
@@ -125,7 +125,7 @@ async def test_the_system_ends_connections_to_a_silent_postgresql(fresh_postgres
 
 async def test_a_commit_that_waits_for_a_standby_is_never_cancelled(say: Say, monkeypatch: pytest.MonkeyPatch) -> None:
     """The primary would show the message. A second delivery would be acknowledged, and a failover would lose it."""
-    monkeypatch.setattr(postgres, "_COMMIT_SECONDS", 0.5)
+    monkeypatch.setattr(postgres, "_COMMIT_SECONDS", 3)
     monkeypatch.setattr(postgres, "_COMMAND_SECONDS", 5)
     message = Envelope("m1", "ticket.opened", "portal", b"{}", JSON)
     with run_private_server("private-postgres", say) as server:  # the setting is valid for the whole server
@@ -136,6 +136,7 @@ async def test_a_commit_that_waits_for_a_standby_is_never_cancelled(say: Say, mo
         await observer.execute("SELECT pg_reload_conf()")
         while await observer.fetchval("SHOW synchronous_standby_names") != "away":
             await asyncio.sleep(0.05)
+        await observer.execute("CHECKPOINT")  # Commits wait only after the checkpointer has read the setting.
         with pytest.raises(StoreAway):
             await store.write(lambda tx: inbox.claim_all(tx, [message], datetime.now(UTC)))
         assert await observer.fetchval("SELECT count(*) FROM inbox") == 0

@@ -78,7 +78,6 @@ async def test_the_dashboard_shows_the_other_sections_after_failed_statements(st
         await know_drugs(portal.store)
         admin = await portal.browser(await portal.person(ADMIN))
         with monkeypatch.context() as patch:
-            patch.setattr("handlers.lists.today._STATEMENT_SECONDS", 1)
             patch.setattr("handlers.lists.today._ONE_SECTION_STATEMENT_SECONDS", 1)
             patch.setattr(QUERY, fail)
             await admin.open("/admin/today")
@@ -97,8 +96,7 @@ async def test_the_dashboard_shows_the_other_sections_after_failed_statements(st
         assert await read_alerts(portal.store, portal.clock()) == []
 
 
-async def test_only_the_first_section_waits_long_for_locked_tables(fresh_postgres_url, tmp_path, monkeypatch):
-    monkeypatch.setattr("handlers.lists.today._STATEMENT_SECONDS", 2)
+async def test_only_the_first_section_waits_long_for_locked_tables(fresh_postgres_url, tmp_path):
     async with portal_in(tmp_path, fresh_postgres_url) as portal:
         await bring(portal.store, record("1"), now=portal.clock() - timedelta(days=1))
         admin = await portal.browser(await portal.person(ADMIN))

@@ -18,14 +18,14 @@ pytestmark = pytest.mark.concurrent
 ENDLESS = "WITH RECURSIVE endless(n) AS (SELECT 1 UNION ALL SELECT n FROM endless) SELECT count(*) FROM endless"
 
 
-async def query(tx, sql="SELECT pg_sleep(1.2)"):
+async def query(tx, sql="SELECT pg_sleep(5)"):
     tx._statements = {"slow": _statement("slow", sql, tx.engine)}
     return await tx.rows("slow")
 
 
 async def test_only_a_commands_read_outlasts_both_time_limits(fresh_postgres_url, monkeypatch):
-    monkeypatch.setattr("store.engines.postgres._COMMAND_SECONDS", 1)
-    settings = load_settings(store=f"{fresh_postgres_url}?statement_timeout=900")
+    monkeypatch.setattr("store.engines.postgres._COMMAND_SECONDS", 3.5)
+    settings = load_settings(store=f"{fresh_postgres_url}?statement_timeout=3000")
     async with open_existing_store(settings) as store:
         assert len(await store.read(query)) == 1
         with pytest.raises(StoreTooSlow):

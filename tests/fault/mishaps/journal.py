@@ -8,7 +8,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from tests.fault.load import each_once, publish, tickets
-from tests.fault.mishaps.stage import Alert, Calm, Mishap, running, settled
+from tests.fault.mishaps.stage import Alert, Calm, Mishap, all_sent, running, settled
 from tests.helpers.journal import age_journal, cut_power, declare_journal, delete_journal, journal_sizes
 from tests.helpers.servers import rabbitmqctl
 from tests.helpers.site import until
@@ -114,6 +114,8 @@ def _days_pass(days):
 
 
 async def _recover(stage):
+    await stage.later()
+    await all_sent(stage)
     await stage.stop()
     for file in stage.site.folder.glob("pmp.db*"):
         file.unlink()
@@ -136,7 +138,7 @@ async def _fail_over(stage):
     await stage.later()
     _copy_database(stage.site.store, standby)
     await _work(stage)
-    await until(lambda: not counted.number("SELECT count(*) FROM outbox WHERE state <> 'sent'"), "all is sent")
+    await all_sent(stage)
     _copy_database(standby, stage.site.store)
     await publish(stage.site.amqp_url, tickets(2)[1:])
     await until(counted.tickets, "the site continues")

@@ -15,7 +15,7 @@ from handlers.program.policy import Policy
 from store.operations import digest_sections
 from tests.fault.load import each_once, publish, tickets
 from tests.fault.mishaps.clock import FILE_BYTES_MAX
-from tests.fault.mishaps.stage import Alert, Calm, Mishap, nothing, running
+from tests.fault.mishaps.stage import Alert, Calm, Mishap, all_sent, nothing, running
 from tests.helpers.site import AUDIT_KEYS, until
 from tests.releases.stores import copies
 from workers import factory
@@ -52,6 +52,7 @@ async def _free_disk(stage):
 
 async def _send_daily_email(stage, stored_findings, days_ago):
     """Send an earlier day's email, because the scheduler may have sent today's."""
+    await stage.later()  # A scheduler that is still writing today's would overwrite the findings.
     today = Policy().local_date(stage.now())
     async with factory.open_store(load_settings(store=str(stage.site.store))) as store:
         await store.write(lambda tx: digest_sections.save(tx, findings._PLACE, today, stored_findings))
@@ -125,12 +126,14 @@ async def _add_a_worker(stage):
 async def _recover(stage):
     site, backup = stage.site, stage.site.folder / "night.db"
     await declare(site.amqp_url, factory.build_management_client(site.settings()), plan_topology(), journal=True)
-    await stage.start("run")
+    await running(stage)
     await publish(site.amqp_url, _LOAD[:2])
     await each_once(site, _LOAD[:2])
     assert (await stage.pmp("backup", backup))[0] == 0
     await publish(site.amqp_url, _LOAD[2:])
     await each_once(site, _LOAD)
+    await stage.later()
+    await all_sent(stage)
     await stage.stop()
     _remove_database(site)
     shutil.copy(backup, site.store)

@@ -114,6 +114,12 @@ async def running(stage):
     await settled(stage)
 
 
+async def all_sent(stage):
+    """Wait for the relay. A recovery holds the emails that were not sent, which raises an alert."""
+    unsent = "SELECT count(*) FROM outbox WHERE state <> 'sent'"
+    await until(lambda: not stage.site.counted.number(unsent), "all is sent")
+
+
 async def settled(stage, apart_from=frozenset()):
     """Wait for the work after a start, which takes real time."""
     for _ in range(100):

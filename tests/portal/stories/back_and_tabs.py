@@ -27,6 +27,7 @@ async def test_back_reload_and_other_tabs_lose_nothing_and_leave_nothing(site):
 
     await press(page, "Report a concern about a patient")
     await observed.fill("Asked for early refills.")
+    await page.wait_for_function("() => sessionStorage.getItem(`pmp-typed-${history.state?.typed}`)")
     await page.go_back()
     await expect(heading).to_contain_text(last_name)
     await page.go_forward()

@@ -75,7 +75,9 @@ async def test_a_user_is_warned_before_the_session_ends(site):
     assert await (await stayed.value).json() > 14 * 60
     await check(page)
     await page.clock.fast_forward("10:00")
+    ends_at = await page.evaluate("localStorage.getItem('pmp-ends-at')")
     await (await page.context.new_page()).goto("/sign-out")
+    await page.wait_for_function("old => localStorage.getItem('pmp-ends-at') !== old", arg=ends_at)
     await page.clock.fast_forward("04:00")
     await expect(page.get_by_role("dialog")).to_be_hidden()  # work in another tab counts
     async with page.expect_request("**/sign-out"):

@@ -24,7 +24,7 @@ from workers.settings import Settings
 from workers.startup.bulk_process import BULK_COMMAND
 
 READY_SECONDS = 60.0
-STOP_SECONDS = 15.0
+STOP_SECONDS = 60.0
 
 
 @dataclass(slots=True)

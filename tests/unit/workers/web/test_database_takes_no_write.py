@@ -19,7 +19,6 @@ from workers.web.snapshot import SnapshotCache
 async def snapshots(tmp_path, monkeypatch):
     """The last heartbeat is three minutes old."""
     monkeypatch.setattr("workers.web.snapshot.PROBE_SECONDS", 60)
-    monkeypatch.setattr("workers.web.health._PATIENCE_SECONDS", 60)
     async with sqlite_store(tmp_path / "pmp.db") as store:
         clock = Clock(BEGIN)
         await store.write(lambda tx: runs_well(tx, clock() - timedelta(minutes=3)))
