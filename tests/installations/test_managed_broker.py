@@ -1,5 +1,6 @@
 """What the providers of a managed RabbitMQ configure is either accepted or explained."""
 
+import asyncio
 import json
 from urllib.parse import urlsplit
 
@@ -40,8 +41,9 @@ async def test_an_operator_policy_is_a_fault_only_if_it_limits_messages(rabbitmq
         policy = {"pattern": "^pmp", "apply-to": "queues", "definition": definition}
         path = f"/api/operator-policies/{management.vhost}/provider"
         ask_management(rabbitmq, "PUT", path, json.dumps(policy).encode())
-        broker = await management.snapshot()
-        assert broker.queues["pmp.mail"].operator_policy == "provider"
+        async with asyncio.timeout(90):  # A queue's statistics show a new policy some seconds later.
+            while (broker := await management.snapshot()).queues["pmp.mail"].operator_policy != "provider":
+                await asyncio.sleep(0.5)
         findings = compare(plan, broker, handler_seconds=300)
         return [finding.sentence for finding in findings if finding.id == "operator_policy.tightens"]
 
