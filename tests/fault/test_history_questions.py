@@ -4,11 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 import signal
-from contextlib import suppress
 from datetime import date, timedelta
-from pathlib import Path
 
 import pytest
 
@@ -17,6 +14,7 @@ from handlers.secrets import SealingKey, Vault
 from messages.answer import Answer
 from messages.history import AnswerKey, Criteria, HistoryRequested
 from messages.history_report import HistoryAnswer
+from tests.helpers.live_folder import read_files
 from tests.helpers.people import open_account
 from tests.helpers.records import bring, know_drugs, record
 from tests.helpers.servers import ask_management, local_rabbitmq
@@ -118,9 +116,4 @@ def _sealing_key(site: SubprocessSite) -> SealingKey:
 def _files_of(broker: Broker) -> list[bytes]:
     """Return the contents of all files in the broker's data folder."""
     (node,) = json.loads(ask_management(broker, "GET", "/api/nodes"))
-    contents = []
-    for folder, _, names in os.walk(node["db_dir"]):
-        for name in names:
-            with suppress(FileNotFoundError):  # RabbitMQ deletes files meanwhile.
-                contents.append(Path(folder, name).read_bytes())
-    return contents
+    return [content for _, content in read_files(node["db_dir"])]
