@@ -15,6 +15,7 @@ JOBS_WITHOUT_QUEUES = {
     "decides nothing about a person": "dead_letter_owners exemption_marks factor_seeds login_traces quarter_figures "
     "retention treatment_marks",
 }
+QUEUES_WITH_JOBS = SUBMISSION_QUEUES.union(*(job.queues for job in AWAITED_QUEUES.values()))
 QUEUES_WITHOUT_JOBS = {
     "its messages become dead letters": "dead unrouted",
     "a user waits for the reply": "history list logins session",
@@ -28,11 +29,10 @@ def test_each_job_is_classified_once():
 
 
 def test_each_queue_is_classified_once():
-    awaited = SUBMISSION_QUEUES.union(*(job.queues for job in AWAITED_QUEUES.values()))
     others = [f"pmp.{name}" for name in " ".join(QUEUES_WITHOUT_JOBS.values()).split()]
-    assert sorted([*awaited, *others]) == sorted(queue.name for queue in plan_topology().queues)
+    assert sorted([*QUEUES_WITH_JOBS, *others]) == sorted(queue.name for queue in plan_topology().queues)
 
 
 def test_no_job_waits_for_a_shared_queue():
     """Its watermark can pass the messages that another worker has in hand."""
-    assert not SHARED_QUEUES & SUBMISSION_QUEUES.union(*(job.queues for job in AWAITED_QUEUES.values()))
+    assert not SHARED_QUEUES & QUEUES_WITH_JOBS

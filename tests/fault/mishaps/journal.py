@@ -1,14 +1,12 @@
 """A journal that is deleted, declared again, cut or stuck, and backups that are left out."""
 
 import asyncio
-import shutil
 import sqlite3
 from contextlib import closing
 from datetime import timedelta
-from pathlib import Path
 
 from tests.fault.load import each_once, publish, tickets
-from tests.fault.mishaps.stage import Alert, Calm, Mishap, all_sent, running, settled
+from tests.fault.mishaps.stage import Alert, Calm, Mishap, all_sent, running, settled, stop_and_restore
 from tests.helpers.journal import age_journal, cut_power, declare_journal, delete_journal, journal_sizes
 from tests.helpers.servers import rabbitmqctl
 from tests.helpers.site import until
@@ -114,12 +112,7 @@ def _days_pass(days):
 
 
 async def _recover(stage):
-    await stage.later()
-    await all_sent(stage)
-    await stage.stop()
-    for file in stage.site.folder.glob("pmp.db*"):
-        file.unlink()
-    shutil.copy(stage.kept["backup"], Path(stage.site.store))
+    await stop_and_restore(stage, stage.kept["backup"])
     for command in ("recover", "prove"):
         code, out, errors = await stage.pmp(command)
         assert code == 0, out + errors

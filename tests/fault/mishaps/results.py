@@ -2,10 +2,8 @@
 
 import json
 import resource
-import shutil
 from datetime import timedelta
 from functools import partial
-from pathlib import Path
 
 import aio_pika
 import asyncpg
@@ -15,7 +13,7 @@ from handlers.program.policy import Policy
 from store.operations import digest_sections
 from tests.fault.load import each_once, publish, tickets
 from tests.fault.mishaps.clock import FILE_BYTES_MAX
-from tests.fault.mishaps.stage import Alert, Calm, Mishap, all_sent, nothing, running
+from tests.fault.mishaps.stage import Alert, Calm, Mishap, nothing, remove_database, running, stop_and_restore
 from tests.helpers.site import AUDIT_KEYS, until
 from tests.releases.stores import copies
 from workers import factory
@@ -132,24 +130,15 @@ async def _recover(stage):
     assert (await stage.pmp("backup", backup))[0] == 0
     await publish(site.amqp_url, _LOAD[2:])
     await each_once(site, _LOAD)
-    await stage.later()
-    await all_sent(stage)
-    await stage.stop()
-    _remove_database(site)
-    shutil.copy(backup, site.store)
+    await stop_and_restore(stage, backup)
     code, *said = await stage.pmp("recover")
     assert code == 0, said
     await stage.start("run")
     await each_once(site, _LOAD)
 
 
-def _remove_database(site):
-    for file in Path(site.store).parent.glob(f"{Path(site.store).name}*"):
-        file.unlink()
-
-
 async def _upgrade(stage):
-    _remove_database(stage.site)
+    remove_database(stage.site)
     await copies.restore("format5", stage.site.store)
     given = json.loads((copies.HERE / "settings.json").read_text())
     stage.site.more |= {"PMP_SEALING_KEYS": json.dumps(given["sealing_keys"]), "PMP_AUDIT_KEY": given["audit_key"]}

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import re
+import shutil
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
@@ -118,6 +119,20 @@ async def all_sent(stage):
     """Wait for the relay. A recovery holds the emails that were not sent, which raises an alert."""
     unsent = "SELECT count(*) FROM outbox WHERE state <> 'sent'"
     await until(lambda: not stage.site.counted.number(unsent), "all is sent")
+
+
+def remove_database(site):
+    for file in Path(site.store).parent.glob(f"{Path(site.store).name}*"):
+        file.unlink()
+
+
+async def stop_and_restore(stage, backup):
+    """Let the site finish its work, stop it, and replace its SQLite file with the backup."""
+    await stage.later()
+    await all_sent(stage)
+    await stage.stop()
+    remove_database(stage.site)
+    shutil.copy(backup, stage.site.store)
 
 
 async def settled(stage, apart_from=frozenset()):
