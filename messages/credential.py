@@ -182,9 +182,8 @@ def _drop_invalid_fields(raw_holder: object) -> object:
     if "expires_on" in left_out and holder.status in ("active", IN_RENEWAL):
         return raw_holder
     name = "" if "name" in left_out else raw_holder["name"].strip()
-    return PartlyReadHolder.model_construct(
-        holder.model_fields_set, **vars(holder) | kept | {"name": name, "left_out": left_out}
-    )
+    fields: dict[str, Any] = {**vars(holder), **kept, "name": name, "left_out": left_out}
+    return PartlyReadHolder.model_construct(holder.model_fields_set, **fields)
 
 
 class CredentialRosterReceived(Message):

@@ -50,7 +50,8 @@ async def load_approved_registration(context: Context, account: Account) -> Regi
 def copy_with_only_values(registration: Registration, values: Mapping[str, str | None]) -> Registration:
     """Return a copy of a registration with only the name, the birth date and these values, so that others cannot fail a check."""
     person = registration.applicant.model_dump(include={"first_name", "last_name", "date_of_birth"})
-    return replace(registration, applicant=Applicant.model_construct(**person | dict(values)))
+    person.update(values)
+    return replace(registration, applicant=Applicant.model_construct(**person))
 
 
 async def validate_form_values(

@@ -138,7 +138,8 @@ def send_supervisors_refused(context: AnyContext, registration: Registration, re
 
 def send_supervisors_unknown(context: AnyContext, registration: Registration, addresses: Sequence[str]) -> None:
     """Tell the applicant which of the named supervisors cannot be asked (rules 7, 127)."""
-    template_vars = _deadline_variables(context, registration) | {"addresses": [*addresses]}
+    template_vars = _deadline_variables(context, registration)
+    template_vars["addresses"] = [*addresses]
     context.notify(
         "registration.supervisors_unknown", registration.email, template_vars, occasion=_revision_key(registration)
     )

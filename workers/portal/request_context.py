@@ -263,7 +263,7 @@ class RequestContext:
         """Return a page of a list: the first, or the one that the button "Next page" asks for."""
         # That button posts the name of its list in "_list", and the cursor in "_after".
         cursor = self.posted.get("_after") if self.posted.get("_list") == name else ""
-        query = {"list": name, "after": cursor or None} | fields
+        query: dict[str, Any] = {"list": name, "after": cursor or None, **fields}
         return await self.read(ListRequested, ListPage, **query)
 
     async def read_one(self, name: str, returns: type[Parsed], only: str | None = None, /, **fields: Any) -> Parsed:

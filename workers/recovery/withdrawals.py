@@ -103,7 +103,8 @@ class AccessChanges:
         self, access: Subject, is_withdrawn: bool, apply: Callable[[Context], Awaitable[object]], **details: Any
     ) -> None:
         if is_withdrawn:
-            self.withdrawn[access] = Withdrawal(apply, **({"restored_by": (access,)} | details), offset=self.offset)
+            details.setdefault("restored_by", (access,))
+            self.withdrawn[access] = Withdrawal(apply, **details, offset=self.offset)
         else:
             self._give(access)
 
