@@ -35,5 +35,6 @@ Read the main modules in this order:
    is valid today, and ``holds.py`` judges a license list as a whole.
 3. ``passwords.py``, ``login.py``, ``lockout.py``, ``mfa.py`` and ``sessions.py`` sign a user in.
 4. ``password_changes.py``, ``profile.py`` and ``delegates.py`` change passwords, profiles and delegates' links.
-5. ``sweeps.py`` has the scheduled jobs, such as the reminder ``password_expiry``.
+5. ``sweeps.py`` has the scheduled jobs, such as the reminder ``password_expiry``. The steps of ``credential_expiry`` are in
+   ``_credential_warnings.py`` and ``_credential_lapses.py``.
 """
