@@ -17,8 +17,6 @@ from handlers.digest import TASK_DAYS, DigestContext
 from store.operations import digest_sections, follow_ups
 
 _FOLLOW_UP: Final = "unusual-use"
-_PLACE: Final = -52
-"""The findings are stored beside the rows of their section, under a position that no section can have."""
 
 
 class Finding(NamedTuple):
@@ -58,7 +56,7 @@ async def add_open_findings(context: DigestContext, new_findings: Sequence[Findi
 
 async def _load_earlier(context: DigestContext) -> list[Finding]:
     """Return the findings of earlier days, oldest first. The period since the last digest includes those of today's email."""
-    stored = await digest_sections.load(context.tx, _PLACE)
+    stored = await digest_sections.load(context.tx, digest_sections.FINDINGS_POSITION)
     findings = [Finding(*fields) for fields in json.loads(stored[1])] if stored else []
     return [
         finding for finding in findings if 0 < (context.today - date.fromisoformat(finding.found_on)).days < TASK_DAYS
@@ -66,4 +64,4 @@ async def _load_earlier(context: DigestContext) -> list[Finding]:
 
 
 async def _store(context: Context, findings: Sequence[Finding]) -> None:
-    await digest_sections.save(context.tx, _PLACE, context.today, json.dumps(findings))
+    await digest_sections.save(context.tx, digest_sections.FINDINGS_POSITION, context.today, json.dumps(findings))

@@ -23,9 +23,6 @@ Highlight = Literal["urgent", "newly late", "new", "late"]
 
 _RANKED_FIRST: Final[Sequence[Highlight]] = ("urgent", "newly late", "new")
 
-_PLACE_OFFSET: Final = 10_000
-"""The items are stored beside the rows of their section, under positions that no section has."""
-
 
 class _Listing(NamedTuple):
     """What an email knew about an item."""
@@ -74,7 +71,7 @@ def rank_section(section: Section, counts: Counter[Highlight | None]) -> tuple[i
 
 async def load_listings(context: Context, section: Section) -> Listings:
     """Return the items that a section had in the last email."""
-    stored = await digest_sections.load(context.tx, _PLACE_OFFSET + section.place)
+    stored = await digest_sections.load(context.tx, digest_sections.HIGHLIGHTS_OFFSET + section.place)
     return {item: _Listing(*fields) for item, fields in json.loads(stored[1]).items()} if stored else {}
 
 
@@ -161,4 +158,6 @@ def _rank_counts(counts: Counter[Highlight | None]) -> int:
 
 
 async def _store(context: Context, section: Section, listings: Listings) -> None:
-    await digest_sections.save(context.tx, _PLACE_OFFSET + section.place, context.today, json.dumps(listings))
+    await digest_sections.save(
+        context.tx, digest_sections.HIGHLIGHTS_OFFSET + section.place, context.today, json.dumps(listings)
+    )

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import date
 from pathlib import PurePath
 from traceback import extract_tb
-from typing import Final, Literal, Self, TypeVar
+from typing import Literal, Self, TypeVar
 
 from handlers.context import Context
 from handlers.digest import DigestContext, DigestEntry, Section, SectionRows, first_rows, sections
@@ -21,9 +21,6 @@ from store.engines.savepoints import resume_after_failure
 from store.operations import digest_sections, failures
 
 T = TypeVar("T")
-
-_MISSED_EMAILS_PLACE: Final = 40_000
-"""The missed emails are stored beside the sections' rows, under a position that no section has."""
 
 
 @dataclass(slots=True)
@@ -39,7 +36,7 @@ class SectionReader:
     @classmethod
     async def load(cls, digest: DigestContext, shown_in: Literal["Dashboard", "daily email"]) -> Self:
         """Return a reader that knows which earlier emails lacked a section."""
-        stored = await digest_sections.load(digest.tx, _MISSED_EMAILS_PLACE)
+        stored = await digest_sections.load(digest.tx, digest_sections.MISSED_EMAILS_POSITION)
         return cls(digest, AlertKey(SECTION_UNAVAILABLE, shown_in).text, json.loads(stored[1]) if stored else {})
 
     async def read(self, section: Section, build: Callable[[DigestContext, Section], Awaitable[T]]) -> T:
@@ -75,7 +72,9 @@ class SectionReader:
             if missed:
                 missed_by_key[section.key] = {day.isoformat(): earlier.isoformat() for day, earlier in missed.items()}
         if missed_by_key != self._missed_emails:
-            await digest_sections.save(context.tx, _MISSED_EMAILS_PLACE, context.today, json.dumps(missed_by_key))
+            await digest_sections.save(
+                context.tx, digest_sections.MISSED_EMAILS_POSITION, context.today, json.dumps(missed_by_key)
+            )
 
     async def must_update_alert(self) -> bool:
         """Return whether a section has failed now, or did the last time."""

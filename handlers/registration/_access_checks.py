@@ -29,8 +29,6 @@ from store.accounts import ban_keys, bans
 from store.accounts.credentials import UNDATED
 from store.operations import digest_sections
 
-_CHECK_PLACE: Final = 30_033
-"""The last check is stored beside the sections' rows, under a position that no section has."""
 _EXAMINED_BANS_MAX: Final = 10
 """Each ban can take as long as the rest of the Dashboard. Only a list or an import brings more in a minute."""
 
@@ -110,7 +108,7 @@ async def _load_entries(context: Context) -> Sequence[DigestEntry]:
 
 async def _load_check(context: Context) -> _Check:
     """Return the last check. Earlier releases stored none, so after an upgrade every ban and change is new."""
-    stored = await digest_sections.load(context.tx, _CHECK_PLACE)
+    stored = await digest_sections.load(context.tx, digest_sections.ACCESS_CHECK_POSITION)
     if stored is None:
         return _Check(UNDATED, ban_keys.BanKeys())
     checked_at, keys = json.loads(stored[1])
@@ -119,4 +117,4 @@ async def _load_check(context: Context) -> _Check:
 
 async def _store_check(context: Context, check: _Check) -> None:
     content = json.dumps([check.checked_at.isoformat(), [sorted(keys) for keys in check.bans]])
-    await digest_sections.save(context.tx, _CHECK_PLACE, context.today, content)
+    await digest_sections.save(context.tx, digest_sections.ACCESS_CHECK_POSITION, context.today, content)

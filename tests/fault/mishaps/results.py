@@ -8,7 +8,6 @@ from functools import partial
 import aio_pika
 import asyncpg
 
-from handlers.history import findings
 from handlers.program.policy import Policy
 from store.operations import digest_sections
 from tests.fault.load import each_once, publish, tickets
@@ -53,7 +52,9 @@ async def _send_daily_email(stage, stored_findings, days_ago):
     await stage.later()  # A scheduler that is still writing today's would overwrite the findings.
     today = Policy().local_date(stage.now())
     async with factory.open_store(load_settings(store=str(stage.site.store))) as store:
-        await store.write(lambda tx: digest_sections.save(tx, findings._PLACE, today, stored_findings))
+        await store.write(
+            lambda tx: digest_sections.save(tx, digest_sections.FINDINGS_POSITION, today, stored_findings)
+        )
     code, _, errors = await stage.pmp("sweep", "administrators_digest", "--on", str(today - timedelta(days=days_ago)))
     assert code == 0, errors
 
