@@ -59,7 +59,7 @@ from store.registration.earlier_applications import EarlierApplication
 from store.reviews.projection_progress import Page, load_page
 from store.reviews.reviews import find_number_accounts, load_prescriber_numbers
 from store.reviews.spans import Position, Span
-from store.reviews.treatments import request_recount
+from store.reviews.treatments import request_recount, to_month_number
 
 
 @dataclass(frozen=True, slots=True)
@@ -830,3 +830,11 @@ async def is_caught_up(tx: Transaction, cutoff: datetime, now: datetime | None =
 async def are_workers_down(tx: Transaction, since: datetime) -> bool:
     """Return whether no worker has read any queue since this time."""
     return (await find_last_reading(tx) or since) < since
+
+
+async def count_prescriptions(tx: Transaction, prescriber: str, *, from_on: date, to_on: date) -> int:
+    """Return how many reported prescriptions were written in a period. Those of one patient and day count once."""
+    period = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
+    first_month = to_month_number(period["from_on"])
+    (row,) = await tx.rows("treatments.prescription_count", prescriber=prescriber, first_month=first_month, **period)
+    return int(row["number"])

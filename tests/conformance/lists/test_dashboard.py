@@ -76,7 +76,7 @@ async def test_the_five_prescribers_with_the_most_unsearched_prescriptions_come_
     assert (section.number, section.left_out, section.is_standing, section.needs_you) == (7, 2, True, False)
 
 
-async def test_a_prescriber_is_shown_beside_the_total_of_the_same_period(bench):
+async def test_a_prescriber_is_shown_with_only_the_unsearched_prescriptions_of_the_period(bench):
     dea = "AS1234563"
     await office_of(bench).ask("ADA", "Searched", "Example", "1980-01-01")
     await bring(
@@ -89,7 +89,7 @@ async def test_a_prescriber_is_shown_beside_the_total_of_the_same_period(bench):
     )
     await office_of(bench).read_all()
     (row,) = (await read_section(bench, UNSEARCHED)).rows
-    assert row.text == "1 prescription (most recent: June 15, 2026), out of 3 in total"
+    assert row.text == "1 prescription (most recent: June 15, 2026)"
 
 
 async def test_the_pages_of_a_section_have_every_row_once(bench):
