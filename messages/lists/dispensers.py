@@ -77,8 +77,9 @@ class ZeroReportDays(Shown):
 class ListedDispenser(Shown):
     """A registered dispenser. ``number`` identifies it in messages. The first of ``contacts`` is its ``contact_email``.
 
-    It owes no submission through ``covered_to``, except for its ``gaps``. While it is overdue, it has ``missing_from``
-    and ``days_overdue``, in business days. The latest ``closings`` (of errors), ``contact_changes``, ``zero_report_days``
+    It owes no submission through ``covered_to``, except for its ``gaps``. While it is overdue, it has ``days_overdue``,
+    in business days. Unless only its gaps are overdue, it also has ``missing_from``, from which day on it has reported nothing.
+    The latest ``closings`` (of errors), ``contact_changes``, ``zero_report_days``
     and ``daily_fills`` (its usual number on a day that has any) are included with ``only``. So are ``contacts_in_question``,
     and ``may_be_treatment_program``, which is true while its fills are hidden from law enforcement only until an
     administrator decides (rule 98).

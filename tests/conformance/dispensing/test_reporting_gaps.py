@@ -222,8 +222,29 @@ async def test_dismissed_days_stay_quiet_when_they_shrink_and_when_others_go_mis
     await resumed.send(DispenserErrorsClosed(administrator=ADMINISTRATOR, errors=errors, reason="Called."))
     await resumed.send_file(12, fill(4))
     assert (await resumed.open_errors(), await resumed.remind_of_days(13), await resumed.tasks(13)) == ([], [], [])
+    assert await resumed.late_pharmacies() == []
     await resumed.send_file(16, fill(15))
     assert await resumed.remind_of_days(16) == ["June 12, 2026"]
+    assert await resumed.late_pharmacies() == [DEA]
+
+
+@pytest.mark.parametrize(("today", "days_overdue", "missing_from"), [(12, 7, None), (17, 10, june(12))])
+async def test_a_pharmacy_that_resumes_is_delinquent_until_it_reports_its_gap(
+    resumed, today, days_overdue, missing_from
+):
+    assert await resumed.tasks(today)
+    resumed.go_to(today)
+    (listed,) = await resumed.read_list("dispensers", administrator=ADMINISTRATOR, state="late")
+    assert (listed.days_overdue, listed.missing_from) == (days_overdue, missing_from)
+    await resumed.send_zero_report(today, 2, 10)
+    assert await resumed.late_pharmacies() == ([DEA] if missing_from else [])
+
+
+async def test_a_gap_is_not_delinquent_before_its_deadline(month):
+    await month.send_zero_report(3, 3, 3)
+    assert await month.late_pharmacies() == []
+    month.go_to(4)
+    assert await month.late_pharmacies() == [DEA]
 
 
 async def test_late_files_and_zero_reports_cover_a_gap_piece_by_piece(resumed):

@@ -465,8 +465,7 @@ async def close_pharmacy(context: RequestContext) -> Response:
         is_optional=True,
     )
     last_day_field = Date("closed_on", "Last day of dispensing", hint="", errors=errors)
-    # ``missing_from`` is the first day for which a submission is overdue.
-    has_missing_reports = pharmacy.missing_from is not None or pharmacy.stops_reminders
+    has_missing_reports = pharmacy.days_overdue is not None or pharmacy.stops_reminders
     form = Form(
         context,
         last_day_field,
