@@ -12,6 +12,7 @@ from bench.warnings.notifications.measures import Measure
 from bench.warnings.notifications.prescribers import (
     IGNORES_REMINDERS,
     MISSED_REVIEW_WINDOW_DAYS,
+    NOTICE_DAYS,
     REVIEW_INTERVAL_DAYS,
     Practice,
     Searches,
@@ -20,8 +21,7 @@ from bench.warnings.notifications.prescribers import (
 from bench.warnings.notifications.script import YEAR, Email, Transcript
 
 _SEARCHES_UNDER_REPORTED_NAME = (Searches.ALWAYS, Searches.THROUGH_DELEGATE)
-_NOTICE_DAYS = 14
-"""A review is announced during the two weeks before it is due."""
+_PROLONGED_DAYS = 90
 
 
 @dataclass(frozen=True)
@@ -122,25 +122,43 @@ def measure_reminders(practices: Sequence[Practice], transcript: Transcript) -> 
     volume = Measure("emails to a prescriber who ignores 50 long-term patients, of the days in the year", "at most 100")
     announced = Measure("due reviews announced on the due date, and in each week of the 14 days before", "all")
     needless = Measure("prescribers who always search under the reported name, and get a reminder")
+    unwarned = Measure("overdue reviews without an earlier email, although the known fills required the review", "0")
+    heeded = Measure("emails to a prescriber who acts on them, of the days in the year", "at most 50")
     emails_by_recipient = transcript.group_emails_by_recipient("review.due_digest")
     for practice in practices:
         behavior = practice.behavior
         due_days_by_account = defaultdict(list)
+        overdue_days_by_account = defaultdict(list)
         for treatment in practice.treatments:
             # A search under another spelling that leads to no report moves no due date.
             is_credited = behavior.searches is not Searches.WITHOUT_OPENING_ANOTHER_SPELLING
             review_days = sorted(_find_review_days(treatment, transcript)) if is_credited else []
-            due_days_by_account[treatment.prescriber.account_id] += _find_due_days(treatment, review_days)
+            for due_day in _find_due_days(treatment, review_days):
+                due_days_by_account[treatment.prescriber.account_id].append(due_day)
+                if due_day not in review_days and _is_foreseeable(treatment, due_day):
+                    overdue_days_by_account[treatment.prescriber.account_id].append(due_day)
         for prescriber in practice.prescribers:
             emails = emails_by_recipient[prescriber.email]
             due_days = due_days_by_account[prescriber.account_id]
             for due_day in due_days:
                 announced.add(behavior.name, _is_announced(due_day, due_days, emails))
+            overdue_days = overdue_days_by_account[prescriber.account_id]
+            for due_day in overdue_days:
+                is_warned = any(_counts_all(email, overdue_days) for email in _select_notices(emails, due_day))
+                unwarned.add(behavior.name, not is_warned)
+            if behavior.searches is Searches.WHEN_REMINDED:
+                heeded.add(behavior.name, len(emails), len(YEAR))
             if behavior is IGNORES_REMINDERS:
                 volume.add(behavior.name, len(emails), len(YEAR))
             if behavior.searches in _SEARCHES_UNDER_REPORTED_NAME:
                 needless.add(behavior.name, bool(emails))
-    return [volume, announced, needless]
+    return [volume, announced, needless, unwarned, heeded]
+
+
+def _is_foreseeable(treatment: Treatment, due_day: int) -> bool:
+    """Return whether the fills that were reported by the morning of the due date made the treatment continuous or prolonged."""
+    known = [prescription for prescription in treatment.prescriptions if prescription.filled_day < due_day]
+    return len(known) > 1 or any(prescription.days_supply >= _PROLONGED_DAYS for prescription in known)
 
 
 def _find_due_days(treatment: Treatment, review_days: Sequence[int]) -> list[int]:
@@ -160,16 +178,21 @@ def _find_due_days(treatment: Treatment, review_days: Sequence[int]) -> list[int
 
 
 def _is_announced(due_day: int, all_due_days: Sequence[int], emails: Sequence[Email]) -> bool:
-    """Return whether emails came on the due date and in each of the two weeks before it, and all of them counted the review.
-
-    An email names no patient. It counts the review if its number is at least that of the reviews that are really due soon.
-    """
-    relevant_emails = [email for email in emails if due_day - _NOTICE_DAYS <= email.day <= due_day]
-    for email in relevant_emails:
-        due_soon = sum(email.day <= day <= email.day + _NOTICE_DAYS for day in all_due_days)
-        if email.variables["due_count"] < due_soon:
-            return False
+    """Return whether emails came on the due date and in each of the two weeks before it, and all of them counted the review."""
+    relevant_emails = _select_notices(emails, due_day)
+    if not all(_counts_all(email, all_due_days) for email in relevant_emails):
+        return False
     days_ahead = {due_day - email.day for email in relevant_emails}
     has_first_week = any(days > 7 for days in days_ahead)
     has_second_week = any(1 <= days <= 7 for days in days_ahead)
     return has_first_week and has_second_week and 0 in days_ahead
+
+
+def _select_notices(emails: Sequence[Email], due_day: int) -> list[Email]:
+    return [email for email in emails if due_day - NOTICE_DAYS <= email.day <= due_day]
+
+
+def _counts_all(email: Email, due_days: Sequence[int]) -> bool:
+    """Return whether an email's number is at least that of the reviews that are really due soon. It names no patient."""
+    due_soon = sum(email.day <= day <= email.day + NOTICE_DAYS for day in due_days)
+    return int(email.variables["due_count"]) >= due_soon

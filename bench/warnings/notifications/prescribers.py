@@ -17,6 +17,8 @@ from bench.warnings.story import day as iso_day
 from tests.helpers.people import DELEGATE, PRESCRIBER, RESIDENT, own_numbers
 
 REVIEW_INTERVAL_DAYS = 90
+NOTICE_DAYS = 14
+"""A review is announced during the two weeks before it is due."""
 MISSED_REVIEW_WINDOW_DAYS = 31
 """The administrators' list covers today and the 30 days before."""
 _LAST_VISIT_DAY = -4
@@ -58,6 +60,7 @@ class Searches(Enum):
     ALWAYS_BUT_PHARMACY_MISSPELLS = auto()
     NEVER = auto()
     WHEN_REVIEW_IS_DUE = auto()
+    WHEN_REMINDED = auto()
     AT_THE_WRONG_TIME = auto()
     FOR_SOMEBODY_ELSE = auto()
     FOR_THE_TWIN = auto()
@@ -85,7 +88,7 @@ class Behavior:
     short_term_patients: int
     """The patients of each practice who get one or two prescriptions for a week."""
     long_term_patients: int = 0
-    """The patients of each practice who get a prescription every month."""
+    """The patients of each practice who get a new prescription whenever the last one runs out."""
     practices: int = 1
     """The number of such practices."""
     dea: Dea = Dea.REGISTERED
@@ -94,6 +97,8 @@ class Behavior:
     """Whether each patient has the same names and birth date as somebody in another town."""
     has_twins: bool = False
     """Whether each patient has a twin with a similar name, and with a record."""
+    days_supply: int = 30
+    """The number of days for which each long-term prescription lasts."""
 
 
 IGNORES_REMINDERS = Behavior("50 long-term patients, ignores reminders", Searches.NEVER, 0, 50)
@@ -116,6 +121,8 @@ _BEHAVIORS = (
     Behavior("patients with a twin", Searches.ALWAYS, 10, 4, has_twins=True),
     Behavior("searches for the patient's twin", Searches.FOR_THE_TWIN, 21, 7, has_twins=True),
     Behavior("does not open another spelling", Searches.WITHOUT_OPENING_ANOTHER_SPELLING, 0, 7),
+    Behavior("90-day supplies, ignores reminders", Searches.NEVER, 0, 12, days_supply=90),
+    Behavior("90-day supplies, acts on reminders", Searches.WHEN_REMINDED, 0, 50, days_supply=90),
 )
 _RESIDENTS_PER_HOSPITAL = 5
 
@@ -188,6 +195,16 @@ def write_prescriber_year(census: Census, packages: Packages) -> tuple[Script, l
     return script, practices
 
 
+def _plan_reminded_searches(day: int) -> list[int]:
+    """Return the day of the first search, and then each Monday on which the next review is first announced."""
+    days = []
+    while day <= 0:
+        days.append(day)
+        day += REVIEW_INTERVAL_DAYS - NOTICE_DAYS
+        day += -date.fromisoformat(iso_day(day)).weekday() % 7
+    return days
+
+
 class _YearWriter:
     """Adds practices and their patients to a script."""
 
@@ -248,14 +265,14 @@ class _YearWriter:
         return prescriptions
 
     def _plan_long_course(self, behavior: Behavior) -> list[Prescription]:
-        """Return monthly prescriptions, each up to two days early or three days late."""
-        lasts_all_year = behavior is IGNORES_REMINDERS
+        """Return consecutive prescriptions, each up to two days early or three days late."""
+        lasts_all_year = behavior is IGNORES_REMINDERS or behavior.searches is Searches.WHEN_REMINDED
         day = FIRST_DAY + self._chance.randint(5, 95 if lasts_all_year else 200)
         months = 13 if lasts_all_year else self._chance.randint(4, 12)
         prescriptions = []
-        while day <= _LAST_VISIT_DAY and len(prescriptions) < months:
-            prescriptions.append(Prescription(day, day + self._chance.choice((0, 0, 1, 2)), 30))
-            day += self._chance.randint(28, 33)
+        while day <= _LAST_VISIT_DAY and len(prescriptions) * behavior.days_supply < months * 30:
+            prescriptions.append(Prescription(day, day + self._chance.choice((0, 0, 1, 2)), behavior.days_supply))
+            day += behavior.days_supply + self._chance.randint(-2, 3)
         return prescriptions
 
     def _add_patient(self, practice: Practice, treatment: Treatment) -> None:
@@ -328,6 +345,8 @@ class _YearWriter:
             return []
         if searches is Searches.WHEN_REVIEW_IS_DUE:
             return list(range(written_days[0], written_days[-1] + 1, REVIEW_INTERVAL_DAYS))
+        if searches is Searches.WHEN_REMINDED:
+            return _plan_reminded_searches(written_days[0])
         if searches is Searches.AT_THE_WRONG_TIME:
             return [day + self._chance.choice((-2, 1)) for day in written_days]
         return [day - self._chance.choice((0, 0, 0, 1)) for day in written_days]

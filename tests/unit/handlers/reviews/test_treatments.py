@@ -62,13 +62,13 @@ def test_rule_54_a_longer_supply_covers_a_shorter_one() -> None:
         pytest.param([supply(0)], False, False, id="one record"),
         pytest.param([supply(0), supply(30)], True, False, id="one follows another"),
         pytest.param([supply(0, 10), supply(0, 20)], False, False, id="two on one day"),
-        pytest.param([supply(0, 90)], False, False, id="90 days"),
-        pytest.param([supply(0, 91)], False, True, id="91 days"),
+        pytest.param([supply(0, 89)], False, False, id="89 days"),
+        pytest.param([supply(0, 90)], False, True, id="90 days"),
         pytest.param([supply(0), supply(30), supply(60), supply(90, 1)], True, True, id="four"),
     ],
 )
 def test_rule_54_continuous_and_prolonged(supplies: list[Treatment], continuous: bool, prolonged: bool) -> None:
-    """A course is continuous once a record follows another, and prolonged once its supplies span more than 90 days."""
+    """A course is continuous once a record follows another, and prolonged once its supplies span at least 90 days."""
     (one,) = join_courses(supplies)
     assert (is_continuous(one), is_prolonged(one, POLICY)) == (continuous, prolonged)
 
