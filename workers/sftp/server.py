@@ -21,7 +21,7 @@ import structlog
 from messages.errors import PmpError, Transient
 from workers.server_common.broker_logins import TooMany
 from workers.sftp.folder import UploadFolder, UploadServices
-from workers.sftp.session import SftpSession
+from workers.sftp.session import SftpSession, refuse_incompatible_asyncssh
 from workers.sftp.spool import Owner, SpoolEntry
 
 log = structlog.get_logger("pmp.sftp")
@@ -134,6 +134,7 @@ async def listening_for_uploads(
     clients: Mapping[str, KeyClient],
 ) -> AsyncIterator[None]:
     """Serve SFTP on a socket while the block runs. When it ends, uploads in progress are aborted."""
+    refuse_incompatible_asyncssh()
     logging.getLogger("asyncssh").setLevel(logging.CRITICAL)  # Its lines have the names of files.
     connections = _Connections()
     acceptor = await asyncssh.listen(

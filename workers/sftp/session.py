@@ -12,10 +12,24 @@ from asyncssh.packet import SSHPacket
 from asyncssh.sftp import SFTPServerHandler
 from asyncssh.stream import SSHServerStreamSession
 
+from messages.errors import Misconfigured
 from workers.sftp.folder import UploadFolder
 
 _SFTP_VERSION: Final = 3
 """The version of OpenSSH, which every client speaks."""
+
+
+def refuse_incompatible_asyncssh() -> None:
+    """Check that asyncssh still has the private method that ``_RequestHandler`` overrides.
+
+    Raises:
+        Misconfigured: the method is gone.
+    """
+    if "_process_packet" not in vars(SFTPServerHandler):
+        raise Misconfigured(
+            f"With asyncssh {asyncssh.__version__}, the SFTP server cannot distinguish complete uploads from partial ones. "
+            "Install the version in this release's deploy/run.lock."
+        )
 
 
 class _RequestHandler(SFTPServerHandler):
