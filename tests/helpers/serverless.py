@@ -7,7 +7,7 @@ import pytest
 from tests.helpers.tools import PACKAGES
 
 _LEFT_OUT = ("server", "tool")
-_SERVER_FIXTURES = {"rabbitmq", "postgres", "say"}  # A test that starts its own server needs ``say`` for it.
+_SERVER_FIXTURES = {"rabbitmq", "say"}  # A test that starts its own server needs ``say`` for it.
 _REFUSED_PROGRAMS = {*PACKAGES, "apt-get", "npm", "setsid"}  # Every private server starts through setsid.
 _REFUSAL = """#!/bin/sh
 echo "--serverless refused ${0##*/}. Give this test the mark server or tool." | tee -a "${0%/*}/refusals" >&2
@@ -23,7 +23,9 @@ def pytest_addoption(parser):
 def pytest_collection_modifyitems(config, items):
     selected, deselected = [], []
     for item in items:
-        if _has_server_fixture(item):
+        if _needs_only_postgres(item):
+            item.add_marker(pytest.mark.postgres_only)
+        if _uses_postgres(item) or not _SERVER_FIXTURES.isdisjoint(item.fixturenames):
             item.add_marker(pytest.mark.server)
         is_left_out = config.getoption("serverless") and any(map(item.get_closest_marker, _LEFT_OUT))
         (deselected if is_left_out else selected).append(item)
@@ -31,7 +33,12 @@ def pytest_collection_modifyitems(config, items):
     items[:] = selected
 
 
-def _has_server_fixture(item):
+def _needs_only_postgres(item):
+    needs_more = "rabbitmq" in item.fixturenames or any(map(item.get_closest_marker, _LEFT_OUT))
+    return _uses_postgres(item) and not needs_more
+
+
+def _uses_postgres(item):
     """A fixture with the parameter "postgres" asks for its server only when it runs, so ``fixturenames`` lacks it."""
     parameters = dict(item.callspec.params) if hasattr(item, "callspec") else {}
     for mark in item.iter_markers("parametrize"):
@@ -39,7 +46,7 @@ def _has_server_fixture(item):
             names = mark.args[0]
             for name in names.split(",") if isinstance(names, str) else names:
                 parameters.pop(name.strip(), None)
-    return "postgres" in parameters.values() or not _SERVER_FIXTURES.isdisjoint(item.fixturenames)
+    return "postgres" in parameters.values() or "postgres" in item.fixturenames
 
 
 @pytest.fixture(scope="session", autouse=True)

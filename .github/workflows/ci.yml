@@ -1,0 +1,57 @@
+# This workflow passes actionlint, but has not run on GitHub.
+name: CI
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 6 * * 1"
+  workflow_dispatch:
+permissions:
+  contents: read
+
+jobs:
+  test:
+    if: github.event_name != 'schedule'
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [check, short, postgres, broker, serverless]
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: debian:12
+      # Tests wait for killed processes to disappear, which needs an init process. Those of pods create namespaces.
+      options: --init --privileged --shm-size 6g
+    steps:
+      - &install
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends ca-certificates curl git make procps python3-venv
+          git config --system safe.directory "$GITHUB_WORKSPACE"
+      - &checkout
+        uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: bash .ci/run ${{ matrix.part }}
+      - if: ${{ !cancelled() && matrix.part != 'check' }}
+        uses: actions/upload-artifact@v6
+        with:
+          name: junit-${{ matrix.part }}
+          path: build/junit
+
+  # New advisories and new releases of libraries can break these without any commit.
+  weekly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    container:
+      image: debian:12
+      options: --init
+    steps:
+      - *install
+      - *checkout
+      - run: make audit
+      - name: Install without the lock file
+        if: ${{ !cancelled() }}
+        run: .venv/bin/pytest tests/installations/test_pip.py
