@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import subprocess
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 ROOT = Path(__file__).parents[2]
 FLOORS = ("workers", "handlers", "store", "notifier", "messages")
 
 
-def committed(*patterns: str) -> list[Path]:
+def committed(*patterns: str, root: Path = ROOT) -> list[Path]:
     """The files that git knows, or would at the next commit."""
-    listed = subprocess.run(
-        ["git", "ls-files", "--cached", "--others", "--exclude-standard", *patterns],
-        cwd=ROOT, check=True, capture_output=True, text=True,
-    )  # fmt: skip
-    return [ROOT / name for name in listed.stdout.splitlines() if (ROOT / name).is_file()]
+    with TemporaryDirectory() as empty_repository:
+        git = ["git"]
+        if not (root / ".git").exists():  # A source archive has no repository, but its .gitignore still applies.
+            subprocess.run(["git", "init", "--quiet", "--bare", empty_repository], check=True)
+            git += [f"--git-dir={empty_repository}", "--work-tree=."]
+        command = [*git, "ls-files", "--cached", "--others", "--exclude-standard", *patterns]
+        names = subprocess.check_output(command, cwd=root, text=True).splitlines()
+    return [root / name for name in names if (root / name).is_file()]

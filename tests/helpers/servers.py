@@ -130,7 +130,8 @@ def ask_management(broker: Broker, method: str, path: str, body: bytes | None = 
             "Content-Type": "application/json",
         },
     )
-    with urllib.request.urlopen(request, timeout=30) as answer:
+    without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))  # as the workers' own client does
+    with without_proxy.open(request, timeout=30) as answer:
         return bytes(answer.read())
 
 

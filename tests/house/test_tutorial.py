@@ -98,7 +98,6 @@ def test_the_tutorial_gives_a_working_message_with_complete_declarations(tmp_pat
         copy = tmp_path / path.relative_to(ROOT)
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(path, copy)
-    run(tmp_path, "git", "init")  # Some checks ask git for the project's files.
 
     follow_tutorial(tmp_path)
 

@@ -44,8 +44,8 @@ done
 
 # Let programs in $1, from deploy/unpack-debian, find their libraries.
 use_libraries() {
-    libraries=$(echo "$1"/usr/lib/*-linux-gnu* "$1"/lib/*-linux-gnu* | tr ' ' ':')
-    export LD_LIBRARY_PATH="$libraries"
+    libraries=$(printf '%s:' "$1"/usr/lib/*-linux-gnu* "$1"/lib/*-linux-gnu*)
+    export LD_LIBRARY_PATH="${libraries%:}"
 }
 
 install_as_root() {

@@ -46,3 +46,39 @@ def test_a_changed_file_is_not_run(tmp_path: Path, change: str) -> None:
     done = unpack(tmp_path)
     assert (done.returncode, done.stdout, unpacked.exists()) == (1, "", False)
     assert "have changed. Downloading them again." in done.stderr
+
+
+@pytest.fixture
+def checkout_with_space(tmp_path, monkeypatch):
+    """Return a checkout whose user has the cache ``tmp_path / "pmp"``."""
+    shutil.copytree(ROOT / "workers/local/scripts", tmp_path / "my project/deploy")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    return tmp_path / "my project"
+
+
+def test_a_checkout_with_a_space_uses_a_private_cache_of_the_user(checkout_with_space, tmp_path):
+    cache = tmp_path / "pmp"
+    unpack(checkout_with_space)
+    assert cache.stat().st_mode & 0o777 == 0o700
+    cache.chmod(0o755)
+    (cache / "tool").mkdir()
+    assert unpack(checkout_with_space).stdout == f"{cache}/tool\n"
+    assert cache.stat().st_mode & 0o777 == 0o700
+
+
+def test_a_cache_that_others_can_change_is_not_used(checkout_with_space, tmp_path):
+    (tmp_path / "pmp/tool").mkdir(parents=True)
+    (tmp_path / "pmp").chmod(0o777)
+    done = unpack(checkout_with_space)
+    assert (done.returncode, done.stdout) == (1, "")
+    assert "Another user" in done.stderr
+
+
+def test_a_space_in_the_users_cache_too_is_named_as_the_cause(checkout_with_space, tmp_path):
+    for tool in ("apt-get", "dpkg"):
+        (tmp_path / tool).symlink_to(shutil.which("false"))
+    variables = os.environ | {"XDG_CACHE_HOME": f"{tmp_path}/my home", "PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    command = ["sh", checkout_with_space / "deploy/private-rabbitmq", "unpacked"]
+    done = subprocess.run(command, env=variables, input="", capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert "has a space. Set XDG_CACHE_HOME" in done.stdout
