@@ -1,9 +1,8 @@
 """The sample users of a new private site can open every page that they are offered, and these have something to show."""
 
-import re
-from importlib import resources
-
 import pytest
+
+from workers.local.sample_files import write_sample_files
 
 pytestmark = pytest.mark.long
 
@@ -24,10 +23,10 @@ async def test_every_link_in_the_navigation_opens(portal):
     assert "Dana Maple" in seen["delegate", "/search"]
 
 
-async def test_the_sample_pharmacist_can_upload_the_quickstarts_file(portal):
+async def test_the_sample_pharmacist_can_upload_the_quickstarts_file(portal, tmp_path):
     browser = await portal.browser((await portal.add_samples())["pharmacist"])
-    sample = (resources.files("messages") / "samples/dispensation.file_submitted.dat").read_text()
-    file = re.sub(r"\*202506\d\d", f"*{portal.today:%Y%m%d}", sample).encode()
+    write_sample_files(tmp_path, portal.today)
+    file = (tmp_path / "pharmacy.dat").read_bytes()
     await browser.open("/reports/new")
     await browser.press("Upload file", {"ASAP file": ("today.dat", file)})
     assert "All 3 records were accepted" in (await browser.open("/reports")).text

@@ -20,5 +20,5 @@ Read the main modules in this order:
 2. ``rabbitmq.py`` finds or starts RabbitMQ, either in Docker (``container.py``) or with a script in ``scripts/``
    (``private.py``).
 3. ``keys.py`` and ``site_file.py`` write the site's files.
-4. ``sample_site.py``, ``example_drugs.py`` and ``sample_reminders.py`` add the samples.
+4. ``sample_site.py``, ``sample_files.py``, ``example_drugs.py`` and ``sample_reminders.py`` add the samples.
 """

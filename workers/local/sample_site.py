@@ -6,7 +6,7 @@ This gives every portal page something to show.
 from __future__ import annotations
 
 import secrets
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -162,28 +162,7 @@ async def send_sample_fills(publisher: Publisher, submitters: tuple[str, ...], t
     Raises:
         Misconfigured: the workers refused them.
     """
-    doctor = _USERS["prescriber"].form
-    prescriber = Prescriber(
-        dea=doctor.dea_number, npi=doctor.npi, last_name=doctor.last_name, first_name=doctor.first_name
-    )
-    records = []
-    for number, (days_ago, product, tablets) in enumerate(_FILLS):
-        values = {
-            "dispenser": _PHARMACY,
-            "patient": _PATIENT,
-            "prescriber": prescriber,
-            "prescription_number": f"7000{number}",
-            "written_on": today - timedelta(days=days_ago + 1),
-            "filled_on": today - timedelta(days=days_ago),
-            "refills_authorized": 0,
-            "fill_number": 0,  # The original fill, not a refill.
-            "product_id": product,
-            "quantity": Decimal(tablets),
-            "days_supply": 30,
-            "payment_type": "04",  # the ASAP code for commercial insurance
-            "dosage_units": "01",  # the ASAP code for "each"
-        }
-        records.append(Record.model_validate(values))
+    records = _build_records(_PATIENT, _FILLS, today, first_number=70000)
     pharmacy = DispenserRegistered(
         dea=_PHARMACY.dea,
         name="Main Street Pharmacy",
@@ -195,11 +174,55 @@ async def send_sample_fills(publisher: Publisher, submitters: tuple[str, ...], t
     quickstart_pharmacy = pharmacy.model_copy(
         update={"dea": "AB1234563", "npi": "1234567893", "ncpdp": "0700004", "name": "Example Pharmacy"}
     )
-    fills = DispensationRecordsSubmitted(transaction="sample-fills", records=tuple(records))
+    fills = DispensationRecordsSubmitted(transaction="sample-fills", records=records)
     for message in (pharmacy, quickstart_pharmacy, fills):
         reply = await publisher.ask(message)
         if reply.status != "accepted":
             raise Misconfigured(f"{message.kind} was not accepted ({reply.code}).")
+
+
+def build_unsent_fills(today: date) -> DispensationRecordsSubmitted:
+    """Return four monthly fills for a new patient of the sample prescriber. They make a review due tomorrow."""
+    patient = _PATIENT.model_copy(
+        update={
+            "last_name": "Spruce",
+            "first_name": "Morgan",
+            "date_of_birth": date(1968, 9, 3),
+            "address": "5 Sample Road",
+        }
+    )
+    fills = [(days_ago, _OPIOID_NDC, 60) for days_ago in (89, 60, 30, 1)]
+    records = _build_records(patient, fills, today, first_number=80000)
+    return DispensationRecordsSubmitted(transaction=f"fills-{today}", records=records)
+
+
+def _build_records(
+    patient: Patient, fills: Iterable[tuple[int, str, int]], today: date, *, first_number: int
+) -> tuple[Record, ...]:
+    """Return the sample pharmacy's records for fills in the format of ``_FILLS``, with consecutive prescription numbers."""
+    doctor = _USERS["prescriber"].form
+    prescriber = Prescriber(
+        dea=doctor.dea_number, npi=doctor.npi, last_name=doctor.last_name, first_name=doctor.first_name
+    )
+    records = []
+    for number, (days_ago, product, tablets) in enumerate(fills, first_number):
+        values = {
+            "dispenser": _PHARMACY,
+            "patient": patient,
+            "prescriber": prescriber,
+            "prescription_number": str(number),
+            "written_on": today - timedelta(days=days_ago + 1),
+            "filled_on": today - timedelta(days=days_ago),
+            "refills_authorized": 0,
+            "fill_number": 0,  # The original fill, not a refill.
+            "product_id": product,
+            "quantity": Decimal(tablets),
+            "days_supply": 30,
+            "payment_type": "04",  # the ASAP code for commercial insurance
+            "dosage_units": "01",  # the ASAP code for "each"
+        }
+        records.append(Record.model_validate(values))
+    return tuple(records)
 
 
 async def _open_account(

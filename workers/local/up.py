@@ -44,6 +44,7 @@ from workers.local.portal_user import PORTAL_USER, add_portal_user, with_portal_
 from workers.local.private import Say
 from workers.local.rabbitmq import private_rabbitmq
 from workers.local.sample_account import add_test_account
+from workers.local.sample_files import write_sample_files
 from workers.local.sample_reminders import send_reminders_now, send_reminders_when_due
 from workers.local.sample_site import (
     LOGINS_FILE,
@@ -158,12 +159,15 @@ async def _prepare_samples(
             )
             return _Samples()
 
+        today = site.programme.local_date(factory.now())
+        samples_folder = LOCAL / "samples"
+        write_sample_files(samples_folder, today)
+        say(f"Samples:      {samples_folder} has files to edit and send")
         is_new_with_portal = bool(site.portal_listen) and await is_new_store(store)
         await start_with_examples(store, site.programme.ndc_digits, factory.now())
         await add_test_account(store, factory.now())
         if is_new_with_portal and _is_portal_loopback_only(site):
             await add_sample_users(store, programme, factory.now(), LOCAL / LOGINS_FILE)
-            today = site.programme.local_date(factory.now())
             await send_reminders_now(store, programme, "password_expiry", today, factory.now())
         logins = dict(await load_sample_logins(store, LOCAL / LOGINS_FILE))
         if await has_only_examples(store):

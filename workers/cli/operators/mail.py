@@ -13,9 +13,11 @@ from cyclopts import App, Parameter
 
 from handlers.program.dates import format_local_datetime
 from messages.errors import Misconfigured, Permanent
+from messages.message import normalize_address
+from messages.values.suggestions import ask_if_meant, suggest_names
 from notifier.address import normalize_mailbox
 from notifier.catalog import load_catalog
-from notifier.folder import read_folder
+from notifier.folder import StoredMail, read_folder
 from notifier.render import build_preview, render_preview_page
 from notifier.template_variables import Fact
 from notifier.transport import ServerMisconfigured
@@ -35,9 +37,12 @@ app.command(bounce)
 app.command(stopped)
 app.command(restore)
 
+_Recipient = Annotated[str, Parameter(help="Only the emails to this address.")]
+_Template = Annotated[str, Parameter(help="Only the emails with this template, such as ticket.opened.")]
+
 
 @app.command(name="list")
-def list_(*, json: AsJson = False) -> None:
+def list_(*, to: _Recipient = "", template: _Template = "", json: AsJson = False) -> None:
     """List the emails in the mail folder, oldest first."""
     settings = load_site_settings()
     mails = [
@@ -48,7 +53,7 @@ def list_(*, json: AsJson = False) -> None:
             "to": mail.to,
             "subject": mail.subject,
         }
-        for mail in read_folder(settings.mail_folder)
+        for mail in _find_emails(settings.mail_folder, to=to, template=template)
     ]
     if settings.transport != "folder":
         print_notice(
@@ -72,24 +77,60 @@ def list_(*, json: AsJson = False) -> None:
 
 @app.command(name="show")
 def show(
-    mail_id: Annotated[str, Parameter(help="The email's ID, or its first few characters.")], /, *, json: AsJson = False
+    mail_id: Annotated[str, Parameter(help="The email's ID, or its first few characters.")] = "",
+    /,
+    *,
+    to: _Recipient = "",
+    template: _Template = "",
+    json: AsJson = False,
 ) -> None:
-    """Show one email as text."""
+    """Show one email as text. Without an ID, show the newest one that matches --to and --template."""
+    if not (mail_id or to or template):
+        raise WrongUse("Choose an email by its ID, --to or --template. Run `pmp mail list` to see all emails.")
     folder = load_site_settings().mail_folder
     if not folder.is_dir():
         raise Misconfigured("The mail folder does not exist. Check PMP_MAIL_FOLDER.")
-    prefix_matches = [mail for mail in read_folder(folder) if mail.id.startswith(mail_id)]
-    exact_matches = [mail for mail in prefix_matches if mail.id == mail_id]
-    matches = exact_matches or prefix_matches
-    if not matches:
-        raise Permanent("No email has this ID. Run `pmp mail list` to see the IDs.")
-    if len(matches) > 1:
-        raise Permanent("Several emails have an ID that starts with these characters. Enter more of the ID.")
-    mail = matches[0]
+    mails = _find_emails(folder, to=to, template=template)
+    mail = _choose_by_id(mails, mail_id) if mail_id else _choose_newest(mails)
     if json:
         print_json(mail)
         return
     print_line(f"To: {mail.to}\nDate: {mail.date}\nSubject: {mail.subject}\n\n{mail.text.rstrip()}")
+
+
+def _find_emails(folder: Path, *, to: str, template: str) -> list[StoredMail]:
+    """Return the emails that pass both filters, oldest first. An empty filter passes all."""
+    mails = read_folder(folder)
+    if template:
+        mails = [mail for mail in mails if mail.notice == template]
+        names = [notice.name for notice in load_catalog()]
+        if not mails and template not in names:
+            advice = ask_if_meant(suggest_names(template, names)) or "Run `pmp mail templates` to see the names."
+            raise WrongUse(f"There is no email template {template}. {advice}")
+    if to:
+        mails = [mail for mail in mails if normalize_address(mail.to) == normalize_address(to)]
+    return mails
+
+
+def _choose_newest(mails: list[StoredMail]) -> StoredMail:
+    if not mails:
+        raise Permanent(
+            "No email matches. See `pmp mail list` for sent emails, and `pmp outbox list` for waiting ones."
+        )
+    if len(mails) > 1:
+        print_notice(f"This is the newest of {len(mails):,} matching emails. Run `pmp mail list` to see the others.")
+    return mails[-1]
+
+
+def _choose_by_id(mails: list[StoredMail], mail_id: str) -> StoredMail:
+    prefix_matches = [mail for mail in mails if mail.id.startswith(mail_id)]
+    exact_matches = [mail for mail in prefix_matches if mail.id == mail_id]
+    matches = exact_matches or prefix_matches
+    if not matches:
+        raise Permanent("No matching email has this ID. Run `pmp mail list` to see the IDs.")
+    if len(matches) > 1:
+        raise Permanent("Several emails have an ID that starts with these characters. Enter more of the ID.")
+    return matches[0]
 
 
 @app.command

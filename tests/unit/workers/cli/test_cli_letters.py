@@ -102,6 +102,28 @@ def test_mail_folder(site: Path, pmp: Pmp) -> None:
     assert pmp("mail", "show", "zzz")[0] == 1
 
 
+def test_emails_are_found_by_recipient_and_template(site: Path, pmp: Pmp) -> None:
+    folder = site.parent / "mail"
+    folder.mkdir()
+    for hour, (name, user, step) in enumerate([("z", "Al", "opened"), ("y", "al", "closed"), ("x", "sal", "opened")]):
+        head = f"Date: Tue, 24 Nov 2026 0{hour}:00:00 -0500\nTo: {user}@example.org\nX-PMP-Notice: ticket.{step}\n"
+        (folder / f"{name}.eml").write_text(f"{head}\nThe text.\n")
+    for options, ids in {
+        "--to AL@example.org": ["z", "y"],
+        "--template ticket.opened": ["z", "x"],
+        "--template ticket.opened --to al@example.org": ["z"],
+    }.items():
+        assert [mail["id"] for mail in json.loads(pmp("mail", "list", "--json", *options.split())[1])] == ids
+        _, shown, notice = pmp("mail", "show", "--json", *options.split())
+        assert (json.loads(shown)["id"], "newest of 2" in notice) == (ids[-1], len(ids) == 2)
+    assert pmp("mail", "list", "--template", "ticket.resolved", "--json")[:2] == (0, "[]\n")
+    assert pmp("mail", "show", "--template", "ticket.resolved")[0] == 1
+    assert pmp("mail", "show", "x", "--to", "al@example.org")[0] == 1
+    assert pmp("mail", "show")[0] == 2
+    code, _, error = pmp("mail", "list", "--template", "ticket.opend")
+    assert (code, "ticket.opened" in error) == (2, True)
+
+
 def test_shapes_of_other_bodies() -> None:
     """An ASAP file is told by its segments, anything else by its size."""
     asap = dict(describe_redacted_body((SAMPLES / "accepted.clean.version-5.0.dat").read_bytes()))

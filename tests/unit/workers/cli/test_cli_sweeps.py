@@ -18,9 +18,10 @@ from store.contract import Transaction
 from store.help_desk import ticket_targets, tickets
 from store.help_desk.ticket_targets import TargetTimes
 from store.messaging import inbox
-from tests.helpers.databases import sqlite_with_tables
+from tests.helpers.databases import sqlite_store, sqlite_with_tables
 from tests.helpers.help_desk import opened
 from workers.cli import main
+from workers.local.sample_account import add_test_account
 
 Pmp = Callable[..., str]
 YESTERDAY = datetime.now(UTC) - timedelta(days=1)
@@ -111,11 +112,37 @@ def test_show_prints_the_same_email_before_and_after_the_run(pmp):
 def test_a_mistyped_recipient_does_not_look_like_a_day_without_emails(pmp):
     show = ("sweep", "ticket_targets", "--dry-run", "--show")
     (email,) = json.loads(pmp(*show, "--json"))["emails"]
-    assert "Other addresses get 1 email." in pmp(*show, "--to", f"x{email['to']}")
+    assert "Other addresses get 1 email. Check the spelling" in pmp(*show, "--to", f"x{email['to']}")
     assert "Other addresses" not in pmp(*show, "--to", email["to"])
 
 
-@pytest.mark.parametrize("options", ["--show", "--to a@example.org", "--dry-run --to a@example.org", "--on 2999-01-01"])
+def test_the_address_of_an_account_is_not_called_a_typo(store, pmp):
+    async def add_account():
+        async with sqlite_store(store) as opened_store:
+            await add_test_account(opened_store, YESTERDAY)
+            await opened_store.write(_fill)
+
+    store.unlink()  # Only a store without messages takes the test account.
+    asyncio.run(add_account())
+    output = pmp("sweep", "ticket_targets", "--dry-run", "--show", "--to", "Kim.Birch@example.org")
+    assert "This account gets none" in output
+    assert "spelling" not in output
+
+
+def test_days_are_counted_from_the_programs_own_date(pmp, monkeypatch, capsys):
+    evening_of_january_1 = datetime(2027, 1, 2, 3, tzinfo=UTC)
+    monkeypatch.setattr("workers.cli.services.processes.now", lambda: evening_of_january_1)
+    command = ("sweep", "password_expiry", "--dry-run", "--json", "--on")
+    for days, day in {"+85": "2027-03-27", "+0": "2027-01-01", "-1": "2026-12-31"}.items():
+        assert json.loads(pmp(*command, days))["on"] == day
+    for mistake in ("85", "+", "+1.5", "+99999999999"):
+        assert main([*command, mistake]) == 2
+        assert "+85" in "".join(capsys.readouterr())
+
+
+@pytest.mark.parametrize(
+    "options", ["--show", "--on +1", "--to a@example.org", "--dry-run --to a@example.org", "--on 2999-01-01"]
+)
 def test_a_wish_to_look_never_runs_the_job(store, capsys, options):
     assert main(["sweep", "ticket_targets", *options.split()]) == 2
     assert "--show" in capsys.readouterr().err
