@@ -16,7 +16,7 @@ from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
-from urllib.request import Request, urlopen
+from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
 
@@ -24,6 +24,8 @@ PMP = shutil.which("pmp") or "pmp"
 # The shell's settings could name a real database or broker. The empty variable skips Docker, which would keep a volume.
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("PMP_")}
 ENVIRONMENT["PMP_PRIVATE_RABBITMQ"] = os.environ.get("PMP_PRIVATE_RABBITMQ", "")
+ENVIRONMENT["PMP_PROGRAMME__TICKET_EMAIL_SECONDS"] = "1"  # A server collects a ticket's updates for ten minutes.
+HTTP = build_opener(ProxyHandler({}))  # A proxy could not reach the site.
 TIMEOUT_SECONDS = 60
 
 
@@ -46,7 +48,7 @@ class Site:
         }
         url = f"{self.variables['ENTRANCE_URL']}/messages/{message_type}"
         try:
-            with urlopen(Request(url, json.dumps(fields).encode(), headers)) as response:
+            with HTTP.open(Request(url, json.dumps(fields).encode(), headers)) as response:
                 reply = json.load(response)
         except HTTPError as error:
             pytest.fail(error.read().decode())
@@ -61,9 +63,8 @@ class Site:
         """Return the text of an email, once the site has written it."""
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while time.monotonic() < deadline:
-            for email in self.run("mail", "list"):
-                if (email["notice"], email["to"]) == (template, address):
-                    return self.run("mail", "show", email["id"])["text"]
+            if emails := self.run("mail", "list", "--template", template, "--to", address):
+                return self.run("mail", "show", emails[-1]["id"])["text"]
         raise TimeoutError(f"{address} did not get the email {template}.")
 
 
@@ -117,3 +118,12 @@ def test_an_approved_applicant_is_reminded_of_the_password(site: Site) -> None:
     (reminder,) = preview["emails"]
     assert reminder["notice"] == "account.password_expiring"
     assert "Robin" in reminder["text"]
+
+
+def test_a_requester_is_told_of_a_response(site: Site) -> None:
+    """Wait for each update's email before the next update, or they may be combined into the email ``ticket.steps``."""
+    address = "kim@example.org"
+    request = {"requester_name": "Kim Park", "subject": "Cannot sign in", "description": "The page stays empty."}
+    ticket = site.send("ticket.opened", ticket_id="T-1", category="low", requester_email=address, **request)["result"]
+    site.send("ticket.answered", ticket_id="T-1", actor="administrators@example.org", answer="Please try again.")
+    assert ticket["number"] in site.wait_for_email("ticket.answered", address)

@@ -42,8 +42,6 @@ TICKET_UNKNOWN: Final = Defer(
     "No ticket with this ID has been opened. Use the ticket_id from ticket.opened, not the ticket's number.",
 )
 _TARGET_NAMES: Final = {"vendor": "the software vendor", "state_bureau": "the state IT department"}
-_EMAIL_BATCH_INTERVAL: Final = timedelta(minutes=10)
-"""Emails about steps are sent on ten-minute boundaries of the clock, so that several steps are combined into one email."""
 
 _TargetsEvent = Literal["opened", "reopened", "recategorised"]
 """Why a ticket's targets begin."""
@@ -296,7 +294,9 @@ def _publish_ticket_event(context: HandlerContext[Any], action: str, ticket: Tic
 
 def _notify_requester(email_type: str, context: HandlerContext[Any], ticket: Ticket, **template_vars: str) -> None:
     """Email the requester about the step that was just stored (rule 74)."""
-    time_to_next_batch = (datetime.min.replace(tzinfo=UTC) - context.now) % _EMAIL_BATCH_INTERVAL
+    # Emails are due on boundaries of the clock, such as every tenth minute, so that several steps are combined into one email.
+    batch_interval = timedelta(seconds=context.policy.ticket_email_seconds)
+    time_to_next_batch = (datetime.min.replace(tzinfo=UTC) - context.now) % batch_interval
     context.notify(
         email_type,
         ticket.requester_email,

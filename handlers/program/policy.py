@@ -227,6 +227,12 @@ class Policy(BaseModel):
     ticket_reopen_days: Days = Field(
         14, description="Days during which a resolved or closed ticket can be reopened (rule 75)."
     )
+    ticket_email_seconds: int = Field(
+        600,
+        ge=1,
+        le=600,  # The portal promises an email within ten minutes.
+        description="The longest time that a ticket's updates wait to be combined into one email (rule 74). Shorten it in tests.",
+    )
     authorisation_failures_max: Positive = Field(
         5,
         description=(

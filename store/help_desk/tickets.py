@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -9,6 +10,7 @@ from typing import Literal
 
 from messages.message import normalize_address
 from messages.ticket import Category, TicketOpened
+from messages.values.ticket_turns import select_unanswered
 from store.contract import Conflict, Transaction, format_db_timestamp
 from store.fields import build_from_row, collect_parameters, read_one, run_with_attribute_parameters
 
@@ -100,17 +102,20 @@ async def store_step(tx: Transaction, after: Ticket, step: TicketStep) -> Ticket
 
 @dataclass(frozen=True, slots=True)
 class UnansweredStep:
-    """The oldest step of an open ticket to which staff have not responded."""
+    """A step of an open ticket. ``list_unanswered_steps`` returns the oldest one to which staff have not responded."""
 
     number: str
     category: Category
-    act: Literal["opened", "reopened", "reply_received"]
+    act: Act | Literal["opened"]
     acted_at: datetime
 
 
 async def list_unanswered_steps(tx: Transaction) -> Sequence[UnansweredStep]:
     """Return one step for each ticket that awaits a response."""
-    return [build_from_row(UnansweredStep, row) for row in await tx.rows("tickets.awaiting")]
+    histories: dict[str, list[UnansweredStep]] = defaultdict(list)
+    for row in sorted(await tx.rows("tickets.awaiting"), key=lambda row: row["revision"]):
+        histories[row["number"]].append(build_from_row(UnansweredStep, row))
+    return [unanswered[0] for steps in histories.values() if (unanswered := select_unanswered(steps))]
 
 
 async def change_requester(tx: Transaction, old_email: str, new_email: str, *, ended_since: datetime) -> None:

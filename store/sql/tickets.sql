@@ -26,21 +26,15 @@ WHERE state = 'open' AND category IN ('critical', 'high') AND answered_at IS NUL
 ORDER BY category, opened_at, no
 
 -- name: awaiting sqlite
--- The open tickets that were opened, reopened or replied to since staff last wrote to the requester, with the first such step.
-SELECT t.number, t.category, h.act, h.acted_at
-FROM tickets t JOIN ticket_history h ON h.ticket_no = t.no AND h.revision = (
-    SELECT min(revision) FROM ticket_history
-    WHERE ticket_no = t.no AND act IN ('opened', 'reopened', 'reply_received') AND revision > (
-        SELECT coalesce(max(revision), -1) FROM ticket_history WHERE ticket_no = t.no AND act IN ('answered', 'resolved')))
+-- The steps of all open tickets, which show whether a ticket awaits a response.
+SELECT t.number, t.category, h.revision, h.act, h.acted_at
+FROM tickets t CROSS JOIN ticket_history h ON h.ticket_no = t.no
 WHERE t.state = 'open'
 
 -- name: awaiting postgres
--- With an ordinary join, PostgreSQL would read the steps of all tickets.
-SELECT t.number, t.category, h.act, h.acted_at FROM tickets t CROSS JOIN LATERAL (
-    SELECT act, acted_at FROM ticket_history
-    WHERE ticket_no = t.no AND act IN ('opened', 'reopened', 'reply_received') AND revision > (
-        SELECT coalesce(max(revision), -1) FROM ticket_history WHERE ticket_no = t.no AND act IN ('answered', 'resolved'))
-    ORDER BY revision LIMIT 1) AS h
+-- With an ordinary join, or without the ORDER BY, PostgreSQL would read the steps of all tickets.
+SELECT t.number, t.category, h.revision, h.act, h.acted_at FROM tickets t CROSS JOIN LATERAL (
+    SELECT revision, act, acted_at FROM ticket_history WHERE ticket_no = t.no ORDER BY revision) AS h
 WHERE t.state = 'open'
 
 -- name: change_requester

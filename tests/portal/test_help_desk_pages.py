@@ -76,6 +76,41 @@ async def test_staff_take_every_step_and_the_requester_reads_only_what_is_meant_
     assert "It is back" in (await user.open(user.path)).text
 
 
+async def test_the_list_the_dashboard_and_the_requester_agree_whose_turn_it_is(portal):
+    user = await with_ticket(portal)
+    staff = await portal.browser(await portal.person(ADMIN))
+    assert "Unassigned" in (await staff.open("/admin/tickets")).text
+    response = ("Send response", {"Your response": "Which page?"})
+    await (await staff.follow(MARKUP)).press(*response)
+    await user.press("Send reply", {"Your reply": "All pages"})
+    assignment = ("Assign ticket", {"Assignee's email address": "vendor@example.com"})
+    for step, is_staffs_turn in ((assignment, True), (response, False)):
+        await (await staff.open(f"/admin{user.path}")).press(*step)
+        assert "vendor@example.com" in (await staff.open("/admin/tickets")).text
+        assert ("New reply" in staff.text) is is_staffs_turn
+        assert ("the requester replied" in (await staff.open("/admin/today")).text) is is_staffs_turn
+        assert ("Answered" not in (await user.open(user.path)).text) is is_staffs_turn
+
+
+async def test_the_visible_form_never_ends_the_conversation(portal):
+    user = await with_ticket(portal)
+    staff = await (await portal.browser(await portal.person(ADMIN))).open(f"/admin{user.path}")
+    for button, answers, visible_button in (
+        ("Send response", {"Your response": "Which page?"}, "Send response"),
+        ("Resolve ticket", {"Resolution": "Restarted"}, "Send response"),
+        ("Close ticket", {}, "Reopen ticket"),
+    ):
+        assert visible_button in (await staff.press(button, answers)).text.partition("Other actions")[0]
+    assert "call us at" in (await user.open(user.path)).text
+
+
+async def test_the_one_time_link_comes_first_where_it_opens_the_page(portal):
+    visitor = await portal.browser()
+    for path, is_first in {"/tickets/T2026-000001": True, "/reports": True, "/search": False}.items():
+        before_link, _ = (await visitor.open(path)).text.split("Get a one-time link")
+        assert ("Password" not in before_link) is is_first, path
+
+
 async def test_a_reply_that_comes_too_late_is_not_lost(portal):
     user = await with_ticket(portal)
     ((ticket_id,),) = portal.counted.rows("SELECT ticket_id FROM tickets")

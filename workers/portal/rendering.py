@@ -13,6 +13,7 @@ from markupsafe import Markup, escape
 
 from handlers.program.dates import format_count
 from messages.values.role_titles import role_title
+from messages.values.ticket_turns import select_unanswered
 from workers.portal import navigation, wording
 from workers.server_common.templates import load_templates
 
@@ -30,6 +31,7 @@ def templates() -> Environment:
             "plain": wording.strip_rule_numbers,
             "labeled": _label_cells,
             "role_title": role_title,
+            "unanswered": select_unanswered,
             "grouped": navigation.group_links,
             "current_link": navigation.current_link,
         },

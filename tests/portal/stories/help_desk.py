@@ -70,10 +70,9 @@ async def test_10_a_locked_out_user_gets_an_answer(site):
     await fill(page, {"Your reply": "It works again."})
     await press(page, "Send reply")
 
-    await fill(staff, {"Resolution": "The password was reset."})
-    await press(staff, "Resolve ticket")
+    await take_step(staff, "Resolve", {"Resolution": "The password was reset."}, "Resolve ticket")
     await expect(staff.locator("main")).to_contain_text("It works again.")
-    await press(staff, "Close ticket")
+    await take_step(staff, "Close", {}, "Close ticket")
     await page.reload()
     await expect(page.locator("main")).to_contain_text("Closed by the help desk")
     for reader in (page, staff):

@@ -168,3 +168,11 @@ async def test_rule_74_steps_within_ten_minutes_are_due_together(bench: HandlerB
         await _do(bench, act)
         assert [mail.due_at for mail in bench.mails] == [datetime(2026, 6, 15, 15, 10, tzinfo=UTC)]
         bench.now += timedelta(minutes=3)
+
+
+async def test_rule_74_a_site_can_shorten_the_wait_for_more_steps(bench_of) -> None:
+    bench = await bench_of(ticket_email_seconds=5)
+    bench.now = datetime(2026, 6, 15, 15, 3, 1, tzinfo=UTC)
+    await bench.send(opened())
+    await _do(bench, "answered")
+    assert [mail.due_at for mail in bench.mails] == [bench.now + timedelta(seconds=4)]

@@ -47,7 +47,7 @@ _STEPS: Final = {
         "Resolve",
         (Text("resolution", "Resolution", rows=4, hint=_PUBLIC_HINT),),
         button="Resolve ticket",
-        notice="The ticket has been resolved. It will reopen if the requester replies.",
+        notice="The ticket has been resolved. It will reopen if the requester replies, so you do not need to close it.",
     ),
     "escalated": Step(
         TicketEscalated,
@@ -154,16 +154,9 @@ async def work_on_ticket(context: RequestContext) -> Response:
         f"Ticket {ticket.number}",
         ticket=ticket,
         steps=steps,
-        usual_step=_choose_usual_step(ticket),
+        # Closing is never suggested, because it takes away the requester's time to reply (rule 75).
+        usual_step="reopened" if ticket.state == "closed" else "answered",
         asks_to_register=ticket.state == "open" and "name" in read_registration_request(ticket),
         targets=_ESCALATION_TARGETS,
         back=("Help desk", "/admin/tickets"),
     )
-
-
-def _choose_usual_step(ticket: ListedTicket) -> str:
-    """Return what staff most often do next. An open ticket needs a response, unless they had the last word."""
-    if ticket.state != "open":
-        return "closed" if ticket.state == "resolved" else "reopened"
-    turns = [step.act for step in ticket.steps if step.act in ("answered", "reply_received", "reopened")]
-    return "resolved" if turns[-1:] == ["answered"] else "answered"

@@ -81,12 +81,13 @@ async def own_tickets(context: RequestContext) -> Response:
 async def own_ticket(context: RequestContext) -> Response:
     """Show a ticket with its answers, and take a reply."""
     ticket = await context.read_one("tickets", ListedTicket, context.path["number"])
+    closed = "This ticket is no longer accepting replies. If you still need help, please call us or open a new ticket."
     too_late = "This ticket is no longer accepting replies. Please open a new ticket if you still need help."
     form = Form(
         context,
         Text("reply", "Your reply", rows=5, hint=_NO_PATIENTS),
         button="Send reply",
-        errors={"ticket_closed": too_late, "reopening_over": too_late},
+        errors={"ticket_closed": closed, "reopening_over": too_late},
     )
     if await form.send(TicketReplyReceived, ticket_id=ticket.ticket_id):
         return context.redirect(
