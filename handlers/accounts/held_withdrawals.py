@@ -1,22 +1,24 @@
-"""Find the accounts that are still active only because we have not processed a message (rules 20, 21)."""
+"""Find the accounts that keep their access only because we have not processed a message (rules 20, 21)."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from datetime import datetime
+from datetime import date, datetime
 from typing import Final
 
-from handlers.accounts.main_numbers import get_reported_at
+from handlers.accounts._held_statuses import count_listed_lapses, list_ended_credentials, predict_changes
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.digest import DigestContext, DigestEntry
 from handlers.program.dates import format_count
 from handlers.rights.held import is_authorized
+from handlers.rights.users import is_barred
 from handlers.secrets.held_messages import read_held_message
 from messages.account import AccountDeactivated, AccountRevoked, AccountSuspended
 from messages.credential import SANCTIONS, CredentialChanged, CredentialRosterReceived
-from messages.message import Message
-from store.accounts import accounts, credentials
+from store.accounts import access_emails, accounts
+from store.accounts.accounts import Account
 from store.contract import format_db_timestamp
+from store.dispensing import dispensers
 from store.messaging import held_messages
 from store.messaging.held_messages import HeldMessage
 from store.operations import paused, queue_samples
@@ -30,6 +32,11 @@ _DECISIONS: Final = {
 _KINDS: Final = frozenset({*_DECISIONS, CredentialChanged.kind, CredentialRosterReceived.kind})
 _QUEUES: Final = ("pmp.account", "pmp.credential", "pmp.import")
 _CREDENTIALS: Final = {"csp": "CSP registration", "dea": "DEA registration", "license": "license"}
+_REMAINING_ACCESS: Final = {
+    "active": "still has access",
+    "suspended": "is suspended but can regain access",
+    "deactivated": "is deactivated but can still act for a pharmacy",
+}
 
 
 async def list_candidates(context: Context) -> list[HeldMessage]:
@@ -48,8 +55,9 @@ async def list_tasks(context: DigestContext) -> list[DigestEntry]:
         if envelope is None or message is None:
             continue
         message_context = context.for_message(message, envelope, seq=held.seq, received_at=held.received_at)
-        async for account_id, decision in _iter_withdrawals(message_context):
-            if account_id not in tasks and await is_authorized(message_context):
+        async for account, decision in _iter_withdrawals(message_context):
+            account_id = account.account_id
+            if account.state == "active" and account_id not in tasks and await is_authorized(message_context):
                 tasks[account_id] = DigestEntry(
                     f"still has access, because {decision} (received {context.ago(held.received_at)}) could not be processed",
                     account_id,
@@ -90,39 +98,50 @@ def _describe_delay(sample: queue_samples.QueueSample, newest_at: datetime, *, i
 
 
 async def list_discard_tasks(context: AnyContext) -> list[str]:
-    """Return a task for each account that keeps its access if this message is discarded."""
-    return [
-        f"Account {account_id} still has access, because {decision} was discarded. If it still applies, end that access."
-        async for account_id, decision in _iter_withdrawals(context)
+    """Return a task for each account that keeps or can regain its access if this message is discarded."""
+    is_decision = context.message.kind in _DECISIONS
+    remedy = (
+        "If it still applies, repeat it." if is_decision else "Ask the licensing office to send the current status."
+    )
+    tasks = [
+        f"Account {account.account_id} {_REMAINING_ACCESS[account.state]}, because {decision} was discarded. {remedy}"
+        async for account, decision in _iter_withdrawals(context)
     ]
+    # A list can have thousands of these, and the next list repeats them.
+    if lapsed_count := await count_listed_lapses(context):
+        lapsed = format_count(lapsed_count, "account")
+        tasks.append(f"A license list that would have suspended {lapsed} was discarded. Have a current list loaded.")
+    return tasks
 
 
 async def has_newer_status(context: HandlerContext[CredentialChanged]) -> bool:
-    """Return whether the credential's status was reported again after this message."""
-    message = context.message
-    holdings = await credentials.list_holdings(context.tx, message.credential, message.account_id, message.number)
-    return any(holding.as_of and holding.as_of > get_reported_at(context) for holding in holdings)
+    """Return whether the credential's status on file takes precedence over this message's."""
+    changes = await predict_changes(context)
+    return bool(changes) and all(change.after is None for change in changes)
 
 
-async def _iter_withdrawals(context: AnyContext) -> AsyncIterator[tuple[str, str]]:
-    """Yield each active account whose access the message would end, with a description of the decision."""
+async def _iter_withdrawals(context: AnyContext) -> AsyncIterator[tuple[Account, str]]:
+    """Yield each account whose access the message would end at once, with a description of the decision."""
     message = context.message
     if message.kind in _DECISIONS:
         account = await accounts.get(context.tx, message.account_id)
-        is_over = isinstance(message, AccountSuspended) and message.until is not None and message.until < context.today
-        if account is not None and account.state == "active" and not is_over:
-            yield account.account_id, _DECISIONS[message.kind]
+        if account is not None and await _would_restrict(context, account):
+            yield account, _DECISIONS[message.kind]
         return
-    for kind, account_id, number, status in _list_ended_credentials(message):
-        for holding in await credentials.list_holdings(context.tx, kind, account_id, number):
-            if holding.state == "active" and holding.role in context.programme.roles.needing(kind):
-                yield holding.account_id, f"a report that the {_CREDENTIALS[kind]} is {status}"
+    for account, status in await list_ended_credentials(context):
+        ending = status.status if status.status in SANCTIONS else "lapsed"
+        yield account, f"a report that the {_CREDENTIALS[status.kind]} is {ending}"
 
 
-def _list_ended_credentials(message: Message) -> list[tuple[credentials.Kind, str | None, str | None, str]]:
-    """Return the type, account ID, number and status of each credential that a message reports as no longer valid."""
-    if isinstance(message, CredentialRosterReceived):  # A list's expirations do not suspend anyone at once.
-        return [("csp", None, row.csp_number, row.status) for row in message.holders if row.status in SANCTIONS]
-    if isinstance(message, CredentialChanged) and message.status != "active":
-        return [(message.credential, message.account_id, message.number, message.status)]
-    return []
+async def _would_restrict(context: AnyContext, account: Account) -> bool:
+    """Return whether an administrator's decision would take more access away than the account has lost already."""
+    message = context.message
+    if isinstance(message, AccountSuspended):
+        end_dates = await access_emails.load_end_dates(context.tx, account.account_id)
+        suspended_until = end_dates.get("administrator", context.today) or date.max
+        if (message.until or date.max) <= max(suspended_until, context.today):
+            return False
+    if account.state == "deactivated" and not isinstance(message, AccountDeactivated):
+        is_contact = bool(await dispensers.load_by_contact(context.tx, account.email))
+        return is_contact and not await is_barred(context, account.email)
+    return account.is_open

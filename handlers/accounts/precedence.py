@@ -92,6 +92,17 @@ async def store_reports(context: AnyContext, statuses: Sequence[CredentialStatus
     return [reports[position] for position in range(len(statuses))]
 
 
+async def predict_status(
+    context: AnyContext, status: CredentialStatus
+) -> tuple[CredentialStatus | None, CredentialStatus | None]:
+    """Return the status on file, and the one with which ``store_reports`` would replace it, if any. This only reads."""
+    stored = await credentials.load_stored(context.tx, status.kind, status.key, status.scope)
+    if stored is None:
+        return None, status
+    winner, _ = _choose([status], stored, context.today, is_overtaken=stored.seq > context.seq)
+    return stored.status, winner
+
+
 def _only_confirms(report: Report) -> bool:
     """Return whether an active row leaves the stored status in place, but must still count against an older sanction."""
     row = report.status

@@ -184,6 +184,14 @@ async def _check_submitter(context: AnyContext, dispensers: Collection[str]) -> 
 
 async def apply_earlier_void(context: AnyContext, read: ParsedSubmission, contact: str) -> MessageStamp | None:
     """Void the records that were just stored if a void of their transaction arrived before them. Return that void."""
+    void = await find_earlier_void(context, read, contact)
+    if void is not None:
+        await dispensations.withdraw_message(context.tx, context.seq, void, now=context.now)
+    return void
+
+
+async def find_earlier_void(context: AnyContext, read: ParsedSubmission, contact: str) -> MessageStamp | None:
+    """Return the last void that applies to this transaction, although it was processed first."""
     attempts = await repeats.load_attempts(context.tx, context.envelope.sender, read.control_number, contact)
     voids = [
         MessageStamp(attempt.created_at, attempt.seq)
@@ -195,11 +203,7 @@ async def apply_earlier_void(context: AnyContext, read: ParsedSubmission, contac
     order = await MessageOrder.among(context.tx, {context.seq, *(void.seq for void in voids)})
     transaction = MessageStamp(at=read.created_at, seq=context.seq)
     applicable_voids = [placed for void in voids if (placed := order.place_transaction_void(void, transaction))]
-    if not applicable_voids:
-        return None
-    last_void = order.sort_by_effect(applicable_voids)[-1]
-    await dispensations.withdraw_message(context.tx, context.seq, last_void, now=context.now)
-    return last_void
+    return order.sort_by_effect(applicable_voids)[-1] if applicable_voids else None
 
 
 async def finish_earlier_void(context: AnyContext, void: MessageStamp) -> None:

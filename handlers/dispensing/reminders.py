@@ -14,7 +14,7 @@ from handlers.context import Context
 from handlers.dispensing.coverage import summarize_periods
 from handlers.dispensing.deadlines import Overdue, check_overdue, find_postponed_periods, identify_latest_reminder
 from handlers.dispensing.error_recipients import load_due_errors
-from handlers.dispensing.failed_files import NAMED_RECORDS_MAX, merge_failed_files, name_file
+from handlers.dispensing.failed_files import DISCARDED_CHECK, NAMED_RECORDS_MAX, merge_failed_files, name_file
 from handlers.program.dates import describe_periods
 from handlers.reminders import (
     DAY,
@@ -165,6 +165,8 @@ async def _describe_error(
         reports = await submissions.load_reports(context.tx, [error.seq])
         causes = [fault["message"] for fault in reports[error.seq]["faults"] if fault["severity"] != "warning"]
         row["failure"] = causes[0] if causes else reports[error.seq]["text"]
+        if any(fault["check"] == DISCARDED_CHECK for fault in reports[error.seq]["faults"]):
+            row["is_discarded"] = 1
         records = sorted(record for record in awaited if not record.is_file)
         names = [
             f"{sanitize_identifier(record.prescription_number)}{_STATUS_SUFFIXES[record.status]}" for record in records

@@ -41,7 +41,9 @@ async def email_administrators(context: Context, tasks: Sequence[str]) -> list[s
     """Tell all administrators what a discard has left for them to do, if anything. Return their addresses."""
 
     def add_tasks(earlier: _Variables) -> _Variables:
-        return {"tasks": sorted({*earlier.get("tasks", ()), *tasks})}
+        earlier_tasks = earlier.get("tasks", ())
+        earlier_count = earlier.get("message_count", len(earlier_tasks))  # Release 0.12.0 did not count.
+        return {"tasks": sorted({*earlier_tasks, *tasks}), "message_count": earlier_count + 1}
 
     addresses = await list_administrator_addresses(context) if tasks else []
     for address in addresses:

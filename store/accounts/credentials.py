@@ -241,6 +241,12 @@ async def lock_all(tx: Transaction, kind: Kind, keys: Sequence[str], scope: str 
     return {row["match_key"]: _read_stored_status(kind, scope, row) for row in rows}
 
 
+async def load_stored(tx: Transaction, kind: Kind, key: str, scope: str) -> StoredStatus | None:
+    """Return the stored status with this ``match_key``, without locking it."""
+    row = await tx.row("credentials.stored", credential=kind + scope, match_key=key)
+    return None if row is None else _read_stored_status(kind, scope, row)
+
+
 def _read_stored_status(kind: Kind, scope: str, row: Row) -> StoredStatus:
     is_on_hold = row["hold"] != ""
     status = build_from_row(CredentialStatus, row, kind=kind, scope=scope, number=row["number_key"])
@@ -398,6 +404,8 @@ class Holding:
     role: str
     as_of: datetime | None
     """The time of the credential's stored status, if it has one."""
+    scope: str = ""
+    """Whose status it has, as ``license_scopes`` explains."""
 
 
 async def list_holdings(tx: Transaction, kind: Kind, account_id: str | None, number: str | None) -> list[Holding]:

@@ -60,6 +60,11 @@ UPDATE credentials SET last_listed_on = CASE WHEN last_listed_on < :listed_on TH
     holder_email_key = coalesce(nullif(:holder_email_key, ''), holder_email_key), npi = coalesce(nullif(:npi, ''), npi)
 WHERE credential = 'csp' AND match_key = :match_key
 
+-- name: stored
+SELECT match_key, number_key, status, lapses_on, as_of, holder_name, holder_email, npi, source, listed_on, hold, ended_sanction,
+    message_as_of, term_ends_on, active_as_of, seq
+FROM credentials WHERE credential = :credential AND match_key = :match_key
+
 -- name: lock sqlite
 SELECT match_key, number_key, status, lapses_on, as_of, holder_name, holder_email, npi, source, listed_on, hold, ended_sanction,
     message_as_of, term_ends_on, active_as_of, seq
@@ -190,7 +195,7 @@ WHERE ended_at IS NULL AND cause LIKE 'credential:%' AND since_at >= :moment AND
 ORDER BY no LIMIT :most
 
 -- name: holdings
-SELECT held.account_id, accounts.state, accounts.role, (SELECT c.as_of FROM credentials AS c
+SELECT held.account_id, accounts.state, accounts.role, held.scope, (SELECT c.as_of FROM credentials AS c
     WHERE c.credential = held.credential || held.scope AND c.match_key = held.match_key) AS as_of
 FROM held_credentials AS held JOIN accounts ON accounts.account_id = held.account_id
 WHERE held.credential || '' = :credential AND (held.account_id = :account_id OR held.match_key = :match_key)

@@ -8,14 +8,16 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from handlers.accounts.held_withdrawals import has_newer_status, list_discard_tasks
+from handlers.accounts.held_withdrawals import has_newer_status
 from handlers.context import AnyContext, Context, Programme
 from handlers.dispensing.discarded import follow_up_discard, read_discarded
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.registry import handlers
 from handlers.replays.discard_emails import email_administrators, email_submitters
+from handlers.replays.discarded_withdrawals import list_access_tasks
+from handlers.replays.former_addresses import follow_address_changes, follow_later_moves
 from handlers.replays.ordering import SUPERSEDED, is_superseded
-from handlers.rights.held import is_authorized
+from handlers.rights.held import is_authorized, may_send
 from handlers.secrets.held_messages import read_held_message
 from messages.credential import CredentialChanged
 from messages.errors import Misconfigured
@@ -135,18 +137,25 @@ async def _follow_up(
 ) -> tuple[Reason, Sequence[str]]:
     """Return what the reply says, and who gets an email. A sender without permission learns nothing about our data."""
     # Held fills were authorized when they failed, and are missing even if their sender has lost its permission since.
-    if letter.hold != "failed" and (context.message is None or not await is_authorized(context)):
+    if letter.hold != "failed" and not await _may_take_effect(context):
         return answers.DISCARDED, ()
     if read is None:
-        if await _is_outdated(context):
+        if context.message is not None and await _is_outdated(context):
             return _SUPERSEDED, ()
-        return answers.DISCARDED, await email_administrators(context, await list_discard_tasks(context))
+        return answers.DISCARDED, await email_administrators(context, await list_access_tasks(context))
     follow_up = await follow_up_discard(context, read)
     if follow_up.is_replaced:
         return Reason(SUPERSEDED, follow_up.text), ()
     await email_submitters(context, follow_up)
-    recipients = follow_up.recipients or await email_administrators(context, follow_up.tasks)
+    recipients = [*follow_up.recipients, *await email_administrators(context, follow_up.tasks)]
     return Reason(answers.DISCARDED.code, f"{follow_up.text} Use a new message ID."), recipients
+
+
+async def _may_take_effect(context: AnyContext) -> bool:
+    """Return whether a replay would pass the permission checks. Of an unreadable message, only the sender is known."""
+    if context.message is None:
+        return await may_send(context, context.envelope)
+    return await is_authorized(await follow_address_changes(await follow_later_moves(context)))
 
 
 async def _is_outdated(context: AnyContext) -> bool:

@@ -220,7 +220,8 @@ async def list_urgent(office):
         (csp("suspended", number="CSP.0012345"), lambda office, message_id: office.run_again(message_id)),
         (
             CredentialRosterReceived(
-                as_of=START, holders=(CspHolder(csp_number="CSP.0012345", name="Dr. Example", status="revoked"),)
+                as_of=START + timedelta(minutes=1),
+                holders=(CspHolder(csp_number="CSP.0012345", name="Dr. Example", status="revoked"),),
             ),
             lambda office, _: office.discard_all(),
         ),

@@ -1,0 +1,125 @@
+"""Predict what the credential statuses of an unprocessed message would change, without storing or locking them (rule 21)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from enum import IntEnum
+
+from handlers.accounts.main_numbers import get_reported_at
+from handlers.accounts.numbers import is_additional_dea_number
+from handlers.accounts.precedence import predict_status
+from handlers.accounts.states import compute_lapse_date
+from handlers.accounts.validity import assess_validity, build_listed_status
+from handlers.context import AnyContext, HandlerContext
+from messages.credential import SANCTIONS, CredentialChanged, CredentialRosterReceived
+from messages.import_ import ImportLicenses
+from store.accounts import accounts, credentials, main_numbers
+from store.accounts.accounts import Account
+from store.accounts.credentials import UNDATED, CredentialStatus
+
+
+class _Severity(IntEnum):
+    """How firmly a status blocks an account. A renewal ends a lapse, but not a sanction."""
+
+    NONE = 0
+    LAPSE = 1
+    SANCTION = 2
+
+
+@dataclass(frozen=True, slots=True)
+class StatusChange:
+    """What a reported status would do to the credential of one account."""
+
+    account: Account
+    before: CredentialStatus | None
+    after: CredentialStatus | None
+    """None if the status on file takes precedence."""
+
+
+async def list_ended_credentials(context: AnyContext) -> list[tuple[Account, CredentialStatus]]:
+    """Return each account that the message would suspend at once or keep suspended, with the status that would do so."""
+    if isinstance(context.message, CredentialChanged):
+        return list(_select_ended(context, await predict_changes(context)))
+    sanctions = [row for row in _list_rows(context) if row.status in SANCTIONS]
+    return list(_select_ended(context, await _predict_for_holders(context, sanctions)))
+
+
+async def count_listed_lapses(context: AnyContext) -> int:
+    """Return how many accounts a license list would suspend without a sanction, unless there are so many that it is held."""
+    lapses = [row for row in _list_rows(context) if _rate_severity(context, row) == _Severity.LAPSE]
+    return len(list(_select_ended(context, await _predict_for_holders(context, lapses))))
+
+
+def _select_ended(context: AnyContext, changes: Iterable[StatusChange]) -> Iterator[tuple[Account, CredentialStatus]]:
+    for change in changes:
+        account, status = change.account, change.after
+        if status is None or not account.is_open or account.role not in context.programme.roles.needing(status.kind):
+            continue
+        severity_in_effect = _Severity.NONE if account.state == "active" else _rate_severity(context, change.before)
+        if _rate_severity(context, status) > severity_in_effect:
+            yield account, status
+
+
+def _rate_severity(context: AnyContext, status: CredentialStatus | None) -> _Severity:
+    if status is None or assess_validity(context, status) != "lapsed":
+        return _Severity.NONE
+    return _Severity.SANCTION if status.status in SANCTIONS else _Severity.LAPSE
+
+
+def _list_rows(context: AnyContext) -> list[CredentialStatus]:
+    """Return the statuses of a license list. Any other message has none."""
+    message = context.message
+    if isinstance(message, CredentialRosterReceived):
+        return [
+            build_listed_status(context, row.csp_number, row.status, expires_on=row.expires_on, as_of=message.as_of)
+            for row in message.holders
+            if "status" not in getattr(row, "left_out", ())
+        ]
+    if isinstance(message, ImportLicenses):
+        return [
+            build_listed_status(context, row.csp_number, row.status, expires_on=row.expires_on, as_of=row.as_of)
+            for row in message.rows
+        ]
+    return []
+
+
+async def predict_changes(context: HandlerContext[CredentialChanged]) -> list[StatusChange]:
+    """Return a change for each account that has the message's number, or would get it."""
+    message = context.message
+    kind = message.credential
+    account = await accounts.get(context.tx, message.account_id) if message.account_id else None
+    number = message.number or (await credentials.get_number(context.tx, account.account_id, kind) if account else None)
+    if number is None:
+        return []
+    as_of = get_reported_at(context)
+    lapses_on = compute_lapse_date(message.status, message.expires_on, context.policy.local_date(as_of))
+    status = CredentialStatus(kind, number, message.status, lapses_on, as_of)
+    changes = await _predict_for_holders(context, [status])
+    if kind == "license" and message.account_id:  # Another board may have issued the same number to someone else.
+        changes = [change for change in changes if change.account == account]
+    if account and await _would_get_number(context, account.account_id, status):
+        stored, winner = await predict_status(context, status)
+        changes.append(StatusChange(account, before=None, after=winner or stored))
+    return changes
+
+
+async def _predict_for_holders(context: AnyContext, statuses: Iterable[CredentialStatus]) -> list[StatusChange]:
+    changes = []
+    for status in statuses:
+        for holding in await credentials.list_holdings(context.tx, status.kind, account_id=None, number=status.number):
+            account = await accounts.get(context.tx, holding.account_id)
+            assert account is not None  # accounts are never deleted
+            stored, winner = await predict_status(context, replace(status, scope=holding.scope))
+            changes.append(StatusChange(account, before=stored, after=winner))
+    return changes
+
+
+async def _would_get_number(context: AnyContext, account_id: str, status: CredentialStatus) -> bool:
+    """Return whether this would become the account's main number, even if it is not valid."""
+    main_number = await main_numbers.get(context.tx, account_id, status.kind)
+    if main_number is None:
+        return True
+    if main_number.match_key == status.key or (main_number.confirmed_as_of or UNDATED) > status.as_of:
+        return False
+    return status.kind != "dea" or not await is_additional_dea_number(context.tx, account_id, status.number)

@@ -1,0 +1,91 @@
+"""Tell administrators which access a discarded message would still have ended, and how to end it (rule 20).
+
+The tasks go into an email, so they name no case number and quote no reason.
+"""
+
+from __future__ import annotations
+
+from typing import Final, get_args
+
+from handlers.accounts.delegates import find_links_for_message
+from handlers.accounts.held_withdrawals import list_discard_tasks
+from handlers.context import AnyContext
+from handlers.replays.former_addresses import follow_address_changes, follow_later_moves
+from messages.account import (
+    AccountCaseClosed,
+    AccountDeactivated,
+    AccountFactorRemoved,
+    AccountRevoked,
+    AccountSuspended,
+)
+from messages.credential import CredentialChanged, CredentialRosterReceived
+from messages.delegate import DelegateUnlinked
+from messages.dispenser import DispenserSenderDecided
+from messages.import_ import ImportLicenses
+from messages.registration import RegistrationWithdrawn
+from messages.review import ReviewCaseClosed
+from messages.values.date_display import format_date
+from store.accounts import factors
+from store.dispensing import dispensers
+from store.registration import registrations
+from store.reviews import reviews
+
+_NAMES: Final = {
+    AccountCaseClosed.kind: "an administrator's request to close a case",
+    AccountDeactivated.kind: "a deactivation",
+    AccountFactorRemoved.kind: "a reset of multi-factor authentication (MFA)",
+    AccountRevoked.kind: "a revocation",
+    AccountSuspended.kind: "a suspension",
+    CredentialChanged.kind: "a report about a license or registration",
+    CredentialRosterReceived.kind: "a license list",
+    DelegateUnlinked.kind: "a request to remove a delegate",
+    DispenserSenderDecided.kind: "a change to a pharmacy's data submitters",
+    ImportLicenses.kind: "a license list",
+    RegistrationWithdrawn.kind: "a request to withdraw a registration",
+    ReviewCaseClosed.kind: "a user's request to close a case",
+}
+"""What people call each type of message that can end some access."""
+
+
+async def list_access_tasks(context: AnyContext) -> list[str]:
+    """Return a task for each access that remains if this message is discarded. The message is None if it is unreadable."""
+    name = _NAMES.get(context.envelope.kind)
+    if name is None:
+        return []
+    if context.message is None:
+        origin = f"{context.envelope.sender} sent on {format_date(context.received_on)}"
+        return [f"Someone may still have access, because {name} was discarded unread. Find out what {origin}."]
+    return await list_discard_tasks(context) or [
+        f"{access}, because {name} was discarded. If it still applies, {remedy}."
+        for access, remedy in await _list_other_access(context)
+    ]
+
+
+async def _list_other_access(context: AnyContext) -> list[tuple[str, str]]:
+    """Return the remaining access that does not depend on an account's state, each with the way to end it."""
+    tx, message = context.tx, context.message
+    match message:
+        case AccountFactorRemoved() if await factors.get(tx, message.account_id):
+            return [(f"Account {message.account_id} still accepts its old device", "reset MFA again")]
+        case AccountCaseClosed() | ReviewCaseClosed():
+            if await reviews.is_case_active(tx, message.case_number, message.account_id, today=context.today):
+                return [(f"Account {message.account_id} still has an open case", "have that request repeated")]
+        case DelegateUnlinked():
+            present = await follow_address_changes(await follow_later_moves(context))
+            return [
+                (
+                    f"Delegate {link.delegate_id} is still linked to supervisor {link.supervisor_id}",
+                    f"ask the {message.by} to repeat it",
+                )
+                for link in await find_links_for_message(present)
+            ]
+        case DispenserSenderDecided(is_allowed=False):
+            pharmacy = await dispensers.get(tx, message.dispenser)
+            if pharmacy and message.sender in pharmacy.submitters:
+                name = f"{pharmacy.name} ({pharmacy.numbers[0]})"
+                return [(f"The data submitter {message.sender} can still report for {name}", "remove that submitter")]
+        case RegistrationWithdrawn():
+            registration = await registrations.get(tx, message.registration_id)
+            if registration and registration.state not in get_args(registrations.Closed):
+                return [(f"Registration {message.registration_id} is still pending", "ask the applicant to repeat it")]
+    return []
