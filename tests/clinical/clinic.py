@@ -22,12 +22,13 @@ from tests.helpers.databases import rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import NOW
+from tests.helpers.seeds import SerialNumbers
 from workers.patient_report.page import answer_page
 from workers.scheduler.projection import TreatmentsProjection
 
 EACH, ML, GRAMS = "01", "02", "03"
 PRIVATE_PAY = "01"
-_PRESCRIPTIONS = count(1000)
+_PRESCRIPTIONS = SerialNumbers()
 _PHARMACIES = ("Elm Street Pharmacy", "Harbor Drug", "Maple Apothecary", "Riverside Pharmacy", "Summit Drug")
 _PRESCRIBERS = ("Birch", "Reed", "Alder", "Linden", "Spruce")
 

@@ -6,8 +6,10 @@ import os
 import re
 import subprocess
 import sys
+from collections import defaultdict
 from contextlib import ExitStack
 from dataclasses import replace
+from functools import cache
 from itertools import count
 from pathlib import Path
 
@@ -25,7 +27,6 @@ from workers.settings import load_settings
 pytest.register_assert_rewrite("tests.clinical.reading")
 
 _FDA = Path(__file__).with_name("fda")
-_NUMBERS = count(1)
 _POLICY = Policy(alert_daily_mme=90, alert_opioid_with_benzodiazepine=True, alert_prescribers=5, alert_dispensers=5)
 
 
@@ -49,8 +50,18 @@ async def store(shared_store):
         yield opened
 
 
+@cache
+def _number_stories(folder):
+    """Number the stories of each engine. Those that are not selected count too, so that a story always has the same patient."""
+    counters = defaultdict(lambda: count(1))
+    files = [node for node in folder.collect() if isinstance(node, pytest.Module)]
+    stories = [test for file in files for test in file.collect() if "clinic" in test.fixturenames]
+    return {story.nodeid: next(counters[story.callspec.params["shared_store"]]) for story in stories}
+
+
 @pytest_asyncio.fixture(loop_scope="module")
 async def clinic(store, request):
     await use_patient_secret(store)
     office = SearchOffice(store, replace(OFFICE, policy=_POLICY))
-    return Clinic(office, re.sub(r"\W+", "_", request.node.name.removeprefix("test_")), next(_NUMBERS))
+    number = _number_stories(request.node.getparent(pytest.Directory))[request.node.nodeid]
+    return Clinic(office, re.sub(r"\W+", "_", request.node.name.removeprefix("test_")), number)

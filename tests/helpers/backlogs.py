@@ -2,7 +2,6 @@
 
 import json
 from datetime import date, timedelta
-from itertools import count
 
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
 from messages.envelope import Envelope
@@ -11,8 +10,9 @@ from tests.helpers import asap_files
 from tests.helpers.asap_writer import write_transaction
 from tests.helpers.databases import change
 from tests.helpers.records import NOW, bring, record
+from tests.helpers.seeds import SerialNumbers
 
-NUMBERS = count(1)
+NUMBERS = SerialNumbers()
 RECEIVED_AT = NOW - timedelta(minutes=31)
 
 

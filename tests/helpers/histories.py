@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
-from itertools import count
 from typing import Any
 
 from handlers.context import Programme
@@ -18,9 +17,10 @@ from messages.message import Message
 from store.contract import Store
 from tests.helpers.production_path import handle_message
 from tests.helpers.records import NOW, PROGRAMME, bring, record
+from tests.helpers.seeds import SerialNumbers
 from workers.scheduler.projection import TreatmentsProjection
 
-_NUMBERS = count(1)
+_NUMBERS = SerialNumbers()
 OFFICE = replace(PROGRAMME, report_keys={"r1": bytes(32)})
 
 

@@ -2,20 +2,20 @@
 
 from dataclasses import replace
 from datetime import date, timedelta
-from itertools import count
 
 from handlers.program.policy import Policy
 from messages.history import HistoryCopyRequested, HistoryPatientAudited, Period
 from store.statements import migrations, split_script
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE
+from tests.helpers.seeds import SerialNumbers
 from workers.scheduler.projection import TreatmentsProjection
 
 BORN_ON = "1961-04-09"
 DECISION = {"administrator": "a@example.org", "reason": "The pharmacies were asked."}
 LICENSE = {"id_qualifier": "06", "id_jurisdiction": "CT", "id": "048371926"}
 ELSEWHERE = {"address": "77 HARBOR RD", "zip": "06360"}
-_NUMBERS = count(1)
+_NUMBERS = SerialNumbers()
 
 
 async def settle(office, *, is_on=True, **settings):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from itertools import count
 
 from handlers.digest import DigestContext, SectionRows
 from handlers.measures.counting import measure
@@ -12,9 +11,10 @@ from handlers.measures.results import Figures
 from handlers.reviews.digest import reviews_missed
 from messages.history import HistoryActivityRequested
 from tests.helpers.histories import SearchOffice
+from tests.helpers.seeds import SerialNumbers
 
 _AFTER_THE_QUARTER = datetime(2026, 7, 20, 15, tzinfo=UTC)
-_REQUEST_NUMBERS = count(1)
+_REQUEST_NUMBERS = SerialNumbers()
 
 
 async def read_administrators_list(office: SearchOffice) -> SectionRows:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Awaitable, Callable
 from datetime import UTC, date, datetime
-from itertools import count
 from typing import Any
 
 from handlers.context import Programme
@@ -20,12 +19,13 @@ from store.dispensing import drugs
 from store.dispensing.drugs import Composition, Drug
 from store.messaging import inbox
 from tests.helpers.contexts import handler_context
+from tests.helpers.seeds import SerialNumbers
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 PROGRAMME = Programme(Policy(check_severities={"R22": "warning"}), Vault({}), ("a@example.org",))
 """Prescribers without a DEA number are let through, so that tests may know one by the NPI alone."""
 OPIOID, BENZODIAZEPINE, UNKNOWN = "00093005801", "00093083201", "99999999999"
-_NUMBERS = count(1)
+_NUMBERS = SerialNumbers()
 
 
 def record(number: str = "1", *, filled_on: date = date(2026, 6, 1), **fields: Any) -> dict[str, Any]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from datetime import UTC, date, datetime, timedelta
-from itertools import count
 from typing import Any, Self
 
 from handlers.history.sealing import make_key, open_sealed, public_part
@@ -18,12 +17,13 @@ from tests.helpers.asap_writer import Dispensing
 from tests.helpers.histories import SearchOffice
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.pharmacy_files import dispensing, file, hand_in, json_record, register
+from tests.helpers.seeds import SerialNumbers
 from tests.unit.handlers.bench import HandlerBench, example_programme
 
 DEA = "AB1234563"
 CONTACT = "pharmacy@example.org"
 ADMINISTRATOR = "a@example.org"
-_NUMBERS = count(1)
+_NUMBERS = SerialNumbers()
 
 
 def june(day: int) -> date:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from datetime import date, timedelta
 from functools import partial
-from itertools import count
 from typing import Any, Self
 
 from handlers.history.sealing import make_key, open_sealed, public_part
@@ -31,6 +30,7 @@ from tests.helpers.histories import SearchOffice, a_key
 from tests.helpers.people import OFFICER, PRESCRIBER, open_account
 from tests.helpers.pharmacy_files import dispensing, file, json_record
 from tests.helpers.records import NOW
+from tests.helpers.seeds import SerialNumbers
 from tests.unit.handlers.bench import HandlerBench
 
 PROGRAM = "treatment_programme"
@@ -39,7 +39,7 @@ ENTRY = {"name": "Maple Clinic", "dispenser_kind": "pharmacy", "contact_email": 
 WAYS = ("file", "record", "import")
 """The ways in which a fill can arrive."""
 _YEAR = {"from_on": date(2025, 7, 1), "to_on": date(2026, 6, 14)}
-_NUMBERS = count(1)
+_NUMBERS = SerialNumbers()
 
 
 def quantities(report: HistoryReport | None) -> set[int]:

@@ -17,6 +17,7 @@ from starlette.applications import Starlette
 from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 from starlette.routing import Route
 
+from tests.helpers.seeds import chance
 from tests.portal.patients import BORN_ON
 from workers.server_common.serve import open_listener, serve
 
@@ -73,7 +74,7 @@ class MockEhr:
 
     def launch(self, chart, user):
         """Return the portal's path that the button in this chart opens."""
-        launch = secrets.token_hex(8)
+        launch = chance.randbytes(8).hex()
         self.resources |= {f"Patient/p{launch}": chart, f"Practitioner/u{launch}": user}
         return f"/launch?{urlencode({'iss': self.fhir_url, 'launch': launch})}"
 

@@ -1,11 +1,11 @@
 """Make up patients with fills, and the answers that find them."""
 
-import secrets
 from datetime import date, timedelta
 
 from messages.dispensation import DispensationRecordSubmitted
 from messages.dispenser import DispenserRegistered
 from tests.helpers.records import record
+from tests.helpers.seeds import chance
 from tests.portal.people import made_up
 
 BORN_ON = date(1971, 3, 9)
@@ -30,7 +30,7 @@ async def fills(site, doctor, first_name, last_name, days_ago=(5,), *, patient=N
     )  # fmt: skip
     for days in days_ago:
         body = record(
-            str(secrets.randbelow(10**9)), filled_on=site.today - timedelta(days=days), patient=facts | (patient or {}),
+            str(chance.randrange(10**9)), filled_on=site.today - timedelta(days=days), patient=facts | (patient or {}),
             dispenser=pharmacy, **{"product_id": "00406051201", "prescriber": prescriber} | fields,
         )  # fmt: skip
         await site.does(DispensationRecordSubmitted, **body)

@@ -26,6 +26,7 @@ from messages.registration import RegistrationDocumentReceived, RegistrationEmai
 from messages.session import session_hash
 from messages.values.identifiers import dea_is_valid, npi_is_valid
 from notifier.folder import _read
+from tests.helpers.seeds import chance
 from workers.portal.cookies import BrowserSecret
 from workers.portal.sending import Sender
 
@@ -51,19 +52,19 @@ class Person:
 def made_up(role=PRESCRIBER, email="", **form):
     """Return a person with an address, a last name and numbers that nobody else has. Nothing is sent."""
     # With an f, a name could spell "file", which some emails must not contain.
-    tag = "".join(secrets.choice("bdgklmnprstz") + secrets.choice("aeiou") for _ in range(4))
+    tag = "".join(chance.choice("bdgklmnprstz") + chance.choice("aeiou") for _ in range(4))
     last_name = form.get("last_name", tag.capitalize())
     whole = {
         "date_of_birth": date(1980, 1, 31), "phone": "860-555-0100", "employer_name": "Example Clinic",
         "employer_address": "1 Example Street, Hartford, CT", "agency_name": f"Troop {tag.capitalize()}",
-        "badge_number": "4711", "csp_number": f"CSP.{secrets.randbelow(10**7):07}", "license_number": f"L.{tag}",
+        "badge_number": "4711", "csp_number": f"CSP.{chance.randrange(10**7):07}", "license_number": f"L.{tag}",
         "dea_number": _with_check_digit(f"B{last_name[0].upper()}", 6, dea_is_valid),
         "npi": _with_check_digit("1", 8, npi_is_valid),
         "institution_dea_number": _with_check_digit("BH", 6, dea_is_valid),
     }  # fmt: skip
     asked = {name: whole[name] for name in standard_roles().named(role).fields}
     return Person(
-        secrets.token_hex(16),
+        chance.randbytes(16).hex(),
         email or f"{tag}@example.org",
         role,
         {"first_name": "Robin", "last_name": last_name} | asked | form,
@@ -71,7 +72,7 @@ def made_up(role=PRESCRIBER, email="", **form):
 
 
 def _with_check_digit(start, digits, is_valid):
-    start += "".join(secrets.choice("123456789") for _ in range(digits))
+    start += "".join(chance.choice("123456789") for _ in range(digits))
     return next(number for last in range(10) if is_valid(number := f"{start}{last}"))
 
 

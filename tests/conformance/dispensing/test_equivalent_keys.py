@@ -1,7 +1,6 @@
 """A revision or void finds its record under another number of the pharmacy, or with other leading zeros (rule 49)."""
 
 import json
-from itertools import count
 
 import pytest
 
@@ -18,13 +17,14 @@ from tests.helpers.pharmacy_files import (
     json_record,
     register,
 )
+from tests.helpers.seeds import SerialNumbers
 from tests.unit.handlers.bench import HandlerBench, example_programme
 
 DEA, NPI = PHARMACY["PHA03"], PHARMACY["PHA01"]
 BY_DEA = {}
 BY_NPI = {"PHA03": ""}
 BY_NCPDP = {"PHA03": "", "PHA01": ""}
-TRANSACTIONS = count(1)
+TRANSACTIONS = SerialNumbers()
 
 
 @pytest.fixture

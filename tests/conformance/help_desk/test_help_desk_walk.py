@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from datetime import UTC, datetime, timedelta
-from itertools import count
 
 import pytest
 
@@ -21,12 +20,13 @@ from store.help_desk.conduct import Complaint
 from store.messaging import inbox, outbox
 from tests.helpers.contexts import handler_context
 from tests.helpers.help_desk import conduct_acts, opened, reported, ticket_acts
+from tests.helpers.seeds import SerialNumbers
 from tests.unit.handlers.bench import example_programme
 
 pytestmark = pytest.mark.concurrent
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
-_numbers = count(1)
+_numbers = SerialNumbers()
 
 
 async def _send(store: Store, message: Message, now: datetime = NOW, programme: Programme | None = None) -> Outcome:

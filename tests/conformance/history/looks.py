@@ -2,7 +2,6 @@
 
 from datetime import date, timedelta
 from functools import partial
-from itertools import count
 
 from messages.history import (
     HistoryCopyRequested,
@@ -20,11 +19,12 @@ from tests.helpers.databases import rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.people import OFFICER, PRESCRIBER, open_account
 from tests.helpers.records import NOW, know_drugs
+from tests.helpers.seeds import SerialNumbers
 
 NORA = ("Nora", "Hansen", "1980-01-02")
 OTHER = ("Nora", "Hanson", "1980-01-02")
 JO = "jo@example.org"
-_NUMBERS = count(1)
+_NUMBERS = SerialNumbers()
 
 
 async def open_office(store):

@@ -1,7 +1,6 @@
 """Rule 97: a new role or agency ends the access of law enforcement to its earlier requests."""
 
 from datetime import date, timedelta
-from itertools import count
 from unittest.mock import patch
 
 import pytest
@@ -16,12 +15,13 @@ from store.registration import agencies
 from tests.helpers.databases import change
 from tests.helpers.histories import a_key
 from tests.helpers.people import OFFICER, open_account
+from tests.helpers.seeds import SerialNumbers
 from tests.unit.handlers.bench import DOCUMENTS, agency_list, document_judged, document_received
 
 ROBIN = ("Robin", "Example", "1980-01-31")
 EXAMINER = "Medical Examiner"
 BY = {"administrator": "jo@example.org"}
-CHANGE_NUMBERS = count(1)
+CHANGE_NUMBERS = SerialNumbers()
 
 
 @pytest.fixture

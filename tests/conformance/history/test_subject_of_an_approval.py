@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from datetime import date, timedelta
 from functools import partial
-from itertools import count
 
 import pytest
 from pydantic import ValidationError
@@ -29,6 +28,7 @@ from tests.helpers.histories import SearchOffice, a_key
 from tests.helpers.merges import DECISION
 from tests.helpers.people import OFFICER, PRESCRIBER, apply, open_account
 from tests.helpers.records import NOW, bring, know_drugs, record
+from tests.helpers.seeds import SerialNumbers
 
 OWN, HOSPITAL, COLLEAGUES = "AL7310016", "AH1112224", "FL5520019"
 NPI, OTHER_NPI, THIRD_NPI = "1990000014", "1970000216", "1970000224"
@@ -36,7 +36,7 @@ STORE, CLINIC = "AB1234563", "BX1234563"
 LINDEN, OAK = ("LINDEN", "SAM"), ("OAK", "TINA")
 YEAR = {"from_on": date(2025, 7, 1), "to_on": date(2026, 6, 14)}
 BORN_ON = "1980-03-04"
-_REQUEST_NUMBERS = count(1)
+_REQUEST_NUMBERS = SerialNumbers()
 
 
 class Inquiry(SearchOffice):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import date, timedelta
 from functools import partial
-from itertools import count
 
 from bench.load import dea_number
 from handlers.measures.counting import measure
@@ -15,6 +14,7 @@ from store.dispensing import drugs
 from store.dispensing.drugs import Composition
 from tests.helpers.histories import SearchOffice
 from tests.helpers.records import NOW, drug, record
+from tests.helpers.seeds import SerialNumbers
 from workers.factory import use_patient_secret
 
 QUARTER = Quarter(2026, 1)
@@ -35,7 +35,7 @@ _DRUGS = [
 ]
 OXYCODONE, MORPHINE_ER, METHADONE, PATCH, INJECTION, ALPRAZOLAM, BUPRENORPHINE, STIMULANT = (one.ndc for one in _DRUGS)
 UNKNOWN = "99901077701"
-_NUMBERS = count(1)
+_NUMBERS = SerialNumbers()
 
 
 def day(number):

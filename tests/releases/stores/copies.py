@@ -16,13 +16,13 @@ and ``format13`` from release 0.12.0 (31ac493e).
 
 from __future__ import annotations
 
+from tests.helpers.seeds import SerialNumbers
 import json
 import lzma
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from itertools import count
 from pathlib import Path
 
 import asyncpg
@@ -44,7 +44,7 @@ from workers.settings import Settings, load_settings
 
 HERE = Path(__file__).parent
 STORES = [f"format{number}" for number in range(1, len([*HERE.glob("*/sqlite.xz")]) + 1)]
-_NUMBERS = count(1)
+_NUMBERS = SerialNumbers()
 
 
 async def restore(name, url):

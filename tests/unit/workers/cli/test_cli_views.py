@@ -4,6 +4,7 @@ import asyncio
 import csv
 
 import pytest
+import time_machine
 from pydantic import TypeAdapter
 
 from messages.errors import BrokerAway
@@ -12,12 +13,19 @@ from messages.patient import NamedPatient, PatientAlertPosted
 from messages.values.operators import build_app_id, build_operator_id, parse_app_id
 from tests.conformance.history.looks import NORA, audit_patient, audit_user, load_patient_id, make_copy, open_office
 from tests.helpers.histories import SearchOffice
+from tests.helpers.records import NOW
 from workers.cli.program_staff import history
 from workers.cli.senders import kinds, lists
 from workers.factory import now, open_store, use_patient_secret
 from workers.settings import load_settings
 
 PATIENT = "--last Hansen --first Nora --born 1980-01-02"
+
+
+@pytest.fixture(autouse=True)
+def _on_the_day_of_the_office():
+    with time_machine.travel(NOW.timestamp()):
+        yield
 
 
 def in_office(work):

@@ -9,6 +9,7 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
+import time_machine
 
 from handlers.context import Programme
 from handlers.program.policy import Policy
@@ -66,6 +67,12 @@ CASES = {
         "This is a test file. It was validated, but no records were saved.",
     ),
 }  # fmt: skip
+
+
+@pytest.fixture(autouse=True)
+def _on_the_day_of_the_files():
+    with time_machine.travel(NOW.timestamp()):
+        yield
 
 
 async def handed_in(path: Path, body: bytes) -> None:
