@@ -152,10 +152,14 @@ class MailSink:
         if self.seconds_each:
             self._in_work += 1
             try:
-                await asyncio.sleep(self.seconds_each)
+                await self.work_on_mail()
             finally:
                 self._in_work -= 1
         return None
+
+    async def work_on_mail(self) -> None:
+        """Take the time for one mail. A test can replace it with a condition."""
+        await asyncio.sleep(self.seconds_each)
 
     def _is_within_rate(self) -> bool:
         if self.rate is None:

@@ -10,9 +10,11 @@ import pytest
 from store.operations import queue_samples
 from tests.helpers.databases import sqlite_store
 from workers.broker.channel import PublishingChannel
+from workers.broker.delivery_buffer import DeliveryBuffer
 from workers.consumer import _watermarks
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.consumer.sampler import QueueSampler
+from workers.consumer.single_reader import count_queue
 from workers.infrastructure.service_loop import FailureTracker
 
 QUEUE = "pmp.ticket"
@@ -28,6 +30,22 @@ async def test_an_overloaded_queue_then_a_pause(amqp_url, tmp_path, monkeypatch,
     monkeypatch.setattr(_watermarks, "_TRANSIT_SECONDS", 0.2)
     confirmed_at, processed = [], set()
     capacity = asyncio.Semaphore(0)
+    arrived, put = set(), DeliveryBuffer.put_nowait
+
+    def note_arrival(buffer, delivered):
+        arrived.add(int(delivered.body))
+        put(buffer, delivered)
+
+    async def count_and_await_deliveries(*arguments):
+        """On a busy machine, deliveries can take longer than this test's short transit time."""
+        published = len(confirmed_at)
+        counts = await count_queue(*arguments)
+        while len(arrived) < published - counts.messages:
+            await asyncio.sleep(0.01)
+        return counts
+
+    monkeypatch.setattr(DeliveryBuffer, "put_nowait", note_arrival)
+    monkeypatch.setattr(_watermarks, "count_queue", count_and_await_deliveries)
 
     async def handle(batch):
         for delivered in batch:
@@ -78,6 +96,7 @@ async def test_an_overloaded_queue_then_a_pause(amqp_url, tmp_path, monkeypatch,
         held = await run_until(lambda sample: sample.sampled_at > confirmed_at[-1])
         assert held.message_count == len(confirmed_at) - len(processed)
 
+        arrived &= processed  # The others went back to the queue.
         for consumer in consumers:
             consumer.pause(is_paused=False)
         await run_until(lambda sample: sample.watermark > confirmed_at[-1] and sample.message_count == 0)

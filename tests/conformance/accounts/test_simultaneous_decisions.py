@@ -252,7 +252,7 @@ async def test_waiting_decisions_leave_connections_for_a_sign_in(site):
             holder.resumed.set()
 
 
-@pytest.mark.parametrize(("own_limit", "limit"), [("60s", "10s"), ("0", "10s"), ("500ms", "500ms")])
+@pytest.mark.parametrize(("own_limit", "limit"), [("60s", "10s"), ("0", "10s"), ("9500ms", "9500ms")])
 async def test_a_frozen_or_blocked_transaction_soon_loses_the_lock(fresh_postgres_url, own_limit, limit):
     names = ("idle_in_transaction_session_timeout", "lock_timeout")
     show = f"SELECT {', '.join(f'current_setting({name!r})' for name in names)}"

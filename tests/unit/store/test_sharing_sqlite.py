@@ -2,9 +2,11 @@
 
 import asyncio
 import threading
+from types import SimpleNamespace
 
 import pytest
 
+from store.engines import sqlite
 from store.engines.long_reads import long_reads
 from store.engines.sqlite import open_sqlite
 
@@ -36,12 +38,19 @@ async def test_a_long_read_delays_no_other(stores):
     await job
 
 
-async def test_another_process_gets_the_lock_between_writes_that_follow_each_other(stores):
+async def test_another_process_gets_the_lock_between_writes_that_follow_each_other(stores, monkeypatch):
     order, begun, has_logged_in = [], threading.Event(), threading.Event()
+
+    def sleep(seconds):
+        if seconds > sqlite._RETRY_SECONDS:  # In such a pause, a process that waits for the lock tries again.
+            assert has_logged_in.wait(20)
+
+    clock = SimpleNamespace(now=100.0, monotonic=lambda: clock.now, sleep=sleep)
+    monkeypatch.setattr(sqlite, "time", clock)
 
     async def step(tx):
         begun.set()
-        has_logged_in.wait(0.06)
+        clock.now += 2 * sqlite._HELD_SECONDS_MAX
         order.append("step")
 
     async def login(tx):
@@ -52,4 +61,4 @@ async def test_another_process_gets_the_lock_between_writes_that_follow_each_oth
     await asyncio.to_thread(begun.wait, 20)
     await stores[1].write(login)
     await steps
-    assert order[-1] == "step"
+    assert order == ["step", "login"] + 29 * ["step"]

@@ -24,6 +24,7 @@ from store.engines.long_reads import is_long_reader
 
 async def test_a_background_thread_pauses_until_the_foreground_is_done(monkeypatch):
     monkeypatch.setattr(background, "_PAUSE_FACTOR", 10**9)
+    monkeypatch.setattr(background, "_BACKGROUND_PAUSE_SECONDS_MAX", 3600)
     begun, read = threading.Event(), []
 
     def parse():
@@ -42,7 +43,7 @@ async def test_a_background_thread_pauses_until_the_foreground_is_done(monkeypat
 
 
 def test_it_goes_on_although_the_foreground_never_rests(monkeypatch):
-    monkeypatch.setattr(background, "_PAUSE_SECONDS_MAX", 0.01)
+    monkeypatch.setattr(background, "_BACKGROUND_PAUSE_SECONDS_MAX", 0.01)
     with foreground():
         assert in_background(lambda: sum(giving_way(range(100), every=1))) == 4950
 

@@ -29,6 +29,11 @@ async def claim(tx: Transaction) -> int:
     return len(await inbox.claim_all(tx, [MESSAGE], NOW))
 
 
+async def limit_idle_time(tx: Transaction, limit: str) -> None:
+    """Set the limit only now, so that it cannot end the transaction earlier on a busy machine."""
+    await tx._connection.execute(f"SET LOCAL idle_in_transaction_session_timeout = '{limit}'")
+
+
 @asynccontextmanager
 async def opened(url: str, **limits: str) -> AsyncIterator[PostgresStore]:
     """Open a store with other time limits."""
@@ -40,16 +45,17 @@ async def opened(url: str, **limits: str) -> AsyncIterator[PostgresStore]:
 
 
 @asynccontextmanager
-async def lost_machine(url: str, **limits: str) -> AsyncIterator[asyncio.Task[int]]:
+async def lost_machine(url: str, idle_limit: str = "60s") -> AsyncIterator[asyncio.Task[int]]:
     """Claim the message from another machine, and cut its connection without a word to the server."""
     server = urlsplit(url)
     async with TcpProxy(server.hostname or "", server.port or 5432) as proxy:
         there = url.replace(f":{server.port}/", f":{proxy.port}/")
-        async with opened(there, **limits) as store:
+        async with opened(there) as store:
             held = asyncio.Event()
 
             async def hold(tx: Transaction) -> int:
                 await claim(tx)
+                await limit_idle_time(tx, idle_limit)
                 proxy.deaden_all()
                 held.set()
                 return await claim(tx)  # The server never answers this.
@@ -68,7 +74,7 @@ async def test_the_locks_of_a_lost_machine_end(fresh_postgres_url: str) -> None:
     """The server ends a session that does nothing during a transaction."""
     async with (
         opened(fresh_postgres_url) as store,
-        lost_machine(fresh_postgres_url, idle_in_transaction_session_timeout="500"),
+        lost_machine(fresh_postgres_url, idle_limit="500ms"),
     ):
         assert await asyncio.wait_for(store.write(claim), 20) == 1
 
@@ -104,12 +110,14 @@ async def test_a_system_without_the_tcp_options_of_linux_connects(fresh_postgres
 
 async def test_a_session_ended_by_the_server_causes_store_away(fresh_postgres_url: str) -> None:
     """Our transaction paused for too long. It runs again, and the message is not blamed."""
-    async with opened(fresh_postgres_url, idle_in_transaction_session_timeout="200") as store:
+    async with opened(fresh_postgres_url) as store:
         watching = await asyncpg.connect(fresh_postgres_url)
 
         async def stand_still(tx: Transaction) -> int:
             await claim(tx)
-            while await watching.fetchval("SELECT count(*) FROM pg_stat_activity WHERE state LIKE 'idle in trans%'"):
+            pid = tx._connection.get_server_pid()
+            await limit_idle_time(tx, "200ms")
+            while await watching.fetchval("SELECT count(*) FROM pg_stat_activity WHERE pid = $1", pid):
                 await asyncio.sleep(0.05)
             return await claim(tx)
 

@@ -14,11 +14,13 @@ from handlers.program.publishers import Publishers
 from messages.codec import Limits
 from messages.errors import StoreAway, StoreTooSlow
 from messages.message import GROUPS
-from store.engines.postgres import open_postgres
+from store.engines.postgres import _COMMAND_SECONDS, open_postgres
 from store.messaging import deferred, inbox
 from tests.helpers.clock import Clock
 from tests.helpers.contexts import quick_vault
-from tests.helpers.site import Counted
+from tests.helpers.databases import rows
+from tests.helpers.servers import time_passes
+from tests.helpers.site import Counted, until
 from tests.unit.workers.processing import BEGIN, ProcessorBench, ticket
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine
@@ -76,21 +78,38 @@ async def test_a_server_that_is_slow_for_all_blames_no_message(bench_with, other
     assert bench.counted.states() == {}
 
 
-@pytest.mark.parametrize("query", ["statement_timeout=600", "statement_timeout=600&lock_timeout=0"])
-async def test_the_lock_of_another_session_blames_no_message(bench_with, other, query):
-    bench = await bench_with(query)
+@pytest.mark.parametrize("query", ["statement_timeout=20s", "statement_timeout=20s&lock_timeout=0"])
+async def test_the_wait_for_a_lock_ends_before_the_time_of_its_statement(bench_with, query):
+    limits = "SELECT current_setting('lock_timeout'), current_setting('statement_timeout')"
+    assert await rows((await bench_with(query)).store, limits) == [("10s", "20s")]
+
+
+async def test_the_lock_of_another_session_blames_no_message(bench_with, other):
+    bench = await bench_with("lock_timeout=300")
     await other.execute("BEGIN; LOCK TABLE tickets IN EXCLUSIVE MODE")
     with pytest.raises(StoreAway, match="another session has locked"):
         await bench.process(ticket("a"))
     assert bench.counted.states() == {}
 
 
-@pytest.mark.parametrize(("query", "driver_seconds"), [("statement_timeout=300", 70), ("statement_timeout=0", 1)])
-async def test_both_time_limits_of_a_statement_mean_too_slow(bench_with, monkeypatch, query, driver_seconds):
-    monkeypatch.setattr("store.engines.postgres._COMMAND_SECONDS", driver_seconds)
-    bench = await bench_with(query)
-    with pytest.raises(StoreTooSlow):
-        await bench.store.write(lambda tx: tx._connection.execute("SELECT pg_sleep(30)"))
+async def test_the_servers_time_limit_means_too_slow(bench_with):
+    async def sleep(tx):
+        await tx._connection.execute("SET LOCAL statement_timeout = 50")
+        await tx._connection.execute("SELECT pg_sleep(30)")
+
+    bench = await bench_with()
+    with pytest.raises(StoreTooSlow, match="QueryCanceledError"):
+        await bench.store.write(sleep)
+
+
+async def test_the_drivers_time_limit_means_too_slow(bench_with):
+    bench = await bench_with("statement_timeout=0")
+    writing = asyncio.create_task(bench.store.write(lambda tx: tx._connection.execute("SELECT pg_sleep(60)")))
+    sleeping = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'"
+    await until(lambda: bench.counted.number(sleeping), "the statement runs")
+    time_passes(_COMMAND_SECONDS)
+    with pytest.raises(StoreTooSlow, match="TimeoutError"):
+        await writing
 
 
 @pytest.mark.parametrize("error", [FileNotFoundError, TimeoutError, ConnectionResetError])

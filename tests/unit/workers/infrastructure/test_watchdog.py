@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-import signal
 import subprocess
 import sys
+from itertools import accumulate
+from operator import add
+from unittest.mock import patch
 
 import pytest
 
-from workers.infrastructure.process import EXIT_CODE, Watchdog
+from workers.infrastructure.process import EXIT_CODE, Watchdog, _Times
 
 STUCK = """
 from workers.infrastructure.process import Watchdog
@@ -41,36 +43,45 @@ def test_a_handler_that_waits_forever_ends_the_process():
     )
 
 
-STOPPED = """
-import os, signal, threading
-from workers.infrastructure.process import Watchdog
-with Watchdog(0.3, look_seconds=0.01) as watchdog, watchdog.limit():
-    print(flush=True)
-    os.kill(os.getpid(), signal.SIGSTOP)
-    threading.Event().wait(0.05)
-"""
+@pytest.mark.parametrize(
+    ("between_looks", "is_ended"),
+    [
+        pytest.param([_Times(wall=1, cpu=0, without_cpu=0)] * 10, False, id="waiting within the limit"),
+        pytest.param([_Times(wall=1, cpu=0, without_cpu=0)] * 12, True, id="waiting too long"),
+        pytest.param([_Times(wall=60, cpu=0, without_cpu=0)], False, id="stopped"),
+        pytest.param([_Times(wall=60, cpu=60, without_cpu=0)], True, id="in a native call"),
+        pytest.param([_Times(wall=1, cpu=0.1, without_cpu=0.9)] * 60, False, id="others have the core"),
+        pytest.param([_Times(wall=1, cpu=0.1, without_cpu=0.9)] * 120, True, id="looping on a shared core"),
+    ],
+)
+def test_only_time_in_which_the_process_could_work_counts(between_looks, is_ended):
+    readings = accumulate(between_looks, lambda total, step: _Times(*map(add, total, step)), initial=_Times(0, 0, 0))
+    watchdog = Watchdog(10, look_seconds=1)
+    with (
+        patch.object(_Times, "now", side_effect=readings),
+        patch.object(watchdog._ended, "wait", side_effect=[False] * len(between_looks) + [True]),
+        patch("os._exit") as end_process,
+        watchdog.limit(),
+    ):
+        watchdog._watch()
+    assert end_process.called == is_ended
+
+
 STARVED = """
-import os, subprocess, sys, time
-from workers.infrastructure.process import Watchdog
+import os, subprocess, sys
+from workers.infrastructure.process import _Times
 os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
-with subprocess.Popen([sys.executable, "-c", f"import os\\nwhile os.getppid() == {os.getpid()}: pass"]) as rival:
-    os.nice(19)
-    with Watchdog(0.3, look_seconds=0.1) as watchdog, watchdog.limit():
-        until = time.monotonic() + 1
-        while time.monotonic() < until:
-            pass
+spin = [sys.executable, "-S", "-c", f"import os\\nwhile os.getppid() == {os.getpid()}: pass"]
+rivals = [subprocess.Popen(spin) for _ in range(3)]
+before = after = _Times.now()
+while after.without_cpu - before.without_cpu < after.cpu - before.cpu + 0.1:
+    after = _Times.now()
+for rival in rivals:
     rival.kill()
+    rival.wait()
 """
 
 
-def test_time_in_which_the_process_was_stopped_does_not_count():
-    with subprocess.Popen([sys.executable, "-c", STOPPED], stdout=subprocess.PIPE) as process:
-        process.stdout.readline()
-        with pytest.raises(subprocess.TimeoutExpired):
-            process.wait(1)
-        process.send_signal(signal.SIGCONT)
-        assert process.wait(30) == 0
-
-
-def test_time_in_which_others_had_the_core_does_not_count():
+def test_the_real_clocks_show_that_others_had_the_core():
+    """The process ends when it has waited longer than it has run."""
     assert subprocess.run([sys.executable, "-c", STARVED], check=False, timeout=120).returncode == 0

@@ -39,6 +39,12 @@ def clock() -> Clock:
     return Clock(BEGIN)
 
 
+@pytest.fixture(autouse=True)
+def _no_batch_runs_out_of_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Unlike a lease, this limit is on the machine's clock."""
+    monkeypatch.setattr(mail, "_BATCH_SECONDS", 3600.0)
+
+
 def relay(
     store: Store, transport: Transport, clock: Clock, name: str = "one", lease_seconds: float = LEASE_SECONDS
 ) -> MailSender:
@@ -108,6 +114,7 @@ async def test_a_silent_mail_server_does_not_cause_a_second_copy(store: SqliteSt
             running = asyncio.create_task(relay(store, one, clock).run_once())
             second = relay(other, two, clock, "two")
             await until(lambda: states(store) == {"handed_over": 1, "sent": 5}, "all others are told")
+            await until(lambda: len(sink.mails) == 6, "the server has the unanswered email")
             await leases_pass(3, store, clock, second)
             await patience_ends(running, limit_seconds=settings.final_seconds)
             await running

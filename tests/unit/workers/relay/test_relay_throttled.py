@@ -54,7 +54,13 @@ def results(bench):
     return {row[:2] for row in bench.rows()}
 
 
-async def test_a_limit_of_connections_costs_no_attempt(bench, sink):
+async def test_a_limit_of_connections_costs_no_attempt(bench, sink, monkeypatch):
+    async def work_until_overloaded():
+        if sink.mails:  # The relay sends its first email alone.
+            await until(lambda: sink.throttled, "one email is too many")
+        await asyncio.sleep(sink.seconds_each)
+
+    monkeypatch.setattr(MailSink, "work_on_mail", staticmethod(work_until_overloaded))
     sink.at_once, sink.seconds_each = 3, 0.03
     await bench.stage(30)
     await run(bench, bench.sender(), 10, 2)
