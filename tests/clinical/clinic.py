@@ -20,6 +20,7 @@ from messages.history import Criteria, Period
 from messages.review import ReviewRecorded
 from tests.helpers.databases import rows
 from tests.helpers.histories import SearchOffice
+from tests.helpers.idle import run_until_idle
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import NOW
 from tests.helpers.seeds import SerialNumbers
@@ -138,8 +139,7 @@ class Clinic:
     async def alerted(self):
         """Return each alert as its rule, the prescriber's number, and whether it says "if these are one person"."""
         projection = TreatmentsProjection(self.office.store, self.office.programme, lambda: self.office.now, "one")
-        while await projection.run_once() or not await projection.is_done():  # when idle, it links other spellings
-            pass
+        await run_until_idle(projection)  # when idle, it links other spellings
         numbers = {self._dea(number): number for number in range(len(_PRESCRIBERS))}
         raised = await rows(self.office.store, "SELECT rule, prescriber, is_doubtful FROM clinical_alerts")
         return sorted((rule, numbers[dea], bool(is_doubtful)) for rule, dea, is_doubtful in raised if dea in numbers)

@@ -33,6 +33,7 @@ from store.messaging.recipients import RecipientRules
 from tests.helpers.clock import Clock
 from tests.helpers.contexts import QUICK_HASHER
 from tests.helpers.databases import change
+from tests.helpers.idle import run_until_idle
 from tests.helpers.mail_server import MailServer
 from tests.helpers.site import SEALING_KEY
 from tests.simulation.place import POLICY
@@ -168,14 +169,12 @@ class InProcessSite:
 
     async def project(self) -> None:
         """Bring the projection up to date, including its search for possible patient matches."""
-        while await self._projection.run_once() or not await self._projection.is_done():
-            pass
+        await run_until_idle(self._projection)
 
     async def run_jobs(self) -> None:
         """Run the scheduled jobs that are due, and send everything that waits in the outbox."""
         await self._scheduler.run_due()
-        while await DeferredProcessor(self._processor, 120).run_once() or await self._mail.run_once():
-            pass
+        await run_until_idle(DeferredProcessor(self._processor, 120), self._mail)
         await self.store.write(partial(self._publish, channel="event"))
 
     async def write_heartbeat(self) -> None:

@@ -15,10 +15,11 @@ from store.engines.postgres import open_postgres
 from tests.helpers import databases
 from tests.helpers.failover import start_primary
 from tests.helpers.histories import SearchOffice
+from tests.helpers.idle import until_idle
 from tests.helpers.people import open_account
 from tests.helpers.postgres import postgres_with_template
 from tests.helpers.records import NOW, PROGRAMME, bring, brings, know_drugs, record
-from tests.helpers.site import site_on, until
+from tests.helpers.site import site_on
 from tests.helpers.tcp_proxy import TcpProxy
 from workers import factory
 from workers.history_client import HistoryClient
@@ -104,12 +105,6 @@ async def test_reports_have_every_accepted_fill_after_a_failover_with_a_running_
         answer = await HistoryClient(worker.portal, "D1").request(ROBIN)
         return sorted(int(one.prescription_number) for one in answer.report.fills)
 
-    async def projected():
-        is_current = (
-            "SELECT count(*) FROM projections WHERE name = 'treatments' AND passed_seq >= (SELECT max(seq) FROM inbox)"
-        )
-        await until(lambda: counted.number(is_current) == 1, "the projection has passed all messages")
-
     async with AsyncExitStack() as stack:
         stack.push_async_callback(site.stop_all)
         worker = await start_primary(site, stack)
@@ -119,18 +114,18 @@ async def test_reports_have_every_accepted_fill_after_a_failover_with_a_running_
         await cluster.stop_replication()
         scheduler = await site.start("scheduler")
         await send_fills(worker, range(2, 8))
-        await projected()
+        await until_idle(counted, apart_from={"outbox"})
         await cluster.fail_over()
         await send_fills(worker, [8])
-        await projected()
+        await until_idle(counted, apart_from={"outbox"})
         await send_fills(worker, [9])  # This gets a number that the scheduler has seen on the old primary.
-        await projected()
+        await until_idle(counted, apart_from={"outbox"})
         assert await worker.alerts() == ["commits_lost"]
         await site.stop(scheduler)
 
         assert await worker.recover() == {}
         await site.start("worker", "scheduler")
-        await projected()
+        await until_idle(counted, apart_from={"outbox"})
         assert await list_reported(worker) == list(range(1, 10))
         assert (await site.pmp("prove"))[0] == 0
 

@@ -3,6 +3,7 @@
 from tests.fault.wire import proxy_to, through
 from tests.helpers import site as site_process
 from tests.helpers.forked import Forked
+from tests.helpers.idle import until_idle
 from tests.helpers.site import example_ticket, until
 from workers.client import Publisher
 from workers.startup.process import Process
@@ -34,6 +35,5 @@ async def test_the_worker_wakes_the_relay_also_after_a_lost_connection(site):
         assert [await is_answered(f"before-{number}") for number in range(3)] == [True] * 3
         line.cut_all()
         assert [await is_answered(f"after-{number}") for number in range(3)] == [True] * 3
-        unsent = "SELECT count(*) FROM outbox WHERE state <> 'sent' AND channel = 'mail'"
-        await until(lambda: not site.counted.number(unsent), "the emails are sent")
+        await until_idle(site.counted, apart_from={"projection"})
     assert len(list((site.folder / "mail").glob("*.eml"))) == 6

@@ -8,6 +8,7 @@ from messages.history import HistoryCopyRequested, HistoryPatientAudited, Period
 from store.statements import migrations, split_script
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE
+from tests.helpers.idle import run_until_idle
 from tests.helpers.seeds import SerialNumbers
 from workers.scheduler.projection import TreatmentsProjection
 
@@ -22,8 +23,7 @@ async def settle(office, *, is_on=True, **settings):
     """Run the projection until it is idle, and return the number of keys that are merged into another."""
     office.programme = replace(OFFICE, policy=Policy(merge_same_patients=is_on, **settings))
     projection = TreatmentsProjection(office.store, office.programme, lambda: office.now, "one")
-    while await projection.run_once() or not await projection.is_done():
-        pass
+    await run_until_idle(projection)
     return len(await rows(office.store, "SELECT patient_key FROM patient_aliases"))
 
 

@@ -6,6 +6,7 @@ from handlers.outcomes import Done, Refuse
 from messages.history_report import Proposal
 from messages.patient import PatientMerged, PatientProposalsListed
 from tests.helpers.histories import SearchOffice
+from tests.helpers.idle import run_until_idle
 from workers.scheduler.projection import TreatmentsProjection
 
 ADMINISTRATOR = {"administrator": "a@example.org", "reason": "I asked the pharmacy."}
@@ -14,8 +15,7 @@ ADMINISTRATOR = {"administrator": "a@example.org", "reason": "I asked the pharma
 async def proposals(office: SearchOffice, state: str = "open") -> list[Proposal]:
     """Compare everybody who is new, and return the proposals."""
     projection = TreatmentsProjection(office.store, office.programme, lambda: office.now, "one")
-    while await projection.run_once():
-        pass
+    await run_until_idle(projection)
     answer = await office.open(PatientProposalsListed, administrator="a@example.org", state=state)
     return list(answer.proposals or ())
 

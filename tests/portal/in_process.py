@@ -20,6 +20,7 @@ from messages.message import GROUPS
 from notifier.folder import FolderTransport
 from tests.helpers.contexts import QUICK_HASHER
 from tests.helpers.databases import sqlite_store
+from tests.helpers.idle import run_until_idle
 from tests.helpers.looking import connect
 from tests.helpers.site import SEALING_KEY, Counted
 from tests.portal.people import People, Person, RunningClock
@@ -99,14 +100,12 @@ class Portal(People):
         return self.processor.store
 
     async def deliver(self):
-        while await DeferredProcessor(self.processor, 120).run_once() or await self.mail_sender.run_once():
-            pass
+        await run_until_idle(DeferredProcessor(self.processor, 120), self.mail_sender)
 
     async def catch_up(self):
         """Compute treatments, reviews and proposals from the records, and run the sweeps that are due."""
         projection = TreatmentsProjection(self.store, self.processor.programme, self.clock, "test")
-        while await projection.run_once() or not await projection.is_done():
-            pass
+        await run_until_idle(projection)
         await Scheduler(self.store, self.processor.programme, self.clock, "test").run_due()
 
     async def add_samples(self):

@@ -16,9 +16,10 @@ from handlers.program.policy import Policy
 from handlers.secrets import SealingKey
 from tests.helpers.console import real_time
 from tests.helpers.forked import Forked, run_pmp
+from tests.helpers.idle import until_idle
 from tests.helpers.ports import free_port
 from tests.helpers.servers import wait_until
-from tests.helpers.site import until
+from tests.helpers.site import Counted, until
 from tests.portal.chromium import WIDE, write_sheets
 from tests.portal.in_process import portal_in
 from tests.portal.people import People
@@ -92,6 +93,10 @@ class ServedSite:
     async def reader(self, person):
         """Return a browser without scripts, which is much quicker. Only a site in this process has one."""
         return await self.people.browser(person)
+
+    async def until_idle(self):
+        """Wait until `pmp up` has done all that is due."""
+        await until_idle(Counted(self.folder / ".local/pmp.db"), due_by=real_time())
 
     async def pmp(self, *words):
         """Run a command beside `pmp up`. Return its exit code, output and errors."""

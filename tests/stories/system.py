@@ -6,8 +6,7 @@ A portal publishes messages, and people read their mailboxes. Each day, the swee
 from __future__ import annotations
 
 import asyncio
-import time as machine_time
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field, replace
@@ -18,13 +17,13 @@ from handlers.context import Programme
 from handlers.secrets import Vault
 from handlers.secrets.links import decrypt_links
 from messages.codec import Limits
-from store.contract import Store, format_db_timestamp
+from store.contract import Store
 from store.messaging.recipients import RecipientRules
 from store.operations import audit, unprocessed
 from store.operations.waiting import waiting_since
 from tests.helpers.clock import Clock
 from tests.helpers.contexts import QUICK_HASHER
-from tests.helpers.looking import connections_kept
+from tests.helpers.idle import until_idle
 from tests.helpers.mail_sink import MailSink
 from tests.helpers.site import SubprocessSite, until
 from tests.stories.mails import ReadMail, opened
@@ -46,11 +45,6 @@ from workers.settings import load_settings
 from workers.startup.consumers import RECORDS_QUEUE
 
 _NOON = time(12)
-_LEAVING = (
-    "SELECT count(*) FROM outbox WHERE state IN ('claimed', 'handed_over') OR (state = 'due' AND due_at <= ?)",
-    "SELECT count(*) FROM deferred WHERE due_at <= ?",
-    "SELECT count(*) FROM backlog WHERE received_at <= ?",
-)
 
 
 @dataclass(slots=True)
@@ -101,11 +95,7 @@ class RunningSystem:
 
     async def settled(self) -> None:
         """Wait until everything that is due was sent or handled."""
-        deadline, now = machine_time.monotonic() + 20, format_db_timestamp(self.clock())
-        with connections_kept():
-            while any(self.site.counted.number(query, now) for query in _LEAVING):
-                assert machine_time.monotonic() < deadline, f"still on its way: {self._on_its_way()}"
-                await asyncio.sleep(0.01)
+        await until_idle(self.site.counted, due_by=self.clock(), apart_from={"projection"})
 
     async def queues_are_read_to_today(self) -> None:
         """Wait until the workers have noticed the new day. Until then, a submission might still be waiting in RabbitMQ."""
@@ -116,11 +106,6 @@ class RunningSystem:
                 await asyncio.sleep(0.05)
             while ((await self.store.read(waiting_since)).since or midnight) < midnight:
                 await asyncio.sleep(0.05)
-
-    def _on_its_way(self) -> Sequence[object]:
-        return self.site.counted.rows(
-            "SELECT name, state, reply FROM outbox WHERE state IN ('due', 'claimed', 'handed_over')"
-        )
 
     async def counts_treatments(self) -> None:
         """Compute treatments and reviews from all records so far."""

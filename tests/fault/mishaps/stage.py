@@ -14,6 +14,7 @@ from pathlib import Path
 from tests.campaign.clock import shared_offset
 from tests.fault.mishaps import clock
 from tests.helpers.forked import Forked
+from tests.helpers.idle import until_idle
 from tests.helpers.site import SubprocessSite, until
 from workers.local.rabbitmq import Broker
 
@@ -117,8 +118,7 @@ async def running(stage):
 
 async def all_sent(stage):
     """Wait for the relay. A recovery holds the emails that were not sent, which raises an alert."""
-    unsent = "SELECT count(*) FROM outbox WHERE state <> 'sent'"
-    await until(lambda: not stage.site.counted.number(unsent), "all is sent")
+    await until_idle(stage.site.counted, apart_from={"projection"})
 
 
 def remove_database(site):

@@ -1,6 +1,5 @@
 """Stories of a doctor and her delegate."""
 
-import asyncio
 from datetime import date, timedelta
 
 from playwright.async_api import expect
@@ -25,9 +24,8 @@ async def test_a_doctor_does_the_reviews_and_chooses_between_similar_patients(si
     born = {"date_of_birth": born_on.isoformat()}
     await fills(site, doctor, "Maria", last_name, (93, 63, 33, 3), patient=born)
     await fills(site, doctor, "Marie", last_name, patient=born, product_id="00228207810")
-    async with asyncio.timeout(90):
-        while not (await site.does(ListRequested, list="reviews_due", reader=doctor.id)).result["items"]:
-            await asyncio.sleep(0.1)
+    await site.until_idle()
+    assert (await site.does(ListRequested, list="reviews_due", reader=doctor.id)).result["items"]
     due_on = site.today - timedelta(days=3)  # today's sweep may have run before she had an account
     assert (await site.pmp("sweep", "review_due", "--on", due_on.isoformat()))[0] == 0
     page = await signed_in_at(site, await site.link(doctor.email, "PMP review"), doctor)
