@@ -6,6 +6,12 @@ and the drug table, stores them, and notes which days they report. The sender ge
 and the rejected record becomes an open error, about which a daily job sends reminders. When the pharmacy sends the corrected
 record, it is stored and the error is closed.
 
+One rule decides which version of a record wins (rule 49). Submissions take effect in the order of their creation, which is never
+later than their arrival, and a tie goes to the later arrival (``store/dispensing/order.py``). Records take effect in their
+submission's order. A void removes, a revision replaces, and a new record only fills a vacancy. The main exception is a new record
+that stands before the void of a stored version, which ``_replacements.py`` moves behind it. No rule can sort every submission
+correctly, so answer any other ambiguous order with a warning in ``_comparison.py``, and not with another guess.
+
 Words with a special meaning:
 
 * A ``Content`` holds one record's values. Its ``identity`` is the record's key: dispenser number, prescription number, date

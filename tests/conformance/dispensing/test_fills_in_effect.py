@@ -9,7 +9,7 @@ from messages.dispensation import DispensationFileUploaded
 from notifier.render import build_preview
 from tests.helpers.asap_writer import write_transaction, write_void
 from tests.helpers.databases import rows
-from tests.helpers.pharmacy_files import CREATED, PHARMACY, dispensing, file, hand_in, json_record, register
+from tests.helpers.pharmacy_files import CREATED, OPIOID, PHARMACY, dispensing, file, hand_in, json_record, register
 from tests.unit.handlers.bench import HandlerBench, example_programme
 from tests.unit.handlers.dispensing.json_submissions import hand_in_list, hand_in_one
 
@@ -93,6 +93,14 @@ def email(bench):
         ([[new()], [new(**AVERY), void(**AVERY)]], [], []),
         ([[new()], [new(**AVERY), void(PAT07="", PAT08="", PAT18="")]], ["R33.order"], []),
         ([[new()], [new(**AVERY), void(PAT07="THIRD")]], ["R33.order"], []),
+        ([[new(DSP25="M545")], [new(DSP25="G893"), void(DSP25="M545")]], ["R33.order"], []),
+        ([[new(**AVERY), revise(**AVERY, **SOLD), new(), void()]], ["R33.order"], []),
+        ([[new(), void(AIR01="CT")]], ["R33.order"], []),
+        ([[new(), revise(**SOLD), void(PAT12="")]], ["R33.order"], []),
+        ([[new(), revise(**AVERY), void(PAT07="", PAT08="", PAT18="")]], [], []),
+        ([[new(), void(PAT07="", PAT08="", PAT18="", DSP08="")]], [], []),
+        ([[new(), void(PAT07="Example", DSP06="00", DSP09="30.0", AIR07="AVERY", **SOLD)]], [], []),
+        ([[new(**AVERY), void(**AVERY), new(), void()]], [], []),
     ],
 )
 async def test_a_new_record_before_a_void_wins_only_if_the_void_means_the_stored_one(bench, files, expected, fills):
@@ -131,6 +139,33 @@ async def test_a_new_record_before_a_void_wins_only_if_the_void_means_the_stored
 async def test_a_warning_says_that_a_fill_is_different_or_still_active(bench, files, expected):
     assert await submit(bench, *files) == expected
     assert email(bench).subject.startswith("Review needed") == any(check >= "R32" for check in expected)
+
+
+async def test_no_replacement_of_a_rejected_record_vanishes_silently(bench):
+    required = "PAT07 PAT08 PAT12 PAT14 PAT18 DSP03 DSP08 DSP10 DSP16 PRE05".split()
+    causes = [{field: ""} for field in required] + [{"PRE01": "", "PRE02": ""}, {"PRE02": "AB1"}]
+    causes += ({field: day} for field in ("PAT18", "DSP17", "AIR12", "AIR26") for day in ("19800231", "20990101"))
+    mistakes = {str(number): cause for number, cause in enumerate(causes, 7001)}
+    await hand_in(bench, file("A", *(new(number, **cause) for number, cause in mistakes.items()), version="5.0"))
+    assert await active(bench) == []
+
+    voids = [void(number, **cause) for number, cause in mistakes.items()]
+    report = await hand_in(bench, file("B", *map(new, mistakes), *voids, version="5.0"))
+    assert [fault["prescription"] for fault in report["faults"] if fault["check"] == "R33"] == list(mistakes)
+    assert email(bench).subject.startswith("Review needed")
+
+    assert await submit(bench, list(map(new, mistakes))) == []
+    assert len(await active(bench)) == len(mistakes)
+
+
+@pytest.mark.parametrize(("quantity", "expected"), [("10", []), ("20", ["R33.order"])])
+async def test_the_void_of_a_compound_is_compared_by_its_ingredients(bench, quantity, expected):
+    def compound(quantity, **fields):
+        ingredients = [{"number": 1, "product_id": OPIOID, "quantity": quantity, "dosage_units": "01"}]
+        return json_record(product_qualifier="06", product_id="99999999999", ingredients=ingredients, **fields)
+
+    report = await hand_in_list(bench, "A", compound("10"), compound(quantity, status="void", sold_on="2026-06-15"))
+    assert warnings(report) == expected
 
 
 async def test_an_email_does_not_call_an_unsaved_record_accepted(bench):
