@@ -179,7 +179,7 @@ class RaisedAlert(Shown):
     """A patient's records reached a clinical threshold on a date (rule 29). It is not a judgment of the patient.
 
     With ``is_doubtful``, this is true only if other records that probably belong to this patient are counted too. With
-    ``has_doubted_fill``, it is true only if an excessive quantity is correct, if an implausible days' supply is really a month,
+    ``has_doubted_fill``, it is true only if a questionable quantity is correct, if an implausible days' supply is really a month,
     or if a possible duplicate is really a second fill. The patient report then shows the result as undetermined.
 
     ``is_viewed`` means that the prescriber or a delegate has opened a current report since the latest notification.

@@ -343,6 +343,7 @@ class _ListReader:
             dispensed_on(record),
             record.patient.location or "",
             record.treatment_type or "",
+            record.dosage_units or "",
         )
         self.valid_records.append((pharmacy.index, record.status, content, line, detail))
 

@@ -39,6 +39,8 @@ class Detail(NamedTuple):
     """The patient's location code (PAT21)."""
     treatment: str
     """The treatment type (DSP24)."""
+    unit: str = ""
+    """The code for the unit of the quantity (DSP11)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,7 +200,8 @@ class _RunCollector:
         self._lines.append(record.line)
         # Older versions of ASAP have no treatment type (DSP24).
         treatment = record.dsp[24] if len(record.dsp) > 24 else ""
-        self._details.append(self._detail(record.sold_on or record.filled_on, record.pat[21], treatment))
+        dispensed_on = record.sold_on or record.filled_on
+        self._details.append(self._detail(dispensed_on, record.pat[21], treatment, record.dsp[11]))
 
     def _build_content(self, record: Record) -> Content:
         """Return the content to store. Records share equal texts to save memory."""

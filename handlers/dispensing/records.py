@@ -212,7 +212,7 @@ class _Batch:
         day = dispensed_on(record)
         if record.status != "void":
             # The checks of deadlines and exemptions need these values, which are not stored.
-            detail = Detail(day, record.patient.location or "", record.treatment_type or "")
+            detail = Detail(day, record.patient.location or "", record.treatment_type or "", record.dosage_units or "")
             is_new = record.status == "new"
             flags, register_findings = self._register_checks.record(content, detail, registration, is_new=is_new)
             if register_findings:

@@ -1,7 +1,8 @@
 """Decide whether a fill's quantity and days' supply can be true, for intake, patient reports and alerts (rules 29, 47, 93).
 
 A quantity is questionable if ``doses.py`` rejects it, although it gives a dose for one unit a day of the same product. A dose
-that cannot be computed for any quantity, such as an injection's, is therefore no sign of a typo.
+that cannot be computed for any quantity, such as an injection's, is therefore no sign of a typo. An opioid's quantity is also
+questionable if its unit hides the dose, as in milliliters of tablets.
 """
 
 from __future__ import annotations
@@ -36,12 +37,13 @@ class Portion(NamedTuple):
 
 
 class QuantityDoubt(NamedTuple):
-    """Why a quantity does not fit its days' supply."""
+    """Why a quantity does not fit its days' supply or its drug."""
 
     is_excessive: bool
-    """Whether it is too large. Otherwise it is too few patches."""
+    """Whether it is too large. Otherwise it is too few patches, or only its unit is wrong."""
     literal_mme: Decimal
-    """The daily MME if an excessive quantity is true. It is 0 for buprenorphine, and for drugs other than opioids."""
+    """The daily MME if the number is true, in the drug's own unit. It is 0 for buprenorphine and drugs other than opioids."""
+    has_wrong_unit: bool = False
 
 
 def is_supply_too_long(drugs: Iterable[Drug], days: int) -> bool:
@@ -56,14 +58,39 @@ def _is_too_long(drug: Drug, days: int) -> bool:
 
 
 @lru_cache(maxsize=20_000)
-def find_quantity_doubt(portions: tuple[Portion, ...], days: int) -> QuantityDoubt | None:
+def find_quantity_doubt(portions: tuple[Portion, ...], days: int, *, is_compound: bool = False) -> QuantityDoubt | None:
     """Return why a fill's quantity is implausible, or None if it is plausible or cannot be judged."""
-    if days < 1 or not any(_is_implausible(portion, days) for portion in portions):
+    if days < 1:
         return None
-    daily_units = [count_daily_units(portion.drug, Decimal(portion.quantity), days) for portion in portions]
-    unit_doses = [daily_dose(portion.drug, "1", portion.unit, 1).mme or 0 for portion in portions]
+    corrected = tuple(_correct_unit(portion, is_ingredient=is_compound) for portion in portions)
+    has_wrong_unit = corrected != portions
+    is_implausible = any(_is_implausible(portion, days) for portion in corrected)
+    if not (has_wrong_unit or is_implausible):
+        return None
+    daily_units = [count_daily_units(portion.drug, Decimal(portion.quantity), days) for portion in corrected]
+    unit_doses = [daily_dose(portion.drug, "1", portion.unit, 1).mme or 0 for portion in corrected]
     literal_mme = sum((units * mme for units, mme in zip(daily_units, unit_doses, strict=True)), Decimal(0))
-    return QuantityDoubt(is_excessive=any(daily_units), literal_mme=literal_mme)
+    is_excessive = is_implausible and any(daily_units)
+    return QuantityDoubt(is_excessive, literal_mme, has_wrong_unit)
+
+
+def is_wrong_unit(drug: Drug, unit: str) -> bool:
+    """Return whether a unit hides the dose of an opioid that can be counted in only one way, such as a tablet or a syrup.
+
+    Only such a drug has a daily amount without any unit. A spray, for example, may be counted in bottles or in milliliters.
+    """
+    drug = complete_drug(drug)
+    if drug.drug_class != "opioid" or UNIT_NAMES.get(unit, unit) in ("", get_quantity_unit(drug)):
+        return False
+    return bool(daily_amounts(drug, quantity="1", unit="", days=1))
+
+
+def _correct_unit(portion: Portion, *, is_ingredient: bool) -> Portion:
+    """Replace a wrong unit with the drug's own. Any ingredient may be weighed, even a syrup or crushed tablets."""
+    is_weighed = is_ingredient and UNIT_NAMES.get(portion.unit) == "g"
+    if is_weighed or not is_wrong_unit(portion.drug, portion.unit):
+        return portion
+    return portion._replace(unit=get_quantity_unit(portion.drug))
 
 
 def _is_implausible(portion: Portion, days: int) -> bool:

@@ -184,8 +184,8 @@ def _warn_of_quantities(fills: Sequence[Fill], results: Sequence[RuleAssessment]
         return []
     effect = "The daily MME may be higher than shown. " if affects_mme else ""
     text = (
-        f"The dose is unknown for {_format_lines(lines)}, because the reported quantity is not plausible for the days' supply. "
-        f"{effect}Contact the pharmacy to verify."
+        f"The dose is unknown for {_format_lines(lines)}, because the reported quantity is not plausible for the days' supply, "
+        f"or its unit does not fit the drug. {effect}Contact the pharmacy to verify."
     )
     return [Caution(code="unknown_dose", text=text, fills=lines)]
 

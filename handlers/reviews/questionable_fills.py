@@ -1,8 +1,8 @@
 """Find the opioid fills whose records may hide a higher dose, and calculate that dose (rule 29).
 
-A supply is questionable if its quantity is excessive, if its days' supply is implausibly long, or if it was taken for a
-duplicate report but may be a second fill. A patient report says "unable to determine" for such fills. A prescriber who opens
-no report gets an alert that gives the reason.
+A supply is questionable if its quantity is excessive or in the wrong unit, if its days' supply is implausibly long, or if it
+was taken for a duplicate report but may be a second fill. A patient report says "unable to determine" for such fills. A
+prescriber who opens no report gets an alert that gives the reason.
 """
 
 from __future__ import annotations

@@ -331,14 +331,15 @@ def build_supply(
     dose = _NO_DOSE
     portions: tuple[Portion, ...] = ()
     unit = fields(_UNIT_FIELD)
-    if kind == "compound":
+    is_compound = kind == "compound"
+    if is_compound:
         portions = list_compound_opioids(record.key, unit, ndcs, read_ingredients(text), drug_table.monitored)
         if is_known:
             dose = _calculate_compound_dose(portions, record.days_supply)
     elif drugs:
         portions = (Portion(drugs[0], record.quantity, unit),)
         dose = _calculate_opioid_dose(drugs[0], record.quantity, unit, record.days_supply)
-    quantity_doubt = None if dose.mme else find_quantity_doubt(portions, record.days_supply)
+    quantity_doubt = None if dose.mme else find_quantity_doubt(portions, record.days_supply, is_compound=is_compound)
     is_from_program = TREATMENT_MARK in flags
     if is_from_program and _is_methadone(drugs):
         dose = _convert_to_treatment_dose(dose)

@@ -117,3 +117,19 @@ async def test_an_excessive_quantity_is_emailed_only_if_it_came_after_the_upgrad
         assert await site.rows("SELECT is_quiet FROM clinical_alerts WHERE has_doubted_fill = 1") == [(1,)]
         await _fill(site, "RX51", *story.FILLS["RX5"], quantity="6000")
         assert await _mailed_next_morning(site) == [1]
+
+
+async def test_a_wrong_unit_is_emailed_only_if_it_came_after_the_upgrade(empty_store_url, tmp_path, monkeypatch):
+    policy = {"mails_per_recipient_hour": 1000, "alert_daily_mme": 300}
+    typo = {"quantity": "2400", "days_supply": 30, "dosage_units": "02"}
+    async with upgraded("format13", empty_store_url, tmp_path, programme=policy) as site:
+        with monkeypatch.context() as earlier_release:  # The frozen database has no such fill.
+            earlier_release.setattr(questionable_fills, "_take_quantity_literally", lambda supply: supply)
+            await _fill(site, "RX50", *story.FILLS["RX1"], **typo)
+            await site.project()
+        await change(site.store, next(sql for name, sql in migrations("sqlite") if "wrong_units" in name))
+        await _fill(site, "RX51", story.FILLS["RX1"][0], story.LORAZEPAM)  # The patient is counted again.
+        assert await _mailed_next_morning(site) == []
+        assert await site.rows("SELECT is_quiet FROM clinical_alerts WHERE has_doubted_fill = 1") == [(1,)]
+        await _fill(site, "RX52", *story.FILLS["RX5"], **typo)
+        assert await _mailed_next_morning(site) == [1]

@@ -138,6 +138,7 @@ ACCEPTED = "Your record was accepted"
         ([[revise(**FEWER)]], f"Review needed: {UNMATCHED}"),
         ([[void(**REFILL), new(**RENUMBERED, PAT07="")]], "Action needed: 1 of 2 records rejected, 1 unmatched"),
         ([[revise()]], ACCEPTED),
+        ([[revise(DSP10="1")]], ACCEPTED),
         ([[void()], [void()]], ACCEPTED),
         ([[revise(), void()], [revise(), void()]], "All 2 records accepted"),
         ([[new(**RENUMBERED, PAT07="")], [void(**RENUMBERED)]], ACCEPTED),
@@ -189,3 +190,31 @@ async def test_the_warning_about_a_repeated_typo_allows_for_its_correction(bench
     (warning,) = await submit(bench, records, records)
     assert "Unless you have already corrected this record, patient reports show" in warning
     assert await read_report(bench) == [{}]
+
+
+@pytest.mark.parametrize(
+    ("typo", "advice", "repair"),
+    [
+        ({"DSP11": "02"}, "send a revision", [revise()]),
+        ({"DSP11": "03", "DSP09": "2"}, "void this record and send a new one", [void(DSP09="2"), new()]),
+        ({"DSP09": "6000"}, "void this record and send a new one", [void(DSP09="6000"), new()]),
+    ],
+)
+async def test_a_questionable_record_needs_review_until_it_is_corrected(bench, typo, advice, repair):
+    await load_drugs(bench, [replace(TABLE[0], composition=Composition("oxycodone", "5 mg", "tablet"))])
+    report = await hand_in(bench, file("FIRST", new(**typo)))
+    (warning,) = report["faults"]
+    assert (report["status"], warning["check"]) == ("accepted", "R35")
+    assert advice in warning["message"]
+    assert subject(bench).startswith("Review needed")
+    assert await submit(bench, repair) == []
+    assert "accepted" in subject(bench)
+    assert await read_report(bench) == [{}]
+
+
+@pytest.mark.parametrize("severity", ["off", "warning", "error"])
+async def test_only_a_warning_about_a_questionable_record_asks_for_a_review(store, severity):
+    bench = HandlerBench(store, example_programme(check_severities={"R35": severity}))
+    await load_drugs(bench)
+    report = await hand_in(bench, file("FIRST", new(DSP10="300")))
+    assert ("review" in report["text"]) == (severity == "warning")
