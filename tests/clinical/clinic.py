@@ -57,7 +57,7 @@ class Clinic:
     _answers: count = field(default_factory=lambda: count(1))
 
     def __post_init__(self):
-        born_on = date(1935, 1, 1) + timedelta(days=97 * self.no)
+        born_on = date(1935, 1, 1) + timedelta(days=97 * self.no % 29_050)  # After 80 years, the dates start over.
         self.patient = {
             "last_name": "Example", "first_name": "Robin", "date_of_birth": born_on.isoformat(), "gender": "F",
             "address": f"{self.no} Example St", "city": "Hartford", "state": "CT", "zip": "06103",
