@@ -13,16 +13,25 @@ from handlers.accounts.current_password import compare_unless_locked
 from handlers.accounts.passwords import CheckedPassword, NewPassword, hash_new_password
 from handlers.context import AnyContext, PrepareContext
 from handlers.digest import DigestContext, DigestEntry, SectionRows, first_rows, format_on_demand
+from handlers.dispensing._record_replies import build_faults, build_reply, format_warning
 from handlers.dispensing.coverage import ReportedDays
 from handlers.dispensing.deadlines import compute_next_deadline, due_on
 from handlers.dispensing.differing import list_differing_fields
+from handlers.dispensing.json_records import get_registrant
 from handlers.dispensing.parsing import ParsedSubmission
+from handlers.dispensing.records import RecordContext
+from handlers.dispensing.register_checks import (
+    OUTDATED,
+    UNKNOWN_VOIDED,
+    PharmacyRegistration,
+    get_unknown_revision_finding,
+)
 from handlers.dispensing.treatment_programs import follow_program
 from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
 from handlers.drugs.table import DrugFiles
 from handlers.history.indicators import build_indicators, rounded_mme
 from handlers.history.missing_days import MissingDays, check_reported_days
-from handlers.outcomes import Refuse
+from handlers.outcomes import Done, Outcome, Refuse
 from handlers.patients.blocking_keys import BlockingKeyScan, hash_identity_numbers, read_phone, scan_for_blocking_keys
 from handlers.patients.comparison_levels import middle_names_conflict
 from handlers.patients.duplicates import Comparison, plan_writes
@@ -58,7 +67,8 @@ from handlers.rights.staff import check_administrator
 from handlers.rights.users import check_supervisor
 from handlers.secrets.links import Link, new_link
 from messages.account import AccountEmailChangeRequested, AccountLoginAttempted, AccountPasswordSet
-from messages.asap.validation_errors import Finding
+from messages.asap.severities import CheckRules
+from messages.asap.validation_errors import Fault, Finding
 from messages.files.tables import Table
 from messages.history import Animal, Criteria
 from messages.history import Period as HistoryPeriod
@@ -87,6 +97,7 @@ from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser, Period, Report
 from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
+from store.dispensing.registrants import Registrant
 from store.dispensing.treatment_statuses import PROGRAM
 from store.help_desk import ticket_targets
 from store.help_desk.ticket_targets import MissedTarget
@@ -579,3 +590,51 @@ async def find_differing_duplicates(tx: Transaction, contents: Sequence[Content]
                 if field in fields:
                     findings.setdefault(content, Finding("R34", field))
     return findings
+
+
+@dataclass(slots=True)
+class CheckedRecord:
+    """A record that passed all checks, with its warnings."""
+
+    context: RecordContext
+    content: Content
+    warnings: Sequence[Fault]
+    rules: CheckRules
+    report: Report | None = None
+    """Unused. It keeps the released constructor working."""
+    dispenser: Dispenser | None = None
+    """The registered dispenser, if the program keeps a register."""
+    made_on: date | None = None
+    """The day on which the message was sent."""
+    dispensed_on: str = ""
+    """The day sold, else filled."""
+    source: PharmacyRegistration | None = None
+    difference: Finding | None = None
+    """Why the record was not in effect as it was sent, right after it was stored."""
+
+    @property
+    def registrant(self) -> tuple[Registrant, str, int]:
+        """Return how to reach the dispenser, with the time and the message that say so."""
+        return get_registrant(self.context.message.dispenser), self.content.said_at, self.context.seq
+
+    def outcome(self, verdict: str, *, is_outdated: bool = False) -> Outcome:
+        """Return the outcome. If a revised or voided record is unknown, check R29 decides."""
+        findings: list[Finding] = []
+        if is_outdated:  # A newer message has already changed the record (check R33).
+            findings = [OUTDATED]
+            verdict = "duplicate"
+        elif verdict == "void_not_found":
+            findings = [UNKNOWN_VOIDED]
+        elif verdict in ("stored", "kept_out") and self.context.message.status == "revise":
+            findings = [get_unknown_revision_finding(self.content)]
+        return build_reply(verdict, [*self.warnings, *build_faults(self.rules, findings, self.context.message)])
+
+    def add_warning(self, outcome: Outcome, finding: Finding) -> Outcome:
+        """Return the record's outcome with one more warning, unless the record was rejected."""
+        if not isinstance(outcome, Done):
+            return outcome
+        result = dict(outcome.result or {})
+        earlier = result.get("warnings")
+        added = [format_warning(fault) for fault in build_faults(self.rules, [finding], self.context.message)]
+        result["warnings"] = [*earlier, *added] if isinstance(earlier, list) else added
+        return Done(result)

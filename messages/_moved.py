@@ -125,6 +125,7 @@ MOVED = {
     "handlers.dispensing.parsing:runs_of": "handlers.dispensing.parsing:group_into_runs kept=records",
     "handlers.dispensing.patients_by_sound": "handlers.patients.phonetic_index",
     "handlers.dispensing.products": "handlers.drugs.products",
+    "handlers.dispensing.records:CheckedRecord": "handlers._legacy",
     "handlers.dispensing.register_checks:RegisterChecks.foreign": "check_submitter",
     "handlers.dispensing.register_checks:Source": "handlers.dispensing.register_checks:PharmacyRegistration",
     "handlers.dispensing.register_checks:checks_and_sources": "handlers.dispensing.register_checks:load_checks_and_registrations",
