@@ -74,6 +74,8 @@ def find_break(released, current):
 
     always_passed = set()
     for old in old_parameters.values():
+        if old.name.startswith("_") and old.default is not Parameter.empty:
+            continue  # A dataclass's private field is no promise.
         if old.kind in _VARIADIC:
             if old.kind not in new_kinds:
                 return f"{old} is gone"
