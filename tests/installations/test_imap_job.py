@@ -75,3 +75,13 @@ def test_a_delay_notice_is_kept_and_downloaded_only_once(broker, tmp_path, capsy
         assert (read_imap._publish_all(mailbox), list_uids(mailbox), len(broker.message_ids)) == (0, [1], 1)
         assert "Bounces published: 1." in capsys.readouterr().out
         assert (read_imap._publish_all(mailbox), list_uids(mailbox), capsys.readouterr().out) == (0, [1], "")
+
+
+def test_a_server_without_keywords_has_its_bounces_published(broker, tmp_path, monkeypatch):
+    monkeypatch.setattr(read_imap, "_WITHOUT_BOUNCE", "(\\Unsupported)")  # Dovecot then answers BAD, as Exchange does.
+    with dovecot_mailbox(tmp_path) as (mailbox, _):
+        with pytest.raises(mailbox.error, match="BAD"):
+            mailbox.uid("SEARCH", "UNKEYWORD", read_imap._WITHOUT_BOUNCE)
+        mailbox.append("INBOX", None, None, BOUNCE.replace(b"Action: failed", b"Action: delayed"))
+        mailbox.append("INBOX", r"\Seen", None, BOUNCE)
+        assert (read_imap._publish_all(mailbox), list_uids(mailbox), len(broker.message_ids)) == (0, [1], 1)
