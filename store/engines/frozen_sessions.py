@@ -10,6 +10,8 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, Final
 
+from store.engines._system_views import find_hidden_views
+
 if TYPE_CHECKING:
     import asyncpg
 
@@ -55,6 +57,8 @@ _END_IF_STILL_WAITING: Final = """
 
 async def end_frozen_sessions(connection: asyncpg.Connection[Any]) -> int:
     """End the sessions that hold this site's locks and have long waited for their client. Return how many."""
+    if await find_hidden_views(connection) & {"pg_stat_activity", "pg_locks"}:  # `pmp doctor` reports them.
+        return 0
     suspects = await connection.fetch(_WAITING_SESSIONS, _DECISION_SECONDS, _WRITER_SECONDS, MIGRATION_LOCK)
     if suspects:
         await asyncio.sleep(_CONFIRM_SECONDS)

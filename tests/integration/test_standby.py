@@ -6,6 +6,7 @@ from contextlib import AsyncExitStack
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import asyncpg
 import pytest
@@ -105,6 +106,19 @@ async def test_a_restarting_standby_stops_no_work(server, store):
     assert (await Browser(health_app(store, dict, None)).get("/ready")).status == 200
     await require_standby(server, "")
     await asyncio.gather(*writes)
+
+
+async def test_a_lost_standby_is_noticed_later_if_the_server_hides_its_standbys(server, store, monkeypatch):
+    monkeypatch.setattr(standby, "_ABSENT_SECONDS", 0)
+    monkeypatch.setattr(standby, "find_hidden_views", AsyncMock(return_value={"pg_stat_replication"}))
+    await require_standby(server, "away")
+    waiting = asyncio.create_task(write(store, "first"))
+    await until(lambda: count_waiting(server) == 1, "the commit waits")
+    assert "standby_lost" not in await list_alerts(store)
+    monkeypatch.setattr(standby, "_LOST_SECONDS", 0)
+    assert "standby_lost" in await list_alerts(store)
+    await require_standby(server, "")
+    await waiting
 
 
 @pytest.fixture

@@ -22,6 +22,7 @@ from workers.broker.management import Management, parse_vhost
 from workers.broker.routing import list_journal_only_bindings
 from workers.broker.topology import Plan, plan_topology
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, DryRun, load_site_settings, require_broker_url
+from workers.cli.installers._view_check import examine_views
 from workers.cli.installers.claim import claim
 from workers.cli.installers.login_sync import sync
 from workers.cli.installers.publishers import add, load_added_publishers, password, remove, require_management_api
@@ -56,6 +57,7 @@ async def doctor(*, json: AsJson = False) -> int:
     settings = load_site_settings()
     build_checked_renderer(settings)  # This raises an error if emails cannot be rendered.
     findings = await examine_configuration(settings)
+    findings += await examine_views(settings)
     findings += [finding("settings.overridden", "settings", warning=text) for text in list_overridden_settings()]
     try:
         require_broker_url(settings)  # This raises an error if no broker is set.

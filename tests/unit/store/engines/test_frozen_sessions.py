@@ -14,6 +14,8 @@ from store.engines import frozen_sessions
 from store.engines.postgres import open_postgres
 from store.messaging import decisions
 from store.statements import statements
+from workers.cli.installers._view_check import examine_views
+from workers.settings import load_settings
 
 DECIDE = statements("postgres")["decisions.lock"].sql
 WRITE = "INSERT INTO migrations (name) VALUES (gen_random_uuid())"
@@ -109,6 +111,34 @@ async def test_a_lock_timeout_frees_the_lock_too(site):
     with pytest.raises(StoreAway, match=r"SQLSTATE 55P03, statement decisions\.lock"):
         await store.write(decisions.lock)
     await (await site.open()).write(decisions.lock)
+
+
+@pytest.mark.parametrize(
+    ("privilege", "severities"),
+    [
+        ("SELECT ON pg_stat_replication", {"pg_stat_replication": "warning"}),
+        ("SELECT ON pg_stat_activity", {"pg_stat_activity": "warning"}),
+        ("SELECT ON pg_locks", {"pg_locks": "fault"}),
+        ("EXECUTE ON FUNCTION pg_stat_get_wal_senders", {"pg_stat_replication": "warning"}),
+        ("EXECUTE ON FUNCTION pg_stat_get_activity", {"pg_stat_activity": "warning", "pg_stat_replication": "warning"}),
+        ("EXECUTE ON FUNCTION pg_lock_status", {"pg_locks": "fault"}),
+    ],
+)
+async def test_a_hidden_view_stops_no_write_and_the_doctor_names_it(site, privilege, severities):
+    settings = load_settings(store=site.url)
+    await site.administrator.execute(f"REVOKE {privilege} FROM PUBLIC")
+    try:
+        assert {found.subject: found.severity for found in await examine_views(settings)} == severities
+        store = await site.open("lock_timeout=100")
+        await store.write(decisions.lock)
+        holder = await site.begin(DECIDE)
+        with pytest.raises(StoreAway, match="SQLSTATE 55P03"):
+            await store.write(decisions.lock)
+        await after_preparing(site, holder)
+        assert await store.end_frozen_sessions() == (severities.keys() == {"pg_stat_replication"})
+    finally:
+        await site.administrator.execute(f"GRANT {privilege} TO PUBLIC")
+    assert await examine_views(settings) == []
 
 
 async def test_each_limit_must_have_passed(site, monkeypatch):
