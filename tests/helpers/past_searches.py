@@ -19,13 +19,12 @@ _SENDER = "portal"
 
 
 async def add_past_searches(
-    store: Store, numbers: range, audit_keys: AuditKeys, report_keys: Mapping[str, bytes]
+    store: Store, numbers: range, audit_keys: AuditKeys, report_keys: Mapping[str, bytes], *, report: str = "{}"
 ) -> None:
     """Store the message `search-N` for each number. Those with odd numbers are in the inbox, and the others have left it."""
+    add_batch = partial(_add_batch, audit_keys=audit_keys, report_keys=report_keys, report=report)
     for start in range(0, len(numbers), _BATCH):
-        await store.write(
-            partial(_add_batch, numbers=numbers[start : start + _BATCH], audit_keys=audit_keys, report_keys=report_keys)
-        )
+        await store.write(partial(add_batch, numbers=numbers[start : start + _BATCH]))
     await change(
         store,
         "INSERT INTO inbox (seq, sender, message_id, kind, digest, body_bytes, state, traceparent, received_at, settled_at) "
@@ -35,13 +34,15 @@ async def add_past_searches(
     await change(store, "DELETE FROM origins WHERE seq % 2 = 1")
 
 
-async def _add_batch(tx: Transaction, numbers: range, audit_keys: AuditKeys, report_keys: Mapping[str, bytes]) -> None:
+async def _add_batch(
+    tx: Transaction, numbers: range, audit_keys: AuditKeys, report_keys: Mapping[str, bytes], report: str
+) -> None:
     rows_by_statement: dict[str, list[tuple[Value, ...]]] = {
         name: [] for name in ("history.insert", "releases.add", "history.keep_copy", "retention.keep_origin")
     }
     entries = []
     for number in numbers:
-        values = _build_values(number, report_keys)
+        values = _build_values(number, report_keys, report)
         changes = []
         for name, rows in rows_by_statement.items():
             parameters = {parameter: values.get(parameter, "") for parameter in statements("sqlite")[name].parameters}
@@ -54,10 +55,10 @@ async def _add_batch(tx: Transaction, numbers: range, audit_keys: AuditKeys, rep
     await audit.append(tx, entries, now=_SEARCHED_AT, keys=audit_keys)
 
 
-def _build_values(number: int, report_keys: Mapping[str, bytes]) -> dict[str, Value]:
+def _build_values(number: int, report_keys: Mapping[str, bytes], report: str) -> dict[str, Value]:
     """Return the parameters of all statements of one search. Any other parameter is empty."""
     request_id = f"search-{number}"
-    copy = encrypt_copy("{}", request_id, report_keys, now=_SEARCHED_AT)
+    copy = encrypt_copy(report, request_id, report_keys, now=_SEARCHED_AT)
     times = ("asked_at", "released_at", "made_at", "received_at", "settled_at")
     return {
         **dict.fromkeys(times, format_db_timestamp(_SEARCHED_AT)),
