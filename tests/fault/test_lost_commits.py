@@ -17,6 +17,7 @@ from tests.helpers.journal import delete_journal
 from tests.helpers.pharmacy_files import dispensing, file, json_record
 from tests.helpers.site import example_ticket
 from workers import factory
+from workers.cli.installers._recovery_check import examine_recovery
 from workers.consumer.attempt import Attempt
 from workers.recovery import lost_commit_check
 
@@ -29,6 +30,7 @@ async def test_a_worker_that_never_saw_the_lost_commits_reports_them(primary, la
         await primary.open_ticket(name)
     for number in range(later_commits):
         await standby.open_ticket(f"later-{number}")
+    assert [finding.id for finding in await examine_recovery(standby.site.settings())] == ["recovery.due"]
     assert await standby.alerts() == ["commits_lost"]
     assert await (await standby.another()).alerts() == ["commits_lost"], "a restart does not end the alert"
 
@@ -43,6 +45,7 @@ async def test_restarts_several_workers_and_a_failover_without_loss_raise_no_ale
     await standby.open_ticket("e")
     assert await standby.alerts() == []
     await standby.open_ticket("f")
+    assert await examine_recovery(standby.site.settings()) == []
     assert await (await standby.another()).alerts() == []
 
 

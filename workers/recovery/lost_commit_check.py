@@ -36,13 +36,22 @@ async def find_lost_commit(
     end = await checkpoints.find_end()
     start = end if state.next_offset is None else state.next_offset
     is_skipped = is_routine and state.is_same_server and end - start > _BUSY_MESSAGES
-    if start < end and not is_skipped:
-        async with aclosing(checkpoints.read_records(start, end, keys)) as records:
+    if not is_skipped and (record := await find_lost_record(store, checkpoints, keys, range(start, end))):
+        await store.write(partial(_store_if_lost, record=record))
+        return (await store.read(comparison.read)).first_lost
+    await store.write(lambda tx: comparison.advance(tx, state, end))
+    return None
+
+
+async def find_lost_record(
+    store: Store, checkpoints: JournalCheckpoints, keys: Mapping[str, bytes], offsets: range
+) -> ChangeRecord | None:
+    """Return the first change record at these stream offsets that the database lacks. Store nothing."""
+    if offsets:
+        async with aclosing(checkpoints.read_records(offsets.start, offsets.stop, keys)) as records:
             async for record in records:
                 if await store.read(partial(is_lost, record=record)):
-                    await store.write(partial(_store_if_lost, record=record))
-                    return (await store.read(comparison.read)).first_lost
-    await store.write(lambda tx: comparison.advance(tx, state, end))
+                    return record
     return None
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -9,9 +10,12 @@ from messages.errors import PmpError
 from store.contract import Store, is_postgres
 from store.engines import age
 from store.recovery import comparison, journal, unrouted
+from workers.broker.connection import connected
 from workers.broker.findings import Finding, finding
 from workers.factory import open_store
 from workers.recovery.journal import is_unrecovered
+from workers.recovery.journal_checkpoints import JournalCheckpoints, NoJournal
+from workers.recovery.lost_commit_check import find_lost_record
 from workers.settings import Settings
 from workers.startup.process import build_processor
 
@@ -47,4 +51,22 @@ async def _is_recovery_due(settings: Settings, store: Store) -> bool | None:
     with ThreadPoolExecutor(1) as threads:
         processor = build_processor(settings, store, threads)
         url = settings.amqp_url.get_secret_value()
-        return await is_unrecovered(processor, url, settings.machine, settings.private_keys(), seconds=_READ_SECONDS)
+        is_due = await is_unrecovered(processor, url, settings.machine, settings.private_keys(), seconds=_READ_SECONDS)
+    if is_due is False and compared is not None and compared.next_offset is not None:
+        return await _has_lost_commit(settings, store, compared.next_offset)
+    return is_due
+
+
+async def _has_lost_commit(settings: Settings, store: Store, start_offset: int) -> bool | None:
+    """Compare what no worker has compared yet. A database that was used after its loss does not look like a backup."""
+    url = settings.amqp_url.get_secret_value()
+    try:
+        async with asyncio.timeout(_READ_SECONDS), connected(url, timeout_seconds=_READ_SECONDS) as connection:
+            checkpoints = JournalCheckpoints(connection)
+            await checkpoints.publish()  # Unlike reading, this tells a missing journal from an unavailable one.
+            offsets = range(start_offset, await checkpoints.find_end())
+            return await find_lost_record(store, checkpoints, settings.private_keys(), offsets) is not None
+    except NoJournal:
+        return False
+    except TimeoutError:
+        return None
