@@ -99,6 +99,20 @@ async def add_finding(tx: Transaction, finding: RecoveryFinding, now: datetime) 
     await tx.run("journal.add_finding", code=finding.code, text=finding.text, found_at=format_db_timestamp(now))
 
 
+async def record_idle_branch(tx: Transaction, ended_at: datetime) -> None:
+    """Store that the change records which the database lacks up to this time have no work.
+
+    This is a finding that is already checked. So it raises no alert, and those records keep no process from starting.
+    """
+    await tx.run("journal.add_idle_branch", ended_at=format_db_timestamp(ended_at))
+
+
+async def find_idle_branch_end(tx: Transaction) -> datetime | None:
+    """Return the latest time that ``record_idle_branch`` has stored."""
+    (row,) = await tx.rows("journal.idle_branch_end")
+    return parse_optional_timestamp(row["ended_at"])
+
+
 async def open_findings(tx: Transaction) -> list[RecoveryFinding]:
     """Return the findings that no operator has checked."""
     return [RecoveryFinding(*row) for row in await tx.rows("journal.open_findings")]

@@ -116,6 +116,12 @@ UPDATE recovery_findings SET checked_at = :checked_at WHERE checked_at IS NULL
 -- name: last_finding
 SELECT max(found_at) AS found_at FROM recovery_findings WHERE code <> 'not_routed'
 
+-- name: add_idle_branch
+INSERT INTO recovery_findings (code, text, found_at, checked_at) VALUES ('idle_branch', '', :ended_at, :ended_at)
+
+-- name: idle_branch_end
+SELECT max(found_at) AS ended_at FROM recovery_findings WHERE code = 'idle_branch'
+
 -- name: has_unrouted
 SELECT 1 AS found FROM recovery_findings WHERE checked_at IS NULL AND code = 'not_routed' LIMIT 1
 

@@ -57,7 +57,7 @@ class Worker:
     async def another(self):
         return await Worker(self.site, self.stack).start()
 
-    async def standby(self):
+    async def standby(self, file="standby.db"):
         """Return a worker on a copy of the database, which receives none of the later commits."""
         if is_postgres(self.site.store):
             await self.connections.aclose()
@@ -66,7 +66,7 @@ class Worker:
             copy = await self.stack.enter_async_context(own_database(server, f"{name}_standby", template=name))
             await self.start()
         else:
-            await self.store.backup(copy := self.site.folder / "standby.db")
+            await self.store.backup(copy := self.site.folder / file)
         return await Worker(replace(self.site, store=str(copy)), self.stack).start()
 
     async def send(self, kind, message_id, body=None, /, **fields):

@@ -11,6 +11,7 @@ Words with a special meaning:
 * A *note*, or ``ChangeRecord``, has the rows that were changed since the previous one, which it names. So they form a *chain*.
 * The *head* is the database's pointer to its newest change record, and a *box* is an encrypted change record.
 * A *stray* is a change record that is newer than the backup but does not descend from it, and so reveals a gap.
+* The chain has *branches* if several databases have continued one backup. ``_branches.py`` compares them.
 * A *mark*, or *checkpoint*, is an empty message in the journal. If it disappears, RabbitMQ has lost messages.
 * A *lost commit* is one that the journal has and the database lacks, as after a failover to an asynchronous standby. If the
   database has continued without it, its rows cannot be restored, so its messages are processed again.

@@ -120,9 +120,7 @@ class LostCommitRecovery:
             with open_later_index() as index:
                 timeline = await self._index_later_work(since, lost_work, first_lost, index)
                 rejected_restorations = await self._repeat_lost_work(since, timeline)
-        for key, lost in lost_work.messages.items():
-            if _is_request_for_data(lost):
-                await self._audit_request(key, lost_work)
+        self.missing_count += await audit_lost_requests(self.processor, lost_work)
         return [
             *lost_findings.describe_unknown_work(lost_work, first_lost, self._unreadable_count),
             *await self.processor.store.read(partial(lost_findings.describe_messages, work=lost_work)),
@@ -313,26 +311,33 @@ class LostCommitRecovery:
         await self.processor.write_and_journal(withdraw)
         return rejected_restorations
 
-    async def _audit_request(self, key: Key, lost_work: LostWork) -> None:
-        """Enter a lost request for data in the inbox, and copy its lost entry to the audit trail. This needs no body."""
-        processor = self.processor
-        if await processor.store.read(partial(_is_stored, key=key)):
-            return
-        self.missing_count += 1
-        lost = lost_work.messages[key]
-        sender, message_id = key
-        envelope = Envelope(message_id, lost.kind, sender, b"", whole=OriginalBody(size=0, digest=lost.digest))
-        now = processor.clock()
-        attempt = Attempt([envelope], received_at=lost.received_at, recovered_at=now)
-        await processor.refresh_senders([envelope])
 
-        async def store_request(tx: Transaction) -> None:
-            await processor.write_outcomes(tx, attempt, [PreparedMessage(envelope, decision=Dead(_NOT_REPEATED))], now)
-            if key in lost_work.audit_entries:
-                entry, acted_at = lost_work.audit_entries[key]
-                await audit.append(tx, [entry], now=acted_at, keys=processor.programme.audit_keys)
+async def audit_lost_requests(processor: Processor, lost_work: LostWork) -> int:
+    """Restore the audit entries of the requests for data that the database lacks. Return the number of those requests."""
+    count = 0
+    for key, lost in lost_work.messages.items():
+        if _is_request_for_data(lost) and not await processor.store.read(partial(_is_stored, key=key)):
+            await _audit_request(processor, key, lost_work)
+            count += 1
+    return count
 
-        await processor.write_and_journal(store_request)
+
+async def _audit_request(processor: Processor, key: Key, lost_work: LostWork) -> None:
+    """Enter a lost request for data in the inbox, and copy its lost entry to the audit trail. This needs no body."""
+    lost = lost_work.messages[key]
+    sender, message_id = key
+    envelope = Envelope(message_id, lost.kind, sender, b"", whole=OriginalBody(size=0, digest=lost.digest))
+    now = processor.clock()
+    attempt = Attempt([envelope], received_at=lost.received_at, recovered_at=now)
+    await processor.refresh_senders([envelope])
+
+    async def store_request(tx: Transaction) -> None:
+        await processor.write_outcomes(tx, attempt, [PreparedMessage(envelope, decision=Dead(_NOT_REPEATED))], now)
+        if key in lost_work.audit_entries:
+            entry, acted_at = lost_work.audit_entries[key]
+            await audit.append(tx, [entry], now=acted_at, keys=processor.programme.audit_keys)
+
+    await processor.write_and_journal(store_request)
 
 
 def _is_request_for_data(lost: LostMessage) -> bool:

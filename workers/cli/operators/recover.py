@@ -51,6 +51,7 @@ from workers.cli.output import (
     print_wrapped,
     progress_bar,
 )
+from workers.command_support.errors import WrongUse
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine
@@ -61,7 +62,7 @@ from workers.recovery.journal_checkpoints import JournalCheckpoints, NoJournal
 from workers.recovery.journal_publisher import JournalPublisher
 from workers.recovery.journal_replay import Replay
 from workers.recovery.lost_commit_check import find_lost_commit
-from workers.recovery.lost_commit_recovery import LostCommitRecovery
+from workers.recovery.lost_commit_recovery import LostCommitRecovery, audit_lost_requests
 from workers.recovery.ownership import refuse_other_host
 from workers.recovery.recovery_chain import RecoveryChain
 from workers.scheduler.scheduler import Scheduler
@@ -70,6 +71,10 @@ from workers.startup.process import build_processor
 
 _PAUSE_REASON = "pmp recover"
 _PROGRESS_STEPS = 10_000
+_UNKNOWN_BRANCH = (
+    "--branch: No branch with this ID continues this database, so nothing was recovered. "
+    "Check the ID, and restore the backup again if you have recovered or used it."
+)
 _NO_JOURNAL = RecoveryFinding(
     "no_journal", "There is no journal. Messages received after the backup are lost unless their senders resend them."
 )
@@ -103,6 +108,13 @@ async def recover(
             help="Read the journal from this date or time onward. Default: the entire journal, which is safe but slower."
         ),
     ] = "",
+    branch: Annotated[
+        str,
+        Parameter(
+            help="If several databases have continued the backup, restore the one with this ID, which an earlier "
+            "recovery has printed. Restore the backup again first."
+        ),
+    ] = "",
     checked: Annotated[
         str,
         Parameter(
@@ -121,6 +133,8 @@ async def recover(
     Exit code 1: some data could not be recovered. The details are listed, and an operator alert is raised.
     """
     settings = load_site_settings()
+    if checked and branch:
+        raise WrongUse("--checked recovers nothing, so it cannot be combined with --branch.")
     if checked:
         return await _clear_alert(settings, checked, json=json)
     url = require_broker_url(settings)
@@ -133,11 +147,13 @@ async def recover(
             if database_identity.began_at:
                 begins_at = min(database_identity.began_at, now())
         if state := await _find_loss_in_continued_database(settings, store):
+            if branch:
+                raise WrongUse(_UNKNOWN_BRANCH)
             recovery = await _recover_lost_commits(settings, store, state, begins_at, quiet=json)
         elif await store.read(unrouted.is_recovery_due):
-            recovery = await _recover_unrouted(settings, store, begins_at, quiet=json)
+            recovery = await _recover_unrouted(settings, store, begins_at, branch, quiet=json)
         else:
-            recovery = await _restore(settings, store, begins_at, quiet=json)
+            recovery = await _restore(settings, store, begins_at, branch, quiet=json)
     if json:
         print_json(_build_json(recovery))
     elif recovery.was_unrouted:
@@ -222,16 +238,20 @@ async def _recover_lost_commits(
     )
 
 
-async def _recover_unrouted(settings: Settings, store: Store, begins_at: datetime | None, *, quiet: bool) -> _Recovery:
+async def _recover_unrouted(
+    settings: Settings, store: Store, begins_at: datetime | None, branch: str, *, quiet: bool
+) -> _Recovery:
     """Process the messages that only the journal got, and end their alert."""
     await _refuse_running_processes(store)
-    recovery = await _restore(settings, store, begins_at, quiet=quiet)
+    recovery = await _restore(settings, store, begins_at, branch, quiet=quiet)
     await store.write(lambda tx: unrouted.record_recovery(tx, now()))
     is_backup = recovery.restored_records > 0  # The backup may have been made while the alert was active.
     return replace(recovery, was_unrouted=not is_backup)
 
 
-async def _restore(settings: Settings, store: Store, begins_at: datetime | None, *, quiet: bool) -> _Recovery:
+async def _restore(
+    settings: Settings, store: Store, begins_at: datetime | None, branch: str, *, quiet: bool
+) -> _Recovery:
     """Apply the journal's change records, and process messages again if the records were not enough."""
     with ThreadPoolExecutor(1) as threads, ExitStack() as stack:
         processor = build_processor(settings, store, threads)
@@ -241,8 +261,12 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
             # The survey adds the journal's records to the chain, and finds the messages that the backup lacks.
             survey = JournalSurvey(processor, chain)
             has_journal = await _read_journal(settings, survey, begins_at, quiet=quiet)
+            if branch and not chain.has_record(branch):
+                raise WrongUse(_UNKNOWN_BRANCH)
             with progress_bar("Restoring the changes", _PROGRESS_STEPS, quiet=quiet) as bar:
-                findings = await chain.restore(partial(_show_share, bar)) if has_journal else [_NO_JOURNAL]
+                findings = (
+                    await chain.restore(partial(_show_share, bar), through=branch) if has_journal else [_NO_JOURNAL]
+                )
         stack.enter_context(progress_bar("Checking the messages", quiet=quiet))
         # A message without an outcome is still missing from the database. It is lost if it cannot be in a queue either.
         # After a finding, such messages are processed again below, so they are not counted.
@@ -258,6 +282,7 @@ async def _restore(settings: Settings, store: Store, begins_at: datetime | None,
         await store.write(lambda tx: comparison.restart(tx, next_offset=None))
         if findings or await _find_interrupted_start(store):
             held_count = await _reprocess_messages(settings, processor, begins_at)
+            await audit_lost_requests(processor, chain.other_work)
             queued_count = 0  # They have just been processed from the journal.
         else:
             held_count = await store.write(outbox.hold_mails)
@@ -334,6 +359,9 @@ def _print_recovery(recovery: _Recovery) -> None:
         print_line(f"{messages} in the journal. {recovery.missing_messages:,} were missing from the database.")
         if recovery.has_continued:
             print_line("The database has been used since the loss, so the missing messages were processed again.")
+            print_line(
+                "If a process was running while you restored a backup, restore it again, and repeat this command."
+            )
         else:
             print_line(f"{records} restored. Messages still in their queues: {recovery.queued_messages:,}.")
     print_line(
@@ -341,7 +369,9 @@ def _print_recovery(recovery: _Recovery) -> None:
         "was lost. See `pmp outbox list --state held`."
     )
     if not recovery.findings:
-        print_next_step("Run `pmp prove` to check the integrity of the data. Then start the processes.")
+        print_next_step(
+            "Run `pmp doctor`, and start the processes. Then run `pmp prove` to check the integrity of the data."
+        )
         return
     if recovery.has_continued:
         print_line("INCOMPLETE: some of the lost work needs your review.")

@@ -2,8 +2,9 @@
 
 import asyncio
 import os
+import re
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -15,6 +16,7 @@ from store.contract import is_postgres
 from store.engines.postgres import open_postgres
 from store.engines.sqlite import open_sqlite
 from store.messaging import backlog
+from store.operations import audit
 from store.recovery import changes, journal
 from store.statements import statements
 from tests.helpers.databases import change, create_tables, rows, sqlite_store
@@ -216,14 +218,73 @@ async def test_missing_notes_are_reported(site, kept, keys, findings, tickets):
     assert await rows(site.backup, "SELECT count(*) FROM tickets") == [(tickets,)]
 
 
-async def test_of_two_databases_that_continue_a_backup_the_later_one_is_restored(site, tmp_path):
-    await site.store.backup(tmp_path / "second.db")
-    await site.process(ticket("a"))
-    async with sqlite_store(tmp_path / "second.db") as second:
-        writer = ChangeRecordWriter(second, KEYS, site.processor.clock, site.journal.send)
-        await replace(site.processor, store=second, notes=writer).process(Attempt([ticket("b")], BEGIN))
-    assert await site.recover() == ["other_branch"]
-    assert await rows(site.backup, "SELECT ticket_id FROM tickets") == [("b",)]
+async def continue_copy(site, file, work):
+    """Do one kind of work in a copy of the database, and leave the copy's name in the table of alarms."""
+    async with sqlite_store(file) as copy:
+        if work == "message":
+            await replace(site.processor, store=copy, notes=None).process(Attempt([ticket(file.stem)], BEGIN))
+        elif work == "backlog":
+            await copy.write(lambda tx: backlog.put_all(tx, "q", [backlog.Arrival(ticket(file.stem), BEGIN)]))
+        elif work == "audit":
+            entries = [audit.AuditEntry(file.stem, "part paused", "done")]
+            await copy.write(lambda tx: audit.append(tx, entries, now=BEGIN, keys=site.processor.programme.audit_keys))
+        else:
+            for sql in ("UPDATE inbox SET state = state", "UPDATE backlog SET attempts = 1", "DELETE FROM backlog"):
+                await change(copy, sql)
+        await change(copy, f"INSERT INTO alarms VALUES ('{file.stem}', '')")
+        await ChangeRecordWriter(copy, KEYS, site.processor.clock, site.journal.send).flush()
+
+
+async def fork(site, folder, **work_by_name):
+    """Make `night.db`, whose newest message is in no change record yet, and continue it once for each name."""
+    await site.store.write(lambda tx: backlog.put_all(tx, "q", [backlog.Arrival(ticket("waiting"), BEGIN)]))
+    await site.process(ticket("old"))
+    await replace(site.processor, notes=None).process(Attempt([ticket("unsealed")], BEGIN))
+    await site.store.backup(folder / "night.db")
+    for name, work in work_by_name.items():
+        await site.store.backup(folder / f"{name}.db")
+        await continue_copy(site, folder / f"{name}.db", work)
+
+
+async def restore_branch(site, backup, through=""):
+    with await RecoveryChain.after(backup, KEYS) as chain:
+        for box in site.journal:
+            chain.add(box)
+        findings = await chain.restore(through=through)
+    [(name, _)] = await rows(backup, "SELECT * FROM alarms")
+    return name, {finding.code: finding.text for finding in findings}
+
+
+@pytest.mark.parametrize("first", ["idle", "message", "backlog", "audit"])
+@pytest.mark.parametrize("last", ["idle", "message", "backlog", "audit"])
+async def test_the_last_branch_is_restored_unless_only_the_other_has_work(site, tmp_path, first, last):
+    await fork(site, tmp_path, first=first, last=last)
+    is_clear = [first, last].count("idle") == 1
+    async with sqlite_store(tmp_path / "night.db") as night:
+        for backup in (night, site.backup):  # From the older backup, the branches share their first work.
+            name, findings = await restore_branch(site, backup)
+            assert name == ("first" if is_clear and last == "idle" else "last")
+            assert list(findings) == ([] if is_clear else ["other_branch"])
+
+
+async def test_each_other_branch_with_work_is_offered(site, tmp_path):
+    await fork(site, tmp_path, a="message", b="audit", c="backlog", d="idle")
+    name, findings = await restore_branch(site, site.backup)
+    _b, a = re.findall(r"--branch (\w+)", findings["other_branch"])
+    counts = re.findall(r"(\d) messages and (\d) audit", findings["other_branch"])
+    assert (name, counts) == ("c", [("4", "2"), ("3", "3"), ("4", "3")])
+    async with sqlite_store(tmp_path / "night.db") as night:
+        name, findings = await restore_branch(site, night, through=a)
+    assert (name, findings["other_branch"].count("--branch")) == ("a", 2)
+
+
+async def test_a_repeated_recovery_ignores_an_idle_branch_but_not_its_later_work(site, tmp_path):
+    await fork(site, tmp_path, real="message", forgotten="idle")
+    for _ in range(2):
+        assert await restore_branch(site, site.backup) == ("real", {})
+    site.processor = replace(site.processor, clock=lambda: BEGIN + timedelta(days=1))
+    await continue_copy(site, (tmp_path / "forgotten.db").rename(tmp_path / "later.db"), "message")
+    assert await site.recover() == ["gap"]
 
 
 async def test_a_second_chain_with_lower_numbers_is_reported_but_a_repeated_note_is_not(site, tmp_path):

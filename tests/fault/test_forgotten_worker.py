@@ -1,0 +1,60 @@
+"""A worker keeps running while a backup is restored. A second restore brings back all accounts and audit entries."""
+
+import json
+import re
+from dataclasses import replace
+
+from tests.helpers.databases import change
+from tests.helpers.failover import open_accounts
+from workers.cli.installers._recovery_check import examine_recovery
+
+ACCOUNTS = "SELECT account_id FROM accounts ORDER BY 1"
+AUDIT = "SELECT act, outcome, message_id FROM audit"
+
+
+async def test_an_idle_worker_leaves_the_recovery_complete(any_primary):
+    forgotten = await any_primary.standby()
+    restored = await forgotten.standby("restored.db")
+    await open_accounts(any_primary, ann="active")
+    for name in "abc":  # Its branch is both the later and the longer one.
+        await change(forgotten.store, f"INSERT INTO alarms VALUES ('{name}', '')")
+        await forgotten.writer.flush()
+
+    for _ in range(2):
+        assert await restored.recover() == {}
+    for query in (ACCOUNTS, AUDIT):
+        assert restored.site.counted.rows(query) == any_primary.site.counted.rows(query) != []
+    assert await examine_recovery(restored.site.settings()) == []
+    await restored.site.start("worker")
+    assert await restored.alerts() == []
+    await restored.site.stop_all()
+
+
+async def test_after_a_busy_worker_the_operator_can_take_the_other_branch(primary, tmp_path):
+    forgotten = await primary.standby()
+    first, second = (replace(primary.site, store=str(tmp_path / name)) for name in ("first.db", "second.db"))
+    for name in ("first.db", "second.db"):
+        await primary.store.backup(tmp_path / name)
+    for worker, name in ((primary, "ann"), (forgotten, "bob")):
+        await open_accounts(worker, **{name: "active"})
+        await worker.send("history.requested", f"search-{name}")
+
+    code, out = await first.pmp("recover", "--json")
+    (branch,) = re.findall(r"--branch (\w+)", out)
+    assert code == 1
+    for site, *options in (
+        (first, branch),
+        (forgotten.site, branch),
+        (second, "typo"),
+        (second, branch, "--checked=x"),
+    ):
+        assert (await site.pmp("recover", "--branch", *options))[0] == 2
+    assert second.counted.rows(ACCOUNTS) == []
+
+    code, out = await second.pmp("recover", "--branch", branch, "--json")
+    assert (code, json.loads(out)["findings"][0]["code"]) == (1, "other_branch")
+    assert second.counted.rows(ACCOUNTS) == [("ann",), ("bob",)]
+    for worker, query in ((primary, "SELECT * FROM audit"), (forgotten, AUDIT)):
+        assert set(worker.site.counted.rows(query)) < set(second.counted.rows(query))
+    assert await examine_recovery(second.settings()) == []
+    assert (await second.pmp("prove"))[0] == 0

@@ -1,0 +1,84 @@
+"""Compare the branches of a journal, which arise when several databases continue the same backup.
+
+For example, a worker is forgotten during a restore. It reconnects to the restored backup, and its next change record follows
+the backup's head, as the lost database's did. If that branch has only bookkeeping, it is *idle*, and is ignored. If both have
+work, only the operator knows which one matters, because the longer one may have been abandoned on purpose.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Final, Self
+
+from handlers.program.dates import format_count
+from messages.envelope import Key
+from messages.values.date_display import format_datetime
+from store.contract import Store, Transaction
+from store.messaging import inbox
+from store.operations import unprocessed
+from store.recovery.changes import ChangedRow
+from workers.recovery.change_records import ChangeRecord
+
+WORK_TABLES: Final = ("inbox", "backlog", "audit")
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Branch:
+    """The change records from the backup to one end of the chain, and the work that they add to the backup."""
+
+    path: Sequence[ChangeRecord]
+    messages: set[Key]
+    """The new messages in the inbox or the backlog."""
+    audit_hashes: set[str]
+
+    @classmethod
+    async def examine(cls, backup: Store, path: Sequence[ChangeRecord], rows: Iterable[ChangedRow]) -> Self:
+        """Find the work among the branch's rows of ``WORK_TABLES``."""
+        tables_by_key: dict[Key, str] = {}
+        audit_hashes = set()
+        for row in rows:
+            if row.is_deleted:
+                continue
+            if row.table.name == "audit":
+                audit_hashes.add(row.values["hash"])
+            else:
+                tables_by_key[row.values["sender"], row.values["message_id"]] = row.table.name
+
+        async def select_new(tx: Transaction) -> set[Key]:
+            # An updated row, such as a renewed lease, looks like an inserted one.
+            return {key for key, table in tables_by_key.items() if not await _has_message(tx, table, key)}
+
+        return cls(path, await backup.read(select_new), audit_hashes)
+
+    def has_work_beyond(self, other: Branch) -> bool:
+        """Return whether the other lacks some of this work. Both have whatever was committed before they parted."""
+        return not (self.messages <= other.messages and self.audit_hashes <= other.audit_hashes)
+
+    def is_idle_among(self, branches: Iterable[Branch]) -> bool:
+        """Return whether another branch has all of this one's work, and more."""
+        return any(other.has_work_beyond(self) and not self.has_work_beyond(other) for other in branches)
+
+    def describe(self) -> str:
+        """Return what an operator needs to recognize the branch."""
+        messages = format_count(len(self.messages), "message")
+        entries = format_count(len(self.audit_hashes), "audit entry", "audit entries")
+        ended_at = format_datetime(self.path[-1].noted_at, seconds=True)
+        return f"{messages} and {entries} since the backup, and last wrote on {ended_at}"
+
+
+async def _has_message(tx: Transaction, table: str, key: Key) -> bool:
+    if table == "backlog":
+        return await unprocessed.is_in_backlog(tx, *key)
+    return await inbox.find_message(tx, *key) is not None
+
+
+def describe_choice(restored: Branch, others: Iterable[Branch]) -> str:
+    """Describe the branches, and say how to restore each of the others."""
+    sentences = [f"More than one database has continued this backup. The restored one has {restored.describe()}."]
+    sentences += [
+        f"Another has {other.describe()}. To take that one instead, restore the backup again, and run "
+        f"`pmp recover --branch {other.path[-1].note_id}`."
+        for other in others
+    ]
+    return " ".join(sentences)
