@@ -177,14 +177,16 @@ class Operator:
         run, steps = self.server.run, self.page("backup").section("Restore")
         run(steps.step(1).inline("systemctl"))
         assert "\nactive" not in "\n" + self.server.attempt(f"systemctl is-active {' '.join(_SERVICES)}").stdout
+        assert "\npmp\t" not in run(steps.step(1).inline("rabbitmqctl"))
         if self.has_postgres:
+            assert not run(*steps.step(1).lines("psql"), user="postgres").strip()
             create = self.page("install").section("Use PostgreSQL").lines("createdb")
             run("dropdb pmp", *create, user="postgres")
         else:
             run("rm /var/lib/pmp/pmp.db*")
         self.load_backup()
-        run(steps.step(3).inline("pmp recover"), steps.step(4).inline("pmp prove"), steps.step(5).inline("systemctl"))
-        run(*steps.step(6).lines())
+        run(steps.step(3).inline("pmp recover"), steps.step(4).inline("pmp doctor"), steps.step(5).inline("systemctl"))
+        run(*steps.step(6).lines(), steps.step(7).inline("pmp prove"))
 
     def load_backup(self) -> None:
         step = self.page("backup").section("Restore").step(2)
