@@ -66,6 +66,15 @@ async def test_a_suspension_is_shown_before_and_after_the_run_and_made_only_by_t
     assert (len(before.cautions), len(after.cautions)) == (0, 1)
 
 
+async def test_only_a_job_that_builds_on_its_earlier_runs_has_a_further_caution_after_tomorrow(bench):
+    today = bench.programme.policy.local_date(bench.now)
+    for job, counts in (
+        dict.fromkeys(_job_preview._JOBS_THAT_BUILD_ON_EARLIER_RUNS, (1, 2)) | {"password_expiry": (1, 1)}
+    ).items():
+        tomorrow, later = [await preview(bench, job, today + days * DAY) for days in (1, 2)]
+        assert (len(tomorrow.cautions), len(later.cautions)) == counts, job
+
+
 async def test_the_recipient_is_selected_before_the_limit(bench):
     first, second = (await preview(bench, "password_expiry", EXPIRES - DAY)).emails
     limited = await preview(bench, "password_expiry", EXPIRES - DAY, limit=1)
