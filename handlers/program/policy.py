@@ -311,7 +311,7 @@ class Policy(BaseModel):
     )
     treatment_gap_days: Days = Field(30, description="Days without supply after which a treatment has ended (rule 54).")
     treatment_prolonged_days: Days = Field(
-        90, description="Days after which a treatment is considered prolonged (rule 54)."
+        90, description="A treatment of at least this many days is prolonged (rule 54)."
     )
     alert_window_days: Length = Field(
         90, description="The period, in days, over which a clinical alert counts prescribers and dispensers (rule 29)."
