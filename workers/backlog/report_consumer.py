@@ -23,7 +23,8 @@ from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 from workers.broker.topology import FILES
 from workers.consumer.quarantine import to_deliveries
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.consumer.single_reader import count_queue
+from workers.consumer.single_reader import QueueCounts, count_queue
+from workers.consumer.unread_queues import UnreadQueues
 from workers.infrastructure.service_loop import (
     FailureTracker,
     WakeSignal,
@@ -81,6 +82,7 @@ class ReportConsumer(QueueConsumer):
         self._checkpoint: datetime | None = None
         self._stored_checkpoint: datetime | None = None
         self._has_paused_messages = False
+        self._unread = UnreadQueues()
         self._paused_channel = PublishingChannel(amqp_url, name=f"pmp paused {settings.queue}", confirms=False)
 
     async def run(self) -> None:
@@ -131,22 +133,25 @@ class ReportConsumer(QueueConsumer):
         processor = self._intake.processor
         if not self.is_paused:
             self._has_paused_messages = False
+            self._unread.forget(self.queue)
             await self._paused_channel.close()
             return False
         checked_at = processor.clock()
         try:
             with cancellation_as_broker_away():
-                message_count = await self._count_messages(await self._paused_channel.open())
+                counts = await self._count(await self._paused_channel.open())
         except (AMQPError, Misconfigured, OSError, RuntimeError) as error:
             raise BrokerAway(
                 f"The number of messages in {self.queue} could not be read from RabbitMQ: {type(error).__name__}."
             ) from error
-        if not message_count:
+        if not await self._unread.accept_count(processor.store, self.queue, counts, checked_at):
+            return True
+        if not counts.messages:
             self._checkpoint = checked_at
         elif not self._has_paused_messages:
             await processor.store.write(lambda tx: unprocessed.flag_held(tx, self.queue, checked_at))
             self._stored_checkpoint = None  # The next checkpoint ends the hold, so it must be stored without delay.
-        self._has_paused_messages = message_count > 0
+        self._has_paused_messages = counts.messages > 0
         return self._has_paused_messages
 
     async def _take_turn(self, turns: SenderBatches) -> int:
@@ -195,14 +200,14 @@ class ReportConsumer(QueueConsumer):
         channel = await connection.channel(publisher_confirms=False)  # It ends with the connection.
         while not self._stopping.is_set():
             checked_at = self._intake.processor.clock()
-            message_count = await self._count_messages(channel)
+            counts = await self._count(channel)
             await asyncio.sleep(_LOOK_SECONDS)  # The last deliveries may still be on their way.
-            if not message_count:
+            if not counts.messages and not counts.may_be_unanswered:  # A real answer includes this subscription.
                 delivered_count = buffer.taken
                 while buffer.released < delivered_count:  # noqa: ASYNC110 - a signal would cost every batch something
                     await asyncio.sleep(_LOOK_SECONDS)
                 self._checkpoint = checked_at
                 self._intake.read_to = checked_at  # The intake checks senders' timestamps against this time.
 
-    async def _count_messages(self, channel: AbstractChannel) -> int:
-        return (await count_queue(channel, self.queue, self._settings.watch_seconds)).messages
+    async def _count(self, channel: AbstractChannel) -> QueueCounts:
+        return await count_queue(channel, self.queue, self._settings.watch_seconds)

@@ -56,10 +56,11 @@ class WatermarkTracker:
         channel = await connection.channel(publisher_confirms=False)  # It ends with the connection.
         while True:
             counted_at = clock()
-            ready_count = (await count_queue(channel, queue, timeout_seconds)).messages
+            counts = await count_queue(channel, queue, timeout_seconds)
             unacknowledged_count = self.buffer.taken - self.buffer.released
             await asyncio.sleep(_TRANSIT_SECONDS)
-            self.add_count(counted_at, ready_count, unacknowledged_count)
+            if not counts.may_be_unanswered:  # A real answer includes this subscription.
+                self.add_count(counted_at, counts.messages, unacknowledged_count)
             await asyncio.sleep(_COUNT_SECONDS)
 
     def add_count(self, counted_at: datetime, ready_count: int, unacknowledged_count: int) -> None:

@@ -18,6 +18,7 @@ from workers.broker.connection import cancellation_as_broker_away
 from workers.consumer._watermarks import Reading
 from workers.consumer.queue_consumer import QueueConsumer
 from workers.consumer.single_reader import count_queue
+from workers.consumer.unread_queues import UnreadQueues
 
 log = structlog.get_logger("pmp.consumer")
 
@@ -34,6 +35,7 @@ class QueueSampler:
     channel: PublishingChannel
     """Counts the queues whose consumers have no connection. It is open only while there are any."""
     _stored: dict[str, Reading] = field(default_factory=dict)
+    _unread: UnreadQueues = field(default_factory=UnreadQueues, init=False)
 
     async def run_once(self) -> int:
         """Store what has changed. Return 0, so that the service loop sleeps."""
@@ -54,11 +56,12 @@ class QueueSampler:
 
     async def _count_unread_queues(self) -> dict[str, Reading]:
         """Count the queues that are paused, or whose consumers keep failing."""
-        queues = [
-            consumer.queue
-            for consumer in self.consumers
-            if consumer.tracker is None and (consumer.is_paused or consumer.deliveries.cause)
-        ]
+        queues = []
+        for consumer in self.consumers:
+            if consumer.tracker is None and (consumer.is_paused or consumer.deliveries.cause):
+                queues.append(consumer.queue)
+            else:
+                self._unread.forget(consumer.queue)
         if not queues:
             await self.channel.close()
         readings = {}
@@ -70,6 +73,9 @@ class QueueSampler:
             except (AMQPError, BrokerAway, Misconfigured, OSError, RuntimeError) as error:
                 log.warning("queue_not_counted", queue=queue, error=type(error).__name__)
                 break  # These samples go stale, but the others must still be stored.
-            if not counts.consumers:  # A consumer's unacknowledged messages would be missing from the count.
+            is_known = await self._unread.accept_count(self.store, queue, counts, counted_at)
+            if (
+                is_known and not counts.consumers
+            ):  # A consumer's unacknowledged messages would be missing from the count.
                 readings[queue] = Reading(counted_at, counts.messages, None if counts.messages else counted_at)
         return readings

@@ -50,6 +50,11 @@ class QueueCounts(NamedTuple):
     """The messages that no consumer has received."""
     consumers: int
 
+    @property
+    def may_be_unanswered(self) -> bool:
+        """Return whether these are the zeros that RabbitMQ also gives if a quorum queue's leader is absent or slow."""
+        return not self.messages and not self.consumers
+
 
 async def count_queue(channel: AbstractChannel, queue: str, timeout_seconds: float) -> QueueCounts:
     """Ask the broker for a queue's counts."""
