@@ -54,7 +54,7 @@ _EARLIER_APPROVAL: Final = (
 )
 _STILL_PROCESSING: Final = (
     "A large number of new records are still being processed, so this page would be incomplete. "
-    "Please retrieve it again in a few minutes."
+    "Please retrieve it again later."
 )
 
 

@@ -40,7 +40,7 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 _INCOMPLETE: Final = (
     "New records are still being processed, so searches for this patient or for another spelling of the name may be missing. "
-    "Please try again in a few minutes."
+    "Please try again later."
 )
 
 

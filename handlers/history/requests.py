@@ -51,16 +51,16 @@ from store.patients import patients, proposals
 _ADVICE: Final = {
     "no-data": "No fills were found for this patient. Try a different spelling of the name.",
     "none-yet": "No fills have been found so far, but the most recent pharmacy submissions have not been processed yet. "
-    "Please search again in a few minutes.",
+    "Please search again later.",
     "error": "A large number of new records are still being processed and may include this patient. "
-    "Please search again in a few minutes.",
+    "Please search again later.",
     "choose": "Select the records that belong to your patient. You can select more than one.",
     "presumed-animal": "Fills under this name and date of birth were reported with an animal's name but no species. "
     "They may belong to this patient. To view them, search for an animal patient.",
     "no-animal": "No fills were found for this animal. Only animal patients were searched. "
     "Try searching with the owner's name and date of birth.",
     "pending": "Select the records that belong to your patient. New records are still being processed, so this list may be "
-    "incomplete. If your patient is not listed, please search again in a few minutes.",
+    "incomplete. If your patient is not listed, please search again later.",
     "own-namesakes": "More than one patient with this name and date of birth has prescriptions from this prescriber. "
     "They share one reminder, so please view the report of each.",
     "many": "Only the 10 closest matches are shown. Add a ZIP code to narrow your search.",

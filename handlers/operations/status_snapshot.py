@@ -85,7 +85,7 @@ async def take_snapshot(
     """
     status = await overview.status(tx, now)
     pauses = await paused.pauses(tx)
-    delays = await find_delays(tx, status, policy)
+    delays = await find_delays(tx, status, pauses, policy)
     alerts = alert_checks.run_checks(status, pauses, policy, delays)
     alerts = await add_held_fills(tx, alerts, now)
     alerts += alert_checks.check_drug_table(await drugs.last_loads(tx), now, policy)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from calendar import SATURDAY
 from collections.abc import Iterable
 from datetime import date, datetime, timedelta
+from math import ceil
 from typing import TypeVar
 
 from handlers.program.policy import Policy
@@ -95,6 +96,15 @@ def format_duration(length: timedelta) -> str:
         hours, minutes = divmod(seconds // 60, 60)
         return f"{hours} h {minutes} min" if minutes else f"{hours} h"
     return format_count(seconds // 86_400, "day")
+
+
+def format_upper_bound(length: timedelta) -> str:
+    """Return a length of time, rounded up so that it can follow "up to": ``40 s``, ``4 min``, ``1 day 2 h``."""
+    seconds = ceil(length.total_seconds())
+    if seconds > 86_400:
+        days, hours = divmod(ceil(seconds / 3600), 24)
+        return format_count(days, "day") + (f" {hours} h" if hours else "")
+    return format_duration(timedelta(minutes=ceil(seconds / 60)) if seconds > 60 else timedelta(seconds=seconds))
 
 
 def format_count(number: int, singular: str, plural: str = "") -> str:

@@ -1,4 +1,4 @@
-"""Store the latest sample of each RabbitMQ queue, and define when a queue is behind."""
+"""Store the latest sample of each RabbitMQ queue, and define when a queue is behind or late."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import Final, Literal
 from store.contract import Transaction, parse_timestamp
 from store.fields import run_with_attribute_parameters
 from store.operations.clocks import CLOCK_SKEW_MAX, is_from_future
+from store.operations.waiting import USUAL_WAIT_MAX
 
 BEHIND_AFTER: Final = timedelta(minutes=1)
 """Samples are ten seconds apart, so the watermark of a busy queue that keeps up is well within this time."""
@@ -16,6 +17,8 @@ _STALE_AFTER: Final = timedelta(minutes=2)
 """This outlasts a restart, and a standby's takeover of a queue."""
 _RESTART_MAX: Final = timedelta(hours=1)
 """A shorter gap does not reset ``sampled_since``. Otherwise, a nightly restart would renew every limit that counts from it."""
+_IMPORTS: Final = "pmp.import"
+"""An ordinary import fills its queue for hours."""
 
 QueueState = Literal["current", "behind", "unknown"]
 
@@ -43,6 +46,13 @@ class QueueSample:
         if now - self.sampled_at > _STALE_AFTER or is_from_future(max(self.sampled_at, self.watermark), now):
             return "unknown"
         return "behind" if self.wait > BEHIND_AFTER else "current"
+
+    def find_lateness(self, now: datetime) -> Literal["unread", "slow"] | None:
+        """Return why the queue is late enough for a person to be told, or None if it is not."""
+        if now - self.sampled_at > USUAL_WAIT_MAX:
+            return "unread"
+        is_slow = self.wait > USUAL_WAIT_MAX and self.queue != _IMPORTS
+        return "slow" if is_slow and not is_from_future(self.sampled_at, now) else None
 
 
 async def put(

@@ -8,13 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from math import ceil
 from typing import Final, Literal, NamedTuple
 
-from handlers.operations.alert_checks import explain_unsent
+from handlers.operations.alert_checks import explain_unsent, name_broker_outage
 from handlers.operations.operator_alerts import OperatorAlert, format_capped_count
 from handlers.operations.status_snapshot import Snapshot
-from handlers.program.dates import format_age, format_count, format_duration
+from handlers.program.dates import format_age, format_count, format_upper_bound
 from store.operations.overview import COUNTED_MAX
 from store.operations.queue_samples import BEHIND_AFTER
 from workers.broker.queue_depths import Depth
@@ -23,7 +22,6 @@ from workers.broker.topology import plan_topology
 State = Literal["missing", "stopped", "behind", "paused", "unknown", "failed", "rebuilding", "waiting", "current"]
 _WORST_FIRST: Final[tuple[State, ...]] = ("missing", "stopped", "behind", "paused", "unknown", "current")
 _QUEUES: Final = tuple(queue.name for queue in plan_topology().queues)
-_WAIT_UNITS: Final = (timedelta(days=1), timedelta(minutes=1), timedelta(seconds=1))
 _SAMPLE_LATE: Final = timedelta(seconds=30)
 """Three samples are missing by then, so only RabbitMQ can say what has arrived."""
 
@@ -57,9 +55,7 @@ class Place:
         """Return ``up to 4 min``, ``none`` or ``unknown``."""
         if self.wait is None:
             return "unknown"
-        unit = next((unit for unit in _WAIT_UNITS if self.wait > unit), _WAIT_UNITS[-1])
-        rounded_up = unit * max(ceil(self.wait / unit), 1)
-        return f"up to {format_duration(rounded_up)}" if self.count else "none"
+        return f"up to {format_upper_bound(max(self.wait, timedelta(seconds=1)))}" if self.count else "none"
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,13 +93,20 @@ def assess(snapshot: Snapshot, broker: BrokerCounts) -> Assessment:
     ]
     exceptions = list(_list_exceptions(snapshot))
     answer = f"Up to date, except for {' and '.join(exceptions)}" if exceptions else "Up to date"
+    alerts = name_broker_outage(snapshot.needs) if broker.is_unreachable else snapshot.needs
     return Assessment(
         sentences=problems or [answer],
         is_up_to_date=not (problems or exceptions),
         stages=[_combine("queues", queues), *stages, _combine("outbox", channels)],
         queues=queues,
-        alerts=[*_find_broker_alerts(broker), *snapshot.needs],
+        alerts=[*_find_broker_alerts(broker), *alerts],
     )
+
+
+def is_count_doubtful(snapshot: Snapshot, depth: Depth) -> bool:
+    """Return whether a queue that had messages now has neither messages nor consumers, as one that does not answer has."""
+    sample = snapshot.status.samples.get(depth.name)
+    return depth.depth == 0 and not depth.consumers and sample is not None and sample.message_count > 0
 
 
 def _is_sampled(snapshot: Snapshot, queue: str) -> bool:
@@ -130,6 +133,10 @@ def _correct_by_broker(snapshot: Snapshot, place: Place, depth: Depth) -> Place:
     sample = snapshot.status.samples.get(place.name)
     since = sample.watermark if sample is not None and sample.watermark <= snapshot.status.seen_at else None
     counted = _build_place(snapshot, place.name, depth.depth, since, place.name)
+    if is_count_doubtful(snapshot, depth):
+        if place.paused:
+            return place
+        counted = replace(counted, count=None, wait=None)
     is_late = not _is_sampled(snapshot, place.name)
     if is_late and not depth.consumers and not snapshot.is_interrupted:
         return replace(counted, state="stopped")

@@ -105,7 +105,7 @@ def list_cautions(report: HistoryReport, listed: Sequence[ListedPerson] = ()) ->
         implied["similar_persons"] = "Fills for a patient with similar details are not included in this report."
     if _is_of_first_release(report) and report.complete_to < report.made_at:
         implied["records_pending"] = (
-            "The most recent records are not included in this report yet. Please search again in a few minutes."
+            "The most recent records are not included in this report yet. Please search again later."
         )
     existing_codes = {caution.code for caution in report.cautions}
     return [

@@ -10,8 +10,10 @@ from handlers.history.completeness import assess_completeness
 from handlers.operations.alert_keys import AlertKey
 from handlers.operations.status_snapshot import take_snapshot
 from handlers.program.policy import Policy
+from store._legacy import may_have_waiting_records
 from store.operations import failures, paused, postponements, unprocessed
 from store.operations.audit import Operator
+from tests.helpers.backlogs import let_a_file_wait
 from tests.helpers.databases import change
 from tests.helpers.queue_delays import poll, sample_queues
 from tests.helpers.running import runs_well
@@ -115,3 +117,42 @@ async def test_a_postponed_penalty_is_explained_until_its_queue_has_caught_up(st
     await sample_queues(store, NOW)
     snapshot = await look(store)
     assert (snapshot.needs, snapshot.waiting_jobs) == ([], {})
+
+
+@pytest.mark.parametrize(("minutes", "urgency"), [(45, "today"), (121, "now")])
+async def test_a_short_pause_does_not_change_the_urgency_of_a_backlog(store, minutes, urgency):
+    await let_a_file_wait(store, NOW - minutes * MINUTE)
+    assert [alert.urgency for alert in (await look(store)).needs] == [urgency]
+    await pause(store, "pmp.files")
+    assert [alert.urgency for alert in (await look(store)).needs] == [urgency]
+
+
+@pytest.mark.parametrize(
+    ("minutes", "has_files", "is_urgent"), [(10, True, False), (90, False, False), (90, True, True)]
+)
+@pytest.mark.parametrize("is_paused", [True, False])
+async def test_a_stop_is_urgent_afterward_only_if_files_have_waited_long(
+    store, minutes, has_files, is_urgent, is_paused
+):
+    stopped_at = NOW - minutes * MINUTE
+    await sample_queues(store, stopped_at, {"pmp.files": stopped_at} if has_files else {})
+    if is_paused:
+        await pause(store, "pmp.files")
+    assert any(alert.urgency == "now" for alert in (await look(store)).needs) == is_urgent
+
+
+@pytest.mark.parametrize("check", ["broker", "routing"])
+async def test_the_advice_names_an_outage_of_rabbitmq_and_no_alert_is_dropped(store, check):
+    now = NOW + 5 * MINUTE
+    for _ in range(2):
+        await store.write(lambda tx: failures.record(tx, AlertKey("intake_blocked", check, "app1:1").text, "Down", now))
+    blocked, unread = (await look(store, now)).needs
+    assert (blocked.name, unread.name, unread.urgency) == ("intake_blocked", "nobody_consumes", "now")
+    assert ("RabbitMQ" in unread.detail, "Start a worker" in unread.detail) == (check == "broker", check != "broker")
+
+
+async def test_the_released_check_for_waiting_records_ignores_the_backlog_of_other_senders(store):
+    await let_a_file_wait(store, NOW - HOUR)
+    assert not await store.read(lambda tx: may_have_waiting_records(tx, "AB1234563", NOW))
+    await sample_queues(store, NOW, {"pmp.files": NOW - HOUR})
+    assert await store.read(lambda tx: may_have_waiting_records(tx, "AB1234563", NOW))

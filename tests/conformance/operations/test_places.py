@@ -195,3 +195,20 @@ async def test_the_alert_and_the_answer_both_leave_out_an_email_for_later(store)
     found = assess(await snapshot_of(store), NOT_ASKED)
     assert found.sentences == ["Sending is behind: 1 email waiting for up to 11 min"]
     assert found.alerts[0].text.startswith("Emails are not being sent: 1 pending")
+
+
+@pytest.mark.parametrize(("last_count", "expected"), [(0, "0"), (7, "unknown")])
+async def test_a_queue_that_had_messages_and_may_not_have_answered_is_not_empty(store, last_count, expected):
+    await store.write(lambda tx: runs_well(tx, EARLIER, {"pmp.ticket": (last_count, 0)}))
+    for is_paused in (False, True):
+        snapshot = await store.read(lambda tx: take_snapshot(tx, Policy(), NOW))
+        (tickets,) = (queue for queue in assess(snapshot, broker_with(0, 0)).queues if queue.name == "pmp.ticket")
+        assert (tickets.format_count(), tickets.state == "stopped") == (expected, not is_paused)
+        await pause(store, "pmp.ticket")
+
+
+async def test_nobody_is_told_to_start_a_worker_while_rabbitmq_is_unreachable(store):
+    snapshot = await snapshot_of(store, EARLIER)
+    assert "Start a worker" in assess(snapshot, NOT_ASKED).alerts[0].detail
+    _, unread = assess(snapshot, BrokerCounts(is_unreachable=True)).alerts
+    assert (unread.name, unread.detail.startswith("RabbitMQ")) == ("nobody_consumes", True)

@@ -9,13 +9,14 @@ from itertools import count, groupby
 from statistics import fmean
 from typing import Final, NamedTuple
 
-from handlers.program.dates import format_duration
+from handlers.program.dates import format_duration, format_upper_bound
 from messages.message import kinds
 from messages.values.date_display import format_date, format_time
 from store.contract import Transaction
 from store.operations import queue_history
 from store.operations.flow import SLOT, find_slot
 from workers.broker.topology import find_queue
+from workers.operator_tools.places import Place
 from workers.web.console.safe_text import SafeText, short_time
 
 _MINUTE: Final = timedelta(minutes=1)
@@ -63,8 +64,30 @@ class Chart(NamedTuple):
     y_labels: Sequence[tuple[int, SafeText]]
 
 
-async def load_charts(tx: Transaction, queue: str, period: Period, now: datetime, zone: tzinfo) -> list[Chart]:
-    """Return the charts of one queue, or of ``ALL_QUEUES``."""
+class History(NamedTuple):
+    """What the database has on one queue, or on all, in one period."""
+
+    axis: _TimeAxis
+    lengths: Sequence[float | None]
+    waits: Sequence[float | None]
+    rate_charts: Sequence[Chart]
+
+    def build_charts(self, present: Place) -> list[Chart]:
+        """Return the charts. Their last step includes the present figures, which only the next heartbeat will store."""
+        wait_seconds = present.wait.total_seconds() if present.wait else None
+        return [
+            self.axis.build_chart("Queued messages", _raise_last(self.lengths, present.count)),
+            self.axis.build_chart("Longest wait", _raise_last(self.waits, wait_seconds), is_wait=True),
+            *self.rate_charts,
+        ]
+
+
+def _raise_last(values: Sequence[float | None], present: float | None) -> Sequence[float | None]:
+    return [*values[:-1], max(values[-1] or 0, present)] if present else values
+
+
+async def load_history(tx: Transaction, queue: str, period: Period, now: datetime, zone: tzinfo) -> History:
+    """Return the history of one queue, or of ``ALL_QUEUES``."""
     axis = _TimeAxis(period, now, zone)
     peaks = await queue_history.list_peaks(tx, queue=queue, since=axis.steps[0])
     own_kinds = [kind for kind in (*kinds(), "unknown") if queue in (queue_history.ALL_QUEUES, find_queue(kind))]
@@ -76,12 +99,11 @@ async def load_charts(tx: Transaction, queue: str, period: Period, now: datetime
         failed[row.slot] = row.failed / minutes
     lengths = {peak.slot: peak.message_count for peak in peaks}
     waits = {peak.slot: peak.wait_seconds for peak in peaks}
-    return [
-        axis.build_chart("Queued messages", axis.merge(lengths, max)),
-        axis.build_chart("Longest wait", axis.merge(waits, max), is_wait=True),
-        axis.build_chart("Messages finished per minute", axis.merge(finished, fmean)),
-        axis.build_chart("Failures per minute", axis.merge(failed, fmean)),
+    rate_charts = [
+        axis.build_chart("Messages finished per minute", axis.merge(finished, fmean), is_average=True),
+        axis.build_chart("Failures per minute", axis.merge(failed, fmean), is_average=True),
     ]
+    return History(axis, axis.merge(lengths, max), axis.merge(waits, max), rate_charts)
 
 
 class _TimeAxis:
@@ -101,12 +123,16 @@ class _TimeAxis:
             by_step[(slot - self.steps[0]) // self._step].append(value)
         return [combine(by_step[index]) if index in by_step else None for index in range(len(self.steps))]
 
-    def build_chart(self, title: str, values: Sequence[float | None], *, is_wait: bool = False) -> Chart:
+    def build_chart(
+        self, title: str, values: Sequence[float | None], *, is_wait: bool = False, is_average: bool = False
+    ) -> Chart:
         """Return the chart of one value for each step, scaled to their peak."""
         peak = max((value for value in values if value is not None), default=None)
         round_up, show = (_round_up_wait, _format_wait) if is_wait else (_round_up, format_rate)
         top = round_up(peak or 0)
         summary = "No samples" if peak is None else f"Peak: {show(peak)}"
+        if peak and is_average:
+            summary += f" ({format_duration(self._step)} average)"
         if peak:
             summary += f", around {short_time(self.steps[values.index(peak)], self._now, self._zone)}"
         y_labels = [(y, SafeText(show(top * (100 - y) / 100))) for y in (0, 50, 100)]
@@ -156,7 +182,7 @@ def _round_up_wait(seconds: float) -> int:
 
 
 def _format_wait(seconds: float) -> str:
-    return format_duration(timedelta(seconds=seconds))
+    return format_upper_bound(timedelta(seconds=seconds))
 
 
 def format_rate(value: float) -> str:

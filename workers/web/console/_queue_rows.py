@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
-from itertools import takewhile
 from typing import Final, NamedTuple
 
 from handlers.operations.status_snapshot import Snapshot
@@ -13,7 +12,7 @@ from handlers.program.dates import format_duration
 from store.operations.flow import find_slot
 from store.operations.queue_history import Peak
 from store.operations.queue_samples import QueueSample
-from workers.broker.topology import FILES, find_queue
+from workers.broker.topology import FILES
 from workers.operator_tools.places import Place
 from workers.web.console._charts import PERIODS, Plot, draw, format_rate
 from workers.web.console.safe_text import SafeText
@@ -31,23 +30,18 @@ class QueueRow(NamedTuple):
 
     place: Place
     rate: SafeText
-    """The messages per minute, over the last two to seven minutes."""
+    """The messages per minute."""
     outlook: SafeText
     plot: Plot
     is_idle: bool
     is_folded: bool
 
 
-def build_rows(snapshot: Snapshot, queues: Sequence[Place], peaks: Sequence[Peak]) -> list[QueueRow]:
+def build_rows(
+    snapshot: Snapshot, queues: Sequence[Place], peaks: Sequence[Peak], rates: Mapping[str, float]
+) -> list[QueueRow]:
     """Return the troubled queues, then those of the four main families, and then the others."""
     now = snapshot.status.seen_at
-    counted_from = find_slot(now - 2 * _MINUTE)
-    running_since = min((process.started_at for process in snapshot.status.processes), default=counted_from)
-    minutes = max((now - max(counted_from, running_since)) / _MINUTE, 1)
-    taken = Counter[str]()
-    for traffic in takewhile(lambda traffic: traffic.slot >= counted_from, reversed(snapshot.status.passed)):
-        if "." in traffic.kind or traffic.kind == "unknown":  # The channel "mail" is not the family of that name.
-            taken[find_queue(traffic.kind)] += traffic.number
     history = defaultdict(list)
     for peak in peaks:
         history[peak.queue].append(peak)
@@ -55,8 +49,8 @@ def build_rows(snapshot: Snapshot, queues: Sequence[Place], peaks: Sequence[Peak
     rows = []
     for queue in sorted(queues, key=_rank):
         lengths = {peak.slot: peak.message_count for peak in history[queue.name]}
-        is_idle = queue.state == "current" and not queue.count and not taken[queue.name]
-        rate = format_rate(0 if queue.state in ("paused", "stopped") else taken[queue.name] / minutes)
+        is_idle = queue.state == "current" and not queue.count and queue.name not in rates
+        rate = format_rate(0 if queue.state in ("paused", "stopped") else rates.get(queue.name, 0))
         outlook = (
             _predict(snapshot.status.samples[queue.name], history[queue.name], now) if queue.state == "behind" else ""
         )

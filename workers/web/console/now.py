@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from datetime import timedelta
 from functools import partial
 from typing import Final
@@ -16,7 +16,7 @@ from handlers.sweeps import sweeps
 from store.operations import queue_history
 from store.operations.flow import sum_by_outcome
 from workers.operator_tools import places
-from workers.web.console._charts import PERIODS, Chart, load_charts
+from workers.web.console._charts import PERIODS, History, load_history
 from workers.web.console._queue_rows import build_rows
 from workers.web.console.request_context import ConsoleContext
 from workers.web.console.safe_text import SafeText
@@ -55,15 +55,17 @@ async def now_page(context: ConsoleContext) -> Response:
     assessment = places.assess(snapshot, broker)
     hour_began_at = PERIODS["hour"].list_steps(context.now)[0]
     peaks = await site.store.read(lambda tx: queue_history.list_peaks(tx, since=hour_began_at))
-    rows = {row.place.name: row for row in build_rows(snapshot, assessment.queues, peaks)}
+    rates = site.rates.measure(snapshot.status)
+    rows = {row.place.name: row for row in build_rows(snapshot, assessment.queues, peaks, rates)}
 
     queue = context.request.query_params.get("queue", queue_history.ALL_QUEUES)
     period = context.request.query_params.get("period", "hour")
     if period not in PERIODS or (queue and queue not in rows):
         return await context.page("missing", "Page not found", status=404)
-    page = partial(
-        context.page, period=period, charts=await _load_charts(context, queue, period), pauses=snapshot.pauses
-    )
+    history = await _load_history(context, queue, period)
+    all_queues, *_ = assessment.stages
+    charts = history.build_charts(rows[queue].place if queue else all_queues)
+    page = partial(context.page, period=period, charts=charts, pauses=snapshot.pauses)
     if queue:
         return await page("queue", queue, row=rows[queue])
 
@@ -94,16 +96,16 @@ async def now_page(context: ConsoleContext) -> Response:
     )
 
 
-async def _load_charts(context: ConsoleContext, queue: str, period: str) -> Sequence[Chart]:
+async def _load_history(context: ConsoleContext, queue: str, period: str) -> History:
     site = context.site
     now = context.now
-    drawn_at, charts = site.charts.get((queue, period), (None, ()))
-    if drawn_at is None or abs(now - drawn_at) > _CHART_LIFETIME:
-        charts = await site.store.read(
-            lambda tx: load_charts(tx, queue, PERIODS[period], now, site.programme.policy.zone)
+    loaded_at, history = site.charts.get((queue, period), (now, None))
+    if history is None or abs(now - loaded_at) > _CHART_LIFETIME:
+        history = await site.store.read(
+            lambda tx: load_history(tx, queue, PERIODS[period], now, site.programme.policy.zone)
         )
-        site.charts[queue, period] = now, charts
-    return charts
+        site.charts[queue, period] = now, history
+    return history
 
 
 def _alert_button(alert: OperatorAlert) -> tuple[SafeText, SafeText]:

@@ -30,7 +30,8 @@ from workers.server_common.templates import load_templates
 from workers.settings import Settings
 from workers.settings.web import Right
 from workers.web.console import safe_text
-from workers.web.console._charts import Chart
+from workers.web.console._charts import History
+from workers.web.console._rates import RateMeter
 from workers.web.console.safe_text import SafeText
 from workers.web.console.sessions import Session, Sessions
 from workers.web.snapshot import BrokerCounter, SnapshotCache
@@ -108,8 +109,9 @@ class ConsoleState:
     """The last check of RabbitMQ."""
     templates: Environment = field(init=False)
     broker: BrokerCounter = field(init=False)
-    charts: dict[tuple[str, str], tuple[datetime, Sequence[Chart]]] = field(default_factory=dict, init=False)
-    """The charts of each queue and period, with the time at which they were drawn."""
+    charts: dict[tuple[str, str], tuple[datetime, History]] = field(default_factory=dict, init=False)
+    """The data for the charts of each queue and period, with the time at which it was loaded."""
+    rates: RateMeter = field(default_factory=RateMeter, init=False)
     _tasks: set[asyncio.Task[None]] = field(default_factory=set)
 
     def __post_init__(self) -> None:

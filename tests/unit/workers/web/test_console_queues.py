@@ -1,17 +1,21 @@
 """Overview shows each queue with its outlook, its history and its controls."""
 
 import re
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
 import pytest
 
-from store.operations import queue_history
+from store.operations import flow, overview, queue_history
 from store.recovery import coverage
 from tests.helpers.console import site_of
-from tests.helpers.running import QUEUES, runs_well, sample_queue
+from tests.helpers.databases import change, sqlite_store
+from tests.helpers.running import QUEUES, process, runs_well, sample_queue
 from tests.helpers.web import Browser
 from tests.unit.workers.web.console_desk import Desk, desk
 from workers.web.console._charts import draw
+from workers.web.console._rates import RateMeter
 from workers.web.console.app import console_app
 from workers.web.console.sessions import RIGHTS
 
@@ -100,3 +104,32 @@ async def test_a_queue_is_paused_and_resumed_from_its_page_with_the_permission_t
     viewer = (await watch(desk, 5, rights=["look"])).browser
     assert "#why-1" not in (await viewer.get("/")).text
     assert (await viewer.post("/pause", form)).status == 403
+
+
+@pytest.mark.parametrize(
+    ("seconds", "shown"), [(121, "3 min"), (3601, "1 h 1 min"), (26 * 3600, "1 day 2 h"), (48 * 3600 - 1, "2 days")]
+)
+async def test_the_headline_the_alert_and_a_cached_chart_show_the_same_wait(desk, seconds, shown):
+    watched = await watch(desk, 0)
+    await watched.browser.get("/")
+    await change(desk.site.store, "DELETE FROM queue_samples")
+    await desk.site.store.write(lambda tx: runs_well(tx, NOW, {"pmp.review": (77, seconds)}))
+    watched.site.snapshots.forget()
+    page = (await watched.browser.get("/")).text
+    assert f"77 messages waiting for up to {shown}" in page
+    assert (f"Peak: {shown}," in page, "Peak: 77," in page) == (True, True)
+    assert (f"is up to {shown} behind" in page) == (seconds > 1800)
+
+
+async def test_the_rate_of_two_workers_is_right_a_minute_after_a_load_begins_or_ends(tmp_path):
+    meter, rates = RateMeter(), []
+    async with sqlite_store(tmp_path / "pmp.db") as store:
+        for beat in range(12):
+            for machine, offset in (("a:1", 0), ("b:1", 11)):
+                at = NOW + timedelta(seconds=30 * beat + offset - 120)
+                worker = replace(process(at, machine), started_at=NOW - timedelta(hours=1))
+                counts = {("ticket.opened", "done"): 150 if 3 <= beat < 9 else 0}
+                await store.write(partial(flow.write_heartbeat, process=worker, counts=counts))
+                rate = meter.measure(await store.read(partial(overview.status, now=at))).get("pmp.ticket", 0)
+            rates.append(rate)
+    assert rates == [0, 0, 0, 300, 600, 600, 600, 600, 600, 300, 0, 0]
