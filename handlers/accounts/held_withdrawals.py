@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from datetime import date, datetime
+from collections.abc import AsyncIterator, Iterable
+from datetime import date, datetime, timedelta
 from typing import Final
 
 from handlers.accounts._held_statuses import count_listed_lapses, list_ended_credentials, predict_changes
@@ -21,8 +21,8 @@ from store.contract import format_db_timestamp
 from store.dispensing import dispensers
 from store.messaging import held_messages
 from store.messaging.held_messages import HeldMessage
-from store.operations import paused, queue_samples
-from store.operations.waiting import USUAL_WAIT_MAX
+from store.operations import flow, paused, queue_samples
+from store.operations.clocks import is_from_future
 
 _DECISIONS: Final = {
     AccountSuspended.kind: "a suspension",
@@ -31,6 +31,8 @@ _DECISIONS: Final = {
 }
 _KINDS: Final = frozenset({*_DECISIONS, CredentialChanged.kind, CredentialRosterReceived.kind})
 _QUEUES: Final = ("pmp.account", "pmp.credential", "pmp.import")
+_STARTUP: Final = timedelta(minutes=2)
+"""After a stop of the whole site, the first heartbeat can come this long before the first samples."""
 _CREDENTIALS: Final = {"csp": "CSP registration", "dea": "DEA registration", "license": "license"}
 _REMAINING_ACCESS: Final = {
     "active": "still has access",
@@ -73,8 +75,7 @@ async def list_queue_tasks(context: DigestContext) -> list[DigestEntry]:
     """Return an urgent task for each delayed queue that may hold such a message. We cannot see which ones it holds."""
     samples = await queue_samples.load(context.tx)
     paused_components = {pause.part for pause in await paused.pauses(context.tx)}
-    # Samples are compared with the newest one, because a daily job's time is midnight, and a dry run's may be in the future.
-    newest_at = max((sample.sampled_at for sample in samples.values()), default=context.now)
+    now = await _find_present_time(context, samples.values())
     return [
         DigestEntry(
             f"The queue {queue} {delay}, so a suspension or revocation may be waiting",
@@ -83,18 +84,30 @@ async def list_queue_tasks(context: DigestContext) -> list[DigestEntry]:
             is_urgent=True,
         )
         for queue, sample in samples.items()
-        if queue in _QUEUES and (delay := _describe_delay(sample, newest_at, is_paused=queue in paused_components))
+        if queue in _QUEUES and (delay := _describe_delay(sample, now, is_paused=queue in paused_components))
     ]
 
 
-def _describe_delay(sample: queue_samples.QueueSample, newest_at: datetime, *, is_paused: bool) -> str | None:
-    if newest_at - sample.sampled_at > USUAL_WAIT_MAX:
+async def _find_present_time(context: DigestContext, samples: Iterable[queue_samples.QueueSample]) -> datetime:
+    """Return the time of the newest sample or heartbeat. A daily job's own time is midnight, and a preview's is in the future."""
+    sampled_at = max((sample.sampled_at for sample in samples), default=context.now)
+    latest_possible = context.now if context.includes_today else context.now + timedelta(days=1)
+    heartbeats = [
+        process.seen_at
+        for process in await flow.list_processes(context.tx, since=sampled_at)
+        if process.seen_at - process.started_at > _STARTUP and not is_from_future(process.seen_at, latest_possible)
+    ]
+    return max([sampled_at, *heartbeats])
+
+
+def _describe_delay(sample: queue_samples.QueueSample, now: datetime, *, is_paused: bool) -> str | None:
+    lateness = sample.find_lateness(now)
+    if lateness == "unread":
         return "is not being read"
     messages = format_count(sample.message_count, "message")
     if is_paused and sample.message_count:
         return f"is paused with {messages}"
-    is_late = sample.wait > USUAL_WAIT_MAX and sample.queue != "pmp.import"  # An ordinary import takes hours.
-    return f"is far behind with {messages}" if is_late else None
+    return f"is far behind with {messages}" if lateness == "slow" else None
 
 
 async def list_discard_tasks(context: AnyContext) -> list[str]:
