@@ -18,7 +18,7 @@ _NAMED_MAX: Final = 10
 """The largest number of fills or animals that a caution lists."""
 _PENDING: Final = Caution(
     code="records_pending",
-    text="The most recent pharmacy records are not included in this report yet. Please search again in a few minutes.",
+    text="The most recent pharmacy records are not included in this report yet. Please search again later.",
 )
 _SIMILAR: Final = Caution(
     code="similar_persons",

@@ -60,7 +60,7 @@ async def test_each_answer_says_that_received_files_wait(portal, doctor):
             portal, doctor, asking(first_name, "Nobody" if first_name == "Zed" else "Quillfeather")
         )
         assert browser.title.startswith(title)
-        assert "search again in a few minutes" in browser.text
+        assert "search again later" in browser.text
 
 
 @pytest.mark.parametrize(
