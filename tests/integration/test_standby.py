@@ -16,6 +16,7 @@ from handlers.program.policy import Policy
 from messages.errors import Misconfigured, StoreAway
 from store.engines import postgres, standby
 from store.operations import failures
+from tests.helpers.servers import time_passes
 from tests.helpers.site import Counted, until
 from tests.helpers.web import Browser
 from workers.factory import now, open_store
@@ -78,10 +79,11 @@ async def test_a_lost_standby_is_named_until_it_returns_and_no_commits_pile_up(s
     monitor = Browser(health_app(store, dict, None))
     monkeypatch.setattr(standby, "_ABSENT_SECONDS", 0)
     await require_standby(server, "away")
-    with monkeypatch.context() as patch, pytest.raises(StoreAway):
-        patch.setattr(postgres, "_COMMIT_SECONDS", 0.5)
-        await write(store, "abandoned")
+    abandoned = asyncio.create_task(write(store, "abandoned"))
     await until(lambda: count_waiting(server) == 1, "the commit waits")
+    time_passes(postgres._COMMIT_SECONDS)
+    with pytest.raises(StoreAway):
+        await abandoned
     with pytest.raises(StoreAway, match="synchronous standby"):
         await write(store, "refused")
     ready, alerts = await monitor.get("/ready"), await list_alerts(store)

@@ -142,14 +142,21 @@ async def test_a_hidden_view_stops_no_write_and_the_doctor_names_it(site, privil
 
 
 async def test_each_limit_must_have_passed(site, monkeypatch):
+    query = frozen_sessions._WAITING_SESSIONS
+
+    def set_clock(minutes_ahead):
+        later = f"(clock_timestamp() + interval '{minutes_ahead} minutes')"
+        monkeypatch.setattr(frozen_sessions, "_WAITING_SESSIONS", query.replace("clock_timestamp()", later))
+
+    monkeypatch.setattr(frozen_sessions, "_WRITER_SECONDS", 600.0)
     await after_preparing(site, await site.begin(WRITE))
-    store, hasty_store = await site.open(), await site.open("statement_timeout=500")
+    store, hasty_store = await site.open("statement_timeout=1h"), await site.open("statement_timeout=1min")
+    set_clock(minutes_ahead=5)
     assert await hasty_store.end_frozen_sessions() == 0
-    monkeypatch.setattr(frozen_sessions, "_WRITER_SECONDS", 0.0)
+    set_clock(minutes_ahead=15)
     assert await store.end_frozen_sessions() == 0
-    async with asyncio.timeout(30):
-        while not await hasty_store.end_frozen_sessions():
-            await asyncio.sleep(0.05)
+    assert await hasty_store.end_frozen_sessions() == 1
+    set_clock(minutes_ahead=0)
     monkeypatch.setattr(frozen_sessions, "_DECISION_SECONDS", 60.0)
     await after_preparing(site, await site.begin(DECIDE))
     assert await store.end_frozen_sessions() == 0

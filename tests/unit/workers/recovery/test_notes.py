@@ -1,7 +1,6 @@
 """Notes restore every row, wait for the journal, and say what is missing."""
 
 import asyncio
-import os
 import re
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -20,6 +19,7 @@ from store.operations import audit
 from store.recovery import changes, journal
 from store.statements import statements
 from tests.helpers.databases import change, create_tables, rows, sqlite_store
+from tests.helpers.seeds import chance
 from tests.helpers.servers import fresh_database
 from tests.unit.workers.processing import BEGIN, bench, registration, threads, ticket, withdrawal  # noqa: F401
 from workers.backlog.sender_batches import SenderBatches
@@ -180,7 +180,7 @@ async def test_after_a_failover_has_lost_notes_the_next_ones_are_published(site)
 
 
 async def test_rows_that_fill_several_notes_are_restored_together(site):
-    await change(site.store, f"INSERT INTO alarms VALUES ('{os.urandom(1_500_000).hex()}', '')")
+    await change(site.store, f"INSERT INTO alarms VALUES ('{chance.randbytes(1_500_000).hex()}', '')")
     await site.writer.flush()
     assert len(site.journal) == 3
     await site.recover(site.journal[:-1])
