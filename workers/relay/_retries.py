@@ -12,6 +12,7 @@ from notifier.catalog import Template
 from notifier.transport import Accepted, Refused, SendResult, ServerMisconfigured, Temporary, Unknown
 from store.messaging import mail_failures, outbox
 from store.messaging.outbox import LeasedMessage, SendingOutcome
+from store.outbox_replies import MISCONFIGURED
 from workers.relay.rejections import Rejection, Verdict, build_undeliverable_outcome
 from workers.relay.reminders import is_reminder
 from workers.relay.throttling import add_jitter
@@ -42,7 +43,7 @@ class RetryRules:
                 return SendingOutcome(leased.no, "unknown", leased.attempts, now, reason)
             case ServerMisconfigured(reason):
                 due_at = now + add_jitter(timedelta(minutes=1), jitter_seed)
-                return SendingOutcome(leased.no, "due", leased.attempts, due_at, f"misconfigured: {reason}")
+                return SendingOutcome(leased.no, "due", leased.attempts, due_at, MISCONFIGURED + reason)
             case Temporary(code, reply):
                 if code is None:  # The server did not respond, which does not count as an attempt.
                     delay = add_jitter(timedelta(seconds=10), jitter_seed)
