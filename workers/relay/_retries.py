@@ -12,7 +12,8 @@ from notifier.catalog import Template
 from notifier.transport import Accepted, Refused, SendResult, ServerMisconfigured, Temporary, Unknown
 from store.messaging import mail_failures, outbox
 from store.messaging.outbox import LeasedMessage, SendingOutcome
-from store.outbox_replies import MISCONFIGURED
+from store.outbox_replies import MISCONFIGURED, keep_recheck
+from workers.relay.refusals import find_mailbox_status
 from workers.relay.rejections import Rejection, Verdict, build_undeliverable_outcome
 from workers.relay.reminders import is_reminder
 from workers.relay.throttling import add_jitter
@@ -40,10 +41,12 @@ class RetryRules:
             case Refused(code, reply):
                 return SendingOutcome(leased.no, "refused", attempts, now, f"{code} {reply}")
             case Unknown(reason):
-                return SendingOutcome(leased.no, "unknown", leased.attempts, now, reason)
+                reply = keep_recheck(reason, previous=leased.reply)
+                return SendingOutcome(leased.no, "unknown", leased.attempts, now, reply)
             case ServerMisconfigured(reason):
                 due_at = now + add_jitter(timedelta(minutes=1), jitter_seed)
-                return SendingOutcome(leased.no, "due", leased.attempts, due_at, MISCONFIGURED + reason)
+                reply = keep_recheck(MISCONFIGURED + reason, previous=leased.reply)
+                return SendingOutcome(leased.no, "due", leased.attempts, due_at, reply)
             case Temporary(code, reply):
                 if code is None:  # The server did not respond, which does not count as an attempt.
                     delay = add_jitter(timedelta(seconds=10), jitter_seed)
@@ -70,6 +73,9 @@ class RetryRules:
     ) -> SendingOutcome:
         """Return the result of a notice that met a site-wide refusal. It is due again, and the attempt does not count."""
         reply = f"{sent.code} {sent.reply}"
+        # The rechecks of several dead addresses can look like a site-wide refusal, and must not be repeated every minute.
+        if isinstance(sent, Temporary) or find_mailbox_status(sent) is None:
+            reply = keep_recheck(reply, previous=leased.reply)
         if isinstance(sent, Refused):
             delay = timedelta(minutes=1)
             reply += outbox.ALL_RECIPIENTS_SUFFIX
@@ -97,7 +103,7 @@ class RetryRules:
             should_give_up = now + pause > self.compute_deadline(leased)
         if should_give_up:
             return SendingOutcome(leased.no, "refused", attempts, now, f"gave up after {attempts} attempts: {reply}")
-        return SendingOutcome(leased.no, "due", attempts, now + pause, reply)
+        return SendingOutcome(leased.no, "due", attempts, now + pause, keep_recheck(reply, previous=leased.reply))
 
 
 def _choose_retry_delay(attempts: int, *, age: timedelta) -> timedelta:

@@ -17,8 +17,9 @@ from messages.mail import is_about_sender, is_mailbox_gone
 from store.contract import Transaction
 from store.messaging import bounces
 from store.messaging.bounces import Bounce
-from store.messaging.mail_failures import RECHECK_PREFIX, RECHECK_REPLY, RETRY_DELAYS, Cause, find_delivery
+from store.messaging.mail_failures import RECHECK_PREFIX, RETRY_DELAYS, Cause, find_delivery
 from store.messaging.outbox import UNDELIVERABLE_PREFIX, LeasedMessage, SendingOutcome
+from store.outbox_replies import RECHECK
 
 _PERMANENT_CODE_MIN = 500
 _SILENCE_MAX = timedelta(days=1)
@@ -48,7 +49,7 @@ class Verdict:
 
 def is_recheck(notice: LeasedMessage) -> bool:
     """Return whether a notice was rejected before, and is due again only to find out whether its address works."""
-    return notice.reply == RECHECK_REPLY
+    return RECHECK in notice.reply
 
 
 async def reach_verdict(
@@ -85,6 +86,8 @@ def build_undeliverable_outcome(
     notice: LeasedMessage, rejection: Rejection, now: datetime, *, can_recheck: bool = True
 ) -> SendingOutcome:
     """Return the result of a notice whose address is at fault."""
-    attempts = notice.attempts + 1
+    # The count selects the next recheck, so deferrals before the first rejection must not use any up.
+    begins_rechecks = can_recheck and not is_recheck(notice) and rejection.code >= _PERMANENT_CODE_MIN
+    attempts = 1 if begins_rechecks else notice.attempts + 1
     prefix = RECHECK_PREFIX if can_recheck and attempts <= len(RETRY_DELAYS) else UNDELIVERABLE_PREFIX
     return SendingOutcome(notice.no, "refused", attempts, now, f"{prefix}{rejection.code} {rejection.reply}")
