@@ -62,6 +62,8 @@ class SignedIn(Result):
     """Whether the user must still complete training."""
     has_prescriber_number: bool | None = None
     """Whether a user with the permission `search` has a DEA number or NPI, which their own prescribing history requires."""
+    is_npi_missing: bool | None = None
+    """True for a prescriber whose due reviews and clinical alerts may be incomplete until the account has an NPI."""
     is_verified: bool = True
     """False for an applicant who has not confirmed the address."""
     needs_admin_account: bool = False

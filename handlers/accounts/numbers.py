@@ -12,7 +12,7 @@ from messages.values.typed import normalize_identifier
 from store.accounts import accounts, credentials, numbers, prescriber_numbers
 from store.contract import Transaction
 from store.registration import registrations
-from store.reviews import additional_dea_numbers
+from store.reviews import additional_dea_numbers, reviews
 
 NUMBER_LABELS: Final = {
     "dea_number": "DEA number",
@@ -100,5 +100,5 @@ async def flag_patients_for_recount(tx: Transaction, account_id: str) -> None:
     and name.
     """
     await prescriber_numbers.rematch_account(tx, account_id)
-    if main_number := await credentials.get_number(tx, account_id, kind="dea"):  # Earlier reviews count for it too.
-        await additional_dea_numbers.recount(tx, [main_number])
+    # Earlier reviews count for a new number too.
+    await additional_dea_numbers.recount(tx, await reviews.load_prescriber_numbers(tx, account_id))

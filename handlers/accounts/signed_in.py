@@ -10,7 +10,7 @@ from typing import Literal
 from handlers.context import Context
 from handlers.program.roles import Role
 from handlers.rights.administrators import is_address_listed, is_administrator
-from handlers.rights.review_duty import has_review_duty
+from handlers.rights.review_duty import has_review_duty, lacks_needed_npi
 from handlers.rights.users import has_full_access, is_barred, is_vacated
 from messages.session import Right, SignedIn
 from store.accounts import accounts, applicants, factors, sessions, terms
@@ -45,9 +45,11 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
     days_left = (account.password_expires_on - context.today).days
     new_terms = await find_unaccepted_terms(context, account)
     permissions = () if needs_factor else await _list_permissions(context, account, role)
-    has_prescriber_number = None
+    has_prescriber_number = is_npi_missing = None
     if "search" in permissions:
-        has_prescriber_number = any(await reviews.load_prescriber_numbers(context.tx, account.account_id))
+        numbers = await reviews.load_prescriber_numbers(context.tx, account.account_id)
+        has_prescriber_number = any(numbers)
+        is_npi_missing = lacks_needed_npi(role, numbers) or None
     return SignedIn(
         holder="account",
         id=account.account_id,
@@ -57,6 +59,7 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
         history=role.history,
         rights=permissions,
         has_prescriber_number=has_prescriber_number,
+        is_npi_missing=is_npi_missing,
         is_limited=not await has_full_access(context.tx, account.account_id, role),  # required training is missing
         terms_to_accept=new_terms.version if new_terms else None,
         password_expires_on=account.password_expires_on,

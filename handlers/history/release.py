@@ -14,7 +14,7 @@ from handlers.history.included_patients import find_included_ids, find_unmerged_
 from handlers.history.oversight import find_withheld_cases
 from handlers.history.permission import Asker
 from handlers.history.report import ReportRequest, build_report
-from handlers.history.review_status import ReportReview, is_current_period, mark_alerts_viewed
+from handlers.history.review_status import ReportReview, is_current_period, is_for_prescriber, mark_alerts_viewed
 from handlers.outcomes import Done, Refuse
 from handlers.patients.keys import Person, patient_key, split_patient_id
 from handlers.patients.views import record_listed_persons, record_view
@@ -238,7 +238,7 @@ async def record_review(
         return
     numbers = await asker.load_numbers(context.tx)
     # The "treating" audience is prescribers, pharmacists and their delegates.
-    if asker.audience != "treating" or not list(numbers):
+    if asker.audience != "treating" or not (any(numbers) or await is_for_prescriber(context, asker)):
         return
     for patient_id in patient_ids:
         key, suffix = split_patient_id(patient_id)

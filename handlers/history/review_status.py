@@ -12,10 +12,11 @@ from handlers.history.permission import Asker
 from handlers.history.required import find_own_namesakes, has_due_review, load_running_treatments
 from handlers.patients.search import Search
 from handlers.reviews.treatments import apply_reviews
+from handlers.rights.review_duty import lacks_needed_npi
 from handlers.rights.users import can_have_delegates
 from messages.history import Period
 from messages.history_report import OtherDueReview, ReviewStatus
-from store.accounts import delegates
+from store.accounts import accounts, delegates
 from store.reviews import reviews, work_lists
 from store.reviews.reviews import Numbers
 
@@ -30,6 +31,12 @@ _OTHER_PATIENT: Final = ReviewStatus(
     reason="other_patient",
     text="This report does not count as a PMP review of the prescriber's current patient, "
     "who is a different person with the same name and date of birth.",
+)
+_NPI_MISSING: Final = ReviewStatus(
+    is_complete=False,
+    reason="npi_missing",
+    text="This search may not count as a PMP review until an NPI is added to the prescriber's account. Review reminders and "
+    "clinical alerts may also be missing. To add the NPI, send it to the program's help desk. This search will then be credited.",
 )
 
 
@@ -50,22 +57,43 @@ def is_current_period(period: Period, today: date) -> bool:
     return period.to_on >= today - timedelta(days=1)
 
 
-async def assess_search_without_report(context: HandlerContext[Any], asker: Asker) -> ReviewStatus | None:
-    """Return why a prescriber's search that found nobody is no review, or None if there is no such reason."""
-    if is_current_period(asker.period, context.today) or not list(await _load_numbers(context, asker)):
+async def is_for_prescriber(context: HandlerContext[Any], asker: Asker) -> bool:
+    """Return whether the user reviews people for a prescriber, whose account may still lack a number."""
+    return any(await _load_numbers(context, asker)) or await _is_npi_missing(context, asker)
+
+
+async def _is_npi_missing(context: HandlerContext[Any], asker: Asker) -> bool:
+    numbers = await _load_numbers(context, asker)
+    if asker.sees != "treating" or numbers.npi:
+        return False
+    supervisor = await accounts.get(context.tx, asker.on_behalf_of) if asker.on_behalf_of else None
+    role = context.programme.roles.named_or_removed(supervisor.role) if supervisor else asker.actor.role
+    return lacks_needed_npi(role, numbers)
+
+
+async def _warn_of_missing_npi(context: HandlerContext[Any], asker: Asker) -> ReviewStatus | None:
+    """Return the warning, if it applies. With a suffix, the review is complete for the records that have that suffix."""
+    if not await _is_npi_missing(context, asker):
         return None
-    return _PAST_PERIOD
+    return _NPI_MISSING.model_copy(update={"is_complete": any(await _load_numbers(context, asker))})
+
+
+async def assess_search_without_report(context: HandlerContext[Any], asker: Asker) -> ReviewStatus | None:
+    """Return why a prescriber's search that found nobody may be no review, or None if there is no such reason."""
+    if is_current_period(asker.period, context.today):
+        return await _warn_of_missing_npi(context, asker)
+    return _PAST_PERIOD if await is_for_prescriber(context, asker) else None
 
 
 async def assess_report(
     context: HandlerContext[Any], asker: Asker, search: Search, patient_ids: Sequence[str]
 ) -> ReportReview:
     """Return what the report of these people means for the prescriber. ``search`` has loaded their records."""
-    numbers = await _load_numbers(context, asker)
-    if not list(numbers):
+    if not await is_for_prescriber(context, asker):
         return ReportReview()
     if not is_current_period(asker.period, context.today):
         return ReportReview(_PAST_PERIOD, is_withheld=True)
+    numbers = await _load_numbers(context, asker)
     # Treatments and alerts are stored under the ID that namesakes share.
     shared_ids = {search.known[one].decided_id if one in search.known else one for one in patient_ids}
     still_due = await _find_other_due_reviews(context, asker, search, shared_ids, patient_ids) or None
@@ -78,7 +106,8 @@ async def assess_report(
             status = _OTHER_PATIENT.model_copy(update={"still_due": still_due})
             return ReportReview(status, is_withheld=True)  # It would postpone the namesake's review.
     next_due_on = await _find_next_due_date(context, own_ids, numbers)
-    status = ReviewStatus(is_complete=True, next_due_on=next_due_on, still_due=still_due)
+    status = await _warn_of_missing_npi(context, asker) or ReviewStatus(is_complete=True)
+    status = status.model_copy(update={"next_due_on": next_due_on, "still_due": still_due})
     viewed_alerts = []
     for patient_id in own_ids:
         unaware = await work_lists.list_prescribers_with_unviewed_alerts(context.tx, patient_id)

@@ -8,6 +8,7 @@ from typing import Any
 from handlers.context import HandlerContext
 from handlers.history.permission import Asker
 from handlers.history.release import keys_without_fills, record_review
+from handlers.history.review_status import is_for_prescriber
 from handlers.patients.keys import Person
 from handlers.patients.matches import Match
 from handlers.patients.matching import Names
@@ -49,7 +50,7 @@ async def _is_merged_into(search: Search, criteria: Criteria, patient_ids: Colle
 
 async def remember_searched_names(context: HandlerContext[Any], asker: Asker, names: Iterable[Criteria]) -> None:
     """Store a prescriber's spellings, because the pharmacy's may differ slightly (rule 107)."""
-    if asker.sees == "treating" and list(await asker.load_numbers(context.tx)):
+    if await is_for_prescriber(context, asker):
         people = [Person(name.last_name, name.first_name, name.date_of_birth.isoformat(), "", "") for name in names]
         await record_searched_names(context, people)
 

@@ -11,7 +11,7 @@ from handlers.lists import owners
 from handlers.lists.reading import newest_first
 from handlers.registration.amending import NUMBER_FIELDS, load_approved_registration
 from handlers.registration.change_requests import as_registration, list_request_requirements, may_approve
-from handlers.registration.form import find_form_warnings
+from handlers.registration.form import find_form_warnings, warn_of_missing_npi
 from handlers.registration.newer_data import find_newer_data, list_replaced_credentials
 from handlers.rights.administrators import classify_address, list_administrator_addresses
 from messages.lists.accounts import ListedChange
@@ -56,6 +56,10 @@ async def describe_change_request(context: AnyContext, request: ChangeRequest, *
     # The warnings are about impossible values, and about numbers that other people have or had.
     warnings = [warning async for warning in find_form_warnings(context, registration)]
     warnings += await _warn_of_sanctions(context, request)
+    if request.what == "role":
+        approved = await load_approved_registration(context, account)  # Its NPI stays if the request has none.
+        npi = registration.applicant.npi or approved.applicant.npi
+        warnings += warn_of_missing_npi(context.programme.roles.named(request.value), npi)
     return build(
         warnings=tuple(warnings),
         started_by=request.started_by,

@@ -8,7 +8,7 @@ from typing import get_args
 from handlers.context import AnyContext
 from handlers.lists import owners
 from handlers.lists.reading import oldest_first, row_to_model
-from handlers.registration.form import find_form_warnings, hash_form
+from handlers.registration.form import find_form_warnings, hash_form, warn_of_missing_npi
 from handlers.registration.states import (
     PENDING_STATES,
     Pending,
@@ -76,6 +76,7 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
             other_agencies = progress.listed_by or None
         if is_for_administrator:
             warnings = [warning async for warning in find_form_warnings(context, application)]
+            warnings += warn_of_missing_npi(role, application.applicant.npi)
 
     # Fields that are not passed here come from the columns of ``row``. ``missing`` has only the texts of ``needs``.
     return row_to_model(

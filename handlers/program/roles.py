@@ -89,6 +89,11 @@ class Role(BaseModel):
         """Return whether users with this role prescribe under a DEA number: their own, or an institution's."""
         return not {"dea_number", "institution_dea_number"}.isdisjoint(self.fields)
 
+    @property
+    def is_resident(self) -> bool:
+        """Return whether users with this role prescribe for people under an institution's DEA number, which colleagues share."""
+        return self.history == "treating" and "institution_dea_number" in self.fields
+
     def missing(self, applicant: Applicant) -> tuple[str, ...]:
         """Return the required fields that are empty in the form (rule 3)."""
         return tuple(name for name in self.fields if getattr(applicant, name) is None)

@@ -182,6 +182,17 @@ async def find_form_warnings(context: Context, registration: Registration) -> As
         yield warning
 
 
+def warn_of_missing_npi(role: Role, npi: str | None) -> list[FormWarning]:
+    """Return a warning about a resident without an NPI. Such a form is accepted, because released portals send it (rule 3)."""
+    if npi or not role.is_resident:
+        return []
+    text = (
+        "No NPI was provided. Without it, this resident's searches may not count as PMP reviews, and reminders may not be "
+        "sent. Please ask for the NPI, which you can also add to the account after the approval."
+    )
+    return [FormWarning(field="npi", code="not_valid", text=text)]
+
+
 async def _find_number_warnings(context: Context, registration: Registration) -> AsyncIterator[FormWarning]:
     form = registration.applicant
     # ``identity.is_same`` tells whether another holder appears to be this same person.

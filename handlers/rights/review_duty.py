@@ -11,11 +11,24 @@ from collections.abc import Collection, Iterable
 from handlers.program.roles import Role, Roles
 from store.accounts import prescriber_numbers
 from store.contract import Transaction
+from store.reviews.reviews import Numbers
 
 
 def has_review_duty(role: Role) -> bool:
     """Return whether users with this role prescribe for people. Veterinarians and pharmacists do not."""
     return role.history == "treating" and (role.delegates or role.has_dea_number)
+
+
+def lacks_needed_npi(role: Role, numbers: Numbers) -> bool:
+    """Return whether a prescriber's account needs an NPI before its prescriptions can be reliably matched to it (rule 105).
+
+    A resident's suffix is not enough, because pharmacies may omit it.
+    """
+    if role.is_resident:
+        return not numbers.npi
+    # ``has_review_duty`` would include the pharmacists of a state that lets them have delegates.
+    is_prescriber = role.has_dea_number or role.profile == "prescriber_without_dea"
+    return is_prescriber and role.history == "treating" and not any(numbers)
 
 
 def is_exempt_role(roles: Roles, name: str) -> bool:

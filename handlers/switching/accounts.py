@@ -101,13 +101,17 @@ def list_account_warnings(row: ImportedAccount, roles: Roles, today: date) -> li
     unreadable = list_dropped_cells(row)
     already_reported = {fault.field for fault in (*unreadable, *impossible)}
     role = roles.find_ignoring_punctuation(row.role)
-    missing_fields = role.missing(cleaned_row) if role and row.state in OPEN_STATES else ()
     warnings = [build_dropped_cell_warning(fault) for fault in impossible]
-    for name in missing_fields:
+    if role is None or row.state not in OPEN_STATES:
+        return warnings
+    missing = dict.fromkeys(role.missing(cleaned_row), "is missing, although this role normally requires it")
+    if role.is_resident and not cleaned_row.npi:
+        missing["npi"] = (
+            "is missing, so this resident's searches may not count as reviews until an administrator adds it"
+        )
+    for name, text in missing.items():
         if name not in already_reported:
-            warnings.append(
-                FieldFault(field=name, code="missing", text="is missing, although this role normally requires it")
-            )
+            warnings.append(FieldFault(field=name, code="missing", text=text))
     return warnings
 
 

@@ -22,8 +22,9 @@ class FormWarning(Shown):
 
     ``other_id`` is the account or registration that has or had the same identifier. ``open_account`` blocks the approval,
     and ``closed_account`` requires ``numbers_confirmed``. ``not_valid`` is a value that is impossible, differs from the
-    state's license list (rule 6), or would replace a number under a sanction. The applicant's own account, open or barred,
-    has ``own_closed_account``, and a rejected registration has ``open_registration``, even without a common number.
+    state's license list (rule 6), or would replace a number under a sanction. It also marks a resident's missing NPI.
+    The applicant's own account, open or barred, has ``own_closed_account``, and a rejected registration has
+    ``open_registration``, even without a common number.
     """
 
     field: str

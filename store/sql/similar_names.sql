@@ -81,13 +81,13 @@ CROSS JOIN LATERAL (SELECT * FROM similar_names WHERE patient_key = substr(one.i
 -- The reviews under these keys, with the numbers of reviews.since.
 SELECT r.seq, (SELECT count(*) FROM history_releases WHERE patient_id = r.patient_key || r.part AND seq = r.seq) AS reports,
     r.patient_key, r.part, r.reviewed_on, r.prescriber_dea, r.prescriber_npi,
-    r.prescriber_others || coalesce((SELECT ' ' || number_key FROM held_credentials WHERE account_id = r.prescriber_id AND credential = 'dea'), '') AS prescriber_others
+    r.prescriber_others || {current_numbers} AS prescriber_others
 FROM json_each(:keys) AS k CROSS JOIN reviews AS r WHERE r.patient_key = k.value
 
 -- name: reviews postgres
 SELECT r.seq, (SELECT count(*) FROM history_releases WHERE patient_id = r.patient_key || r.part AND seq = r.seq) AS reports,
     r.patient_key, r.part, r.reviewed_on, r.prescriber_dea, r.prescriber_npi,
-    r.prescriber_others || coalesce((SELECT ' ' || number_key FROM held_credentials WHERE account_id = r.prescriber_id AND credential = 'dea'), '') AS prescriber_others
+    r.prescriber_others || {current_numbers} AS prescriber_others
 FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value) CROSS JOIN LATERAL
     (SELECT * FROM reviews WHERE patient_key = k.value OFFSET 0) AS r
 

@@ -7,6 +7,7 @@ from messages.approval import ApprovalAgencyListReceived
 from messages.credential import CredentialChanged
 from tests.helpers.databases import change
 from tests.helpers.people import RESIDENT
+from tests.portal.patients import asking, fills
 from tests.portal.people import ADMIN, ADMINISTRATOR, PRESCRIBER, made_up
 
 pytestmark = pytest.mark.long
@@ -21,6 +22,28 @@ async def from_today(browser, person):
 
 async def nothing_waits(browser):
     return "You have no tasks" in (await browser.open("/admin/today")).text
+
+
+@pytest.mark.parametrize(("role", "is_required"), [(RESIDENT, True), ("Prescriber without DEA", False)])
+async def test_the_form_requires_a_residents_npi(portal, role, is_required):
+    browser = await (await portal.browser()).open(f"/register/form?role={role}")
+    assert bool((await browser.press("Continue")).error_at("NPI")) is is_required
+
+
+@pytest.mark.parametrize("npi", [None, "1234567893"])
+async def test_a_resident_and_the_approver_are_told_of_a_missing_npi(portal, npi):
+    resident = await portal.applicant(RESIDENT, institution_dea_suffix="R12", npi=npi)
+    staff = await portal.browser(await portal.person(ADMIN))
+    assert ("No NPI was provided" in (await staff.open(f"/admin/registrations/{resident.id}")).text) is (npi is None)
+    await portal.approve(resident)
+    await fills(portal, made_up(), "Maria", "Quill")
+    own = await portal.browser(resident)
+    for path in ("/reviews", "/alerts"):
+        assert ("has no NPI" in (await own.open(path)).text) is (npi is None)
+    for patient in (asking("Nobody", "Known"), asking("Maria", "Quill")):
+        await (await own.open("/search")).press("Search", patient)
+        assert ("may not count" in own.text) is (npi is None)
+    assert ("PMP review complete" in own.text) is (npi is not None)
 
 
 async def test_a_resident_graduates_and_adds_a_number(portal):

@@ -131,6 +131,8 @@ def build_role_fields(role: OfferedRole, current_form: Applicant | None = None) 
     included.
     """
     required = {"first_name", "last_name", *role.fields}
+    if "institution_dea_number" in required:  # Only the NPI reliably tells a hospital's residents apart.
+        required.add("npi")
     included = {"middle_name", *required}
     if current_form:
         included.update(current_form.model_dump(exclude_none=True))
