@@ -34,8 +34,10 @@ def _is_edited(file: Path, original: Path) -> bool:
 
 def _build_contents(today: date) -> dict[str, str]:
     new_password = {"account_id": "SAMPLE-PHARMACIST", "password": "Sample-Secret-2026!"}
+    asap_text = _ASAP_SAMPLE_DATES.sub(f"{today:%Y%m%d}", load_sample(DispensationFileSubmitted))
     return {
-        "pharmacy.dat": _ASAP_SAMPLE_DATES.sub(f"{today:%Y%m%d}", load_sample(DispensationFileSubmitted)),
+        # Different content needs a different transaction control number.
+        "pharmacy.dat": asap_text.replace("*SAMPLE-1*", f"*SAMPLE-{today:%Y%m%d}*"),
         "fills.json": build_unsent_fills(today).model_dump_json(indent=2, exclude_none=True) + "\n",
         "password.json": json.dumps(new_password, indent=2) + "\n",
     }

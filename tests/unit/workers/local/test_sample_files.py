@@ -14,6 +14,7 @@ def test_a_later_start_renews_the_dates_except_in_an_edited_file(tmp_path):
     write_sample_files(tmp_path, date(2027, 4, 2))
     assert (fills.read_bytes(), password.read_text()) == (b"\xff edited", "mine")
     assert "*RX1001*20270402*2*20270402*" in (tmp_path / "pharmacy.dat").read_text()
+    assert (tmp_path / "pharmacy.dat").read_text().count("*SAMPLE-20270402*") == 2
 
     fills.unlink()
     write_sample_files(tmp_path, date(2027, 4, 2))
