@@ -131,10 +131,10 @@ class _TimeAxis:
         round_up, show = (_round_up_wait, _format_wait) if is_wait else (_round_up, format_rate)
         top = round_up(peak or 0)
         summary = "No samples" if peak is None else f"Peak: {show(peak)}"
-        if peak and is_average:
-            summary += f" ({format_duration(self._step)} average)"
         if peak:
             summary += f", around {short_time(self.steps[values.index(peak)], self._now, self._zone)}"
+        if peak and is_average:
+            summary += f" ({format_duration(self._step)} average)"
         y_labels = [(y, SafeText(show(top * (100 - y) / 100))) for y in (0, 50, 100)]
         return Chart(SafeText(title), SafeText(summary), draw(values, top), self._labels, y_labels)
 
