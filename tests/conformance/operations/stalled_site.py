@@ -8,7 +8,7 @@ from __future__ import annotations
 import io
 import json
 import re
-from contextlib import redirect_stdout
+from contextlib import nullcontext, redirect_stdout
 from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import patch
@@ -136,7 +136,10 @@ class StalledSite:
         return (await self._run_command(health, health.health))["state"]
 
     async def _run_command(self, module, command):
-        with patch.object(module, "now", lambda: self.office.now), redirect_stdout(io.StringIO()) as output:
+        on_this_site = patch.multiple(
+            module, now=lambda: self.office.now, open_existing_store=lambda _: nullcontext(self.store)
+        )
+        with on_this_site, redirect_stdout(io.StringIO()) as output:
             await command(json=True)
         return json.loads(output.getvalue())
 
