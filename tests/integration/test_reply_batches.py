@@ -128,7 +128,7 @@ async def test_a_connection_lost_in_the_middle_of_a_batch_loses_no_reply(
         with monkeypatch.context() as patch:
             if is_silent:
                 patch.setattr(publish, "_CONFIRM_SECONDS", 1.0)
-                patch.setattr("workers.broker.channel._CLOSE_SECONDS", 0.1)
+                patch.setattr("workers.broker.connection._CLOSE_SECONDS", 0.1)
             with pytest.raises(BrokerAway):
                 await relay.run_once()
         results = await portal.results()

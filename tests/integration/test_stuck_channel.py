@@ -11,7 +11,6 @@ from pamqp.commands import Basic
 from tests.fault.wire import proxy_to, through
 from tests.helpers.site import until
 from workers import client
-from workers.broker import channel
 from workers.broker.channel import PublishingChannel
 from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.declare import declare
@@ -21,7 +20,7 @@ from workers.broker.topology import plan_topology
 
 async def test_a_message_gets_through_on_a_new_connection(rabbitmq, amqp_url, monkeypatch):
     monkeypatch.setattr(client, "_CONFIRM_SECONDS", 2.0)
-    monkeypatch.setattr(channel, "_CLOSE_SECONDS", 0.1)
+    monkeypatch.setattr("workers.broker.connection._CLOSE_SECONDS", 0.1)
     management = Management(rabbitmq.management_url, parse_vhost(amqp_url))
     await declare(amqp_url, management, plan_topology())
     async with proxy_to(amqp_url) as proxy, client.Publisher(through(proxy, amqp_url), app_id="portal") as publisher:
@@ -31,7 +30,7 @@ async def test_a_message_gets_through_on_a_new_connection(rabbitmq, amqp_url, mo
 
 
 async def test_a_publish_is_repeated_if_its_channel_is_closed_without_a_reason(rabbitmq, amqp_url, monkeypatch):
-    monkeypatch.setattr(channel, "_CLOSE_SECONDS", 0.1)
+    monkeypatch.setattr("workers.broker.connection._CLOSE_SECONDS", 0.1)
     await declare(amqp_url, Management(rabbitmq.management_url, parse_vhost(amqp_url)), plan_topology())
     async with proxy_to(amqp_url) as proxy, client.Publisher(through(proxy, amqp_url), app_id="portal") as publisher:
         stuck = await (await publisher._channel.open()).get_underlay_channel()

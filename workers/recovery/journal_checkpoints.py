@@ -144,7 +144,10 @@ class JournalCheckpoints:
             try:
                 yield next_message
             finally:
-                if not channel.is_closed:
+                # A process that stops must not wait for a silent broker here. It closes the connection next.
+                task = asyncio.current_task()
+                is_canceled = task is not None and task.cancelling() > 0
+                if not (channel.is_closed or is_canceled):
                     await _stop_reading(channel, consumer_tag)
 
     @asynccontextmanager
