@@ -6,24 +6,19 @@ and the drug table, stores them, and notes which days they report. The sender ge
 and the rejected record becomes an open error, about which a daily job sends reminders. When the pharmacy sends the corrected
 record, it is stored and the error is closed.
 
-One rule decides which version of a record wins (rule 49). Submissions take effect in the order of their creation, which is never
-later than their arrival, and a tie goes to the later arrival (``store/dispensing/order.py``). Records take effect in their
-submission's order. A void removes, a revision replaces, and a new record only fills a vacancy. The main exception is a new record
-that stands before the void of a stored version, which ``_replacements.py`` moves behind it. No rule can sort every submission
-correctly, so answer any other ambiguous order with a warning in ``_comparison.py``, and not with another guess.
+Submissions take effect in the order of their creation, and a tie goes to the later arrival (rule 49). Records take effect in
+their submission's order: a void removes, a revision replaces, and a new record only fills a vacancy. The main exception is in
+``_replacements.py``. No rule sorts every submission correctly, so any other ambiguous order gets a warning, and no further guess.
 
 Words with a special meaning:
 
 * A ``Content`` holds one record's values. Its ``identity`` is the record's key: dispenser number, prescription number, date
   filled, fill number, quantity and partial fill. Its ``marks`` are flags such as ``late`` and "exempt:treatment".
-* ``said_at`` orders the versions of a record. It is the submission's ``created_at``, which is the creation time that the sender
-  states (``made_at``), but no later than the receipt.
+* A record's ``said_at`` is its submission's ``created_at``: the sender's time (``made_at``), but no later than the receipt.
 * A *transaction* is also ASAP's word for a submission, which its sender names by a ``control_number``. A submission's ``form`` is
   its type, such as ``records``, ``zero_report`` or ``void``.
-* A *run* is a series of consecutive valid records with the same pharmacy and status (new, revise or void).
 * A ``source`` is usually a ``PharmacyRegistration``, whose field ``known`` is the registered dispenser or None.
-* A pharmacy is *foreign* if it is registered, but the message's sender may not report for it.
-* A pharmacy is ``barred`` if nothing of this submission may be stored for it, for example because it is not registered.
+* A pharmacy is ``barred`` if nothing may be stored for it, as when it is unregistered, or *foreign* (another sender's).
 * A pharmacy is ``settled`` if an earlier attempt at the same submission has processed it, so that it is not stored again.
 * A ``Finding`` is a failed check. It becomes a *fault* (an error or a warning) unless the program has turned the check off.
 * An *open error* is a problem that is followed up until it is closed, such as a rejected record or a file that failed.
@@ -36,12 +31,10 @@ Words with a special meaning:
 Read the main modules in this order:
 
 1. ``submissions.py`` has ``store_submission``, the path of a file or a list of records. ``records.py`` handles single ones.
-   ``_record_runs.py`` writes the records of a file or list.
 2. ``parsing.py`` (ASAP) and ``json_records.py`` (JSON) run the checks that need no database.
 3. ``register_checks.py`` and ``apply_checks.py`` run the checks that need it, and ``reports.py`` builds the status report.
    ``_comparison.py`` adds its warnings about fills that are not in effect as they were sent.
-4. ``follow_up.py`` updates open errors and deadlines. ``failed_files.py`` covers failed files, and ``_resent_files.py`` and
-   ``repeats.py`` cover resent ones.
+4. ``follow_up.py`` updates open errors and deadlines. ``failed_files.py`` and ``_resent_files.py`` cover failed and resent files.
 5. ``coverage.py``, ``gaps.py`` and ``deadlines.py`` find the missing and overdue days, and ``sweeps.py`` sends the reminders.
 6. ``dispensers.py`` maintains the register, and ``contacts.py`` accepts files and zero reports from contacts.
 """

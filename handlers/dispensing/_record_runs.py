@@ -1,4 +1,7 @@
-"""Store the checked records of a submission, and warn of those that are not in effect as they were sent (rules 47 to 49)."""
+"""Store the checked records of a submission, and warn of those that are not in effect as they were sent (rules 47 to 49).
+
+A run is a series of consecutive valid records with the same pharmacy and status (new, revise or void).
+"""
 
 from __future__ import annotations
 
@@ -64,8 +67,7 @@ async def _store_runs(
 ) -> tuple[list[Content], list[SentRecord]]:
     """Store the records in their order, and add them to the counts of their pharmacies.
 
-    A run is a series of consecutive records with the same pharmacy and status (new, revise or void). Return the records that
-    may not be in effect as they were sent, and the revisions and voids that a newer message overrides.
+    Return the records that may not be in effect as they were sent, and the revisions and voids that a newer message overrides.
     """
     # Imported copies of these records may be stored under another number of the same pharmacy.
     await other_numbers.move_imported_twins(
