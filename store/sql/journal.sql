@@ -83,8 +83,12 @@ INSERT INTO journal_notes (no, box) VALUES (:no, :box)
 -- name: notes
 SELECT no, box FROM journal_notes ORDER BY no
 
--- name: forget_notes
+-- name: forget_notes sqlite
 DELETE FROM journal_notes WHERE no <= :confirmed
+
+-- name: forget_notes postgres
+-- A locked record is being deleted by another transaction, for whose commit no message should wait.
+DELETE FROM journal_notes WHERE no = ANY (ARRAY(SELECT no FROM journal_notes WHERE no <= :confirmed FOR UPDATE SKIP LOCKED))
 
 -- name: columns sqlite
 -- The stored columns of all tables. The key is the primary key, or else the columns of the table's unique index.

@@ -44,7 +44,7 @@ T = TypeVar("T")
 ROWS_BYTES_MAX: Final = 1024 * 1024
 """The most compressed bytes of rows in one change record."""
 _DELETE_AT_ONCE_BYTES = 256 * 1024
-"""Confirmed records up to this size are deleted when the next ones are made, which saves a commit."""
+"""Confirmed records up to this size are deleted by the next change or poll, which saves a commit before the reply."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,6 +241,8 @@ class ChangeRecordWriter(Journal):
             self._cursor = await change_cursor.advance(self.store, self._cursor)
         if self.is_on is None or (self.is_on and await self.store.read(self._may_have_unpublished_changes)):
             await self.flush()
+            if self.is_on:
+                await self._delete_confirmed()
         return 0
 
     async def run_once_as_fallback(self) -> int:
@@ -291,11 +293,20 @@ class ChangeRecordWriter(Journal):
                 return
             self._confirmed = number
         if sum(len(box) for _, box in unconfirmed) > _DELETE_AT_ONCE_BYTES:
-            await self.store.write(self._delete_confirmed)
+            await self._delete_confirmed()
 
-    async def _delete_confirmed(self, tx: Transaction) -> None:
-        await self._follow_server(tx)
-        await journal.delete_records(tx, self._confirmed)
+    async def _delete_confirmed(self) -> None:
+        """Delete the confirmed records, which every other process would otherwise publish again.
+
+        This does not need ``_lock``, so no reply waits for its commit. After a failover, it deletes nothing.
+        """
+        server, confirmed = self._server, self._confirmed
+
+        async def delete(tx: Transaction) -> None:
+            if await identify_server(tx) == server:
+                await journal.delete_records(tx, confirmed)
+
+        await self.store.write(delete)
 
     async def _follow_server(self, tx: Transaction) -> None:
         """Forget the confirmations after a failover, because other records may have the same numbers now."""
@@ -396,10 +407,16 @@ class JournaledStore:
 
     async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.write``."""
+
+        async def write_and_seal(tx: Transaction) -> tuple[T, EncryptedChangeRecords | None]:
+            result = await unit(tx)
+            sealed = await self.writer.seal_within(tx) if result else None
+            return result, sealed
+
         await self.writer.catch_up()
-        result = await self.writer.store.write(unit)
+        result, sealed = await self.writer.store.write(write_and_seal)
         if result:
-            await self.writer.flush()
+            await self.writer.publish(sealed)
         return result
 
     async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
