@@ -38,7 +38,8 @@ class Amqp:
         if isinstance(method, commands.Basic.Publish):
             if channel in self._published:
                 self._published[channel] += 1
-            destination, _, _ = (method.exchange or method.routing_key).partition(".reply-to.")  # The rest is random.
+            # The rest of these names is random, so each would count as a new request without end.
+            destination = re.sub(r"(reply-to|doctor)\..*", r"\1", method.exchange or method.routing_key)
             self._previous = f"Basic.Publish to {destination}"
             return self._previous
         previous, self._previous = self._previous, method.name

@@ -52,9 +52,14 @@ async def watching_the_lock(monkeypatch, request):
     await build_reader(monkeypatch, connection=SimpleNamespace(channel=request)).until_lock_is_lost(lambda _: None)
 
 
+async def counting_a_queue(monkeypatch, request):
+    await single_reader.count_queue(SimpleNamespace(declare_queue=request), "q", 60)
+
+
 @pytest.mark.parametrize("error", [None, ConnectionError])
 @pytest.mark.parametrize(
-    "work", [waking_relays, closing_a_connection, closing_a_channel, looking_for_a_rival, watching_the_lock]
+    "work",
+    [waking_relays, closing_a_connection, closing_a_channel, looking_for_a_rival, watching_the_lock, counting_a_queue],
 )
 async def test_a_cancellation_that_arrives_with_the_end_of_a_request_ends_the_task(monkeypatch, work, error):
     async def request(*_, **__):
