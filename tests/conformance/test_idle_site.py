@@ -14,6 +14,8 @@ from workers.factory import open_store
 from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import load_settings
 
+pytestmark = pytest.mark.concurrent
+
 
 async def test_the_wait_names_unfinished_work_and_ends_with_it(store_url):
     async def is_idle(**options):
