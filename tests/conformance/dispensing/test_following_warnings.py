@@ -195,7 +195,7 @@ async def test_the_warning_about_a_repeated_typo_allows_for_its_correction(bench
 @pytest.mark.parametrize(
     ("typo", "advice", "repair"),
     [
-        ({"DSP11": "02"}, "send a revision", [revise()]),
+        ({"DSP11": "02"}, "send a revision, because a new record would be ignored", [revise()]),
         ({"DSP11": "03", "DSP09": "2"}, "void this record and send a new one", [void(DSP09="2"), new()]),
         ({"DSP09": "6000"}, "void this record and send a new one", [void(DSP09="6000"), new()]),
     ],
@@ -210,6 +210,12 @@ async def test_a_questionable_record_needs_review_until_it_is_corrected(bench, t
     assert await submit(bench, repair) == []
     assert "accepted" in subject(bench)
     assert await read_report(bench) == [{}]
+
+
+async def test_a_subject_that_asks_for_a_review_has_room_for_the_control_number(bench):
+    await hand_in(bench, file("20260615-093000", new(DSP10="300")))
+    assert subject(bench).startswith("Review needed")
+    assert build_preview(bench.written[-1]).subject.endswith("file 20260615-093000")
 
 
 @pytest.mark.parametrize("severity", ["off", "warning", "error"])
