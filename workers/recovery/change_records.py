@@ -289,7 +289,7 @@ class ChangeRecordWriter(Journal):
         unconfirmed = [(number, box) for number, box in sealed if number > self._confirmed and self.is_on]
         for number, box in unconfirmed:
             if not await self.send(box):
-                await self.stop()
+                await self._stop_capturing()
                 return
             self._confirmed = number
         if sum(len(box) for _, box in unconfirmed) > _DELETE_AT_ONCE_BYTES:
@@ -339,7 +339,10 @@ class ChangeRecordWriter(Journal):
 
     async def stop(self) -> None:
         """End the chain, because the journal was deleted. Only a backup from a new chain can be recovered."""
+        async with self._lock:  # A flush in between would begin a new chain, which nothing would publish or end.
+            await self._stop_capturing()
 
+    async def _stop_capturing(self) -> None:
         async def end_chain(tx: Transaction) -> None:
             head = await journal.head(tx, lock=True)
             await changes.stop_capturing(tx)

@@ -321,6 +321,12 @@ async def test_without_a_journal_nothing_is_captured(site):
     assert not await site.store.read(lambda tx: journal.has_work(tx, 0))
 
 
+async def test_a_flush_during_the_end_of_the_chain_begins_no_new_one(site):
+    site.journal.exists = False
+    await asyncio.gather(site.writer.stop(), site.writer.flush())
+    assert (await site.store.read(journal.head)).format == 0
+
+
 async def test_a_finding_needs_an_operator_until_it_is_checked(bench):  # noqa: F811
     async def urgent():
         seen = await bench.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), BEGIN))
