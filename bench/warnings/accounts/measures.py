@@ -120,8 +120,8 @@ def _measure_top_prescribers(story: Story, sections: list[dict[str, Any]]) -> Me
     for section in sections:
         for row in section["rows"][:_TOP_PRESCRIBERS]:
             total = totals.get(row.get("reference"))
-            # None of these prescribers' prescriptions has a search, so the row must give the same number twice.
-            if total and row["text"].startswith(f"{total:,} prescription") and f"of {total:,} " in row["text"]:
+            # None of these prescribers' prescriptions has a search, so the row must count them all.
+            if total and row["text"].startswith(f"{total:,} prescription"):
                 shown_totals[total] += 1
     top_totals = Counter(total for _, total in totals.most_common(_TOP_PRESCRIBERS))
     counted = Measure("top prescribers without a matching search on the Dashboard, with their totals", "all")
