@@ -24,6 +24,8 @@ from workers.broker.topology import INBOUND
 
 RECORD_KIND, FILE_KIND = "dispensation.record_submitted", "dispensation.file_submitted"
 RECORD_QUEUE, FILE_QUEUE = "pmp.dispensation", "pmp.files"
+FIRST_NDC: Final = "11111000001"
+"""The first product in the benchmarks' drug table. An unlisted product would cause a warning for each record."""
 _IN_FLIGHT = 500
 _SENDERS = 100
 """The number of pharmacies that send single records. The first record of each takes longer."""
@@ -57,7 +59,7 @@ def record_body(no: int, today: date) -> bytes:
             phone="8605550101",
         ),
         prescription_number=f"RX{no:08d}", written_on=today - timedelta(days=4), refills_authorized=2,
-        filled_on=today - timedelta(days=1), fill_number=0, product_id="00093005801", quantity=Decimal(30),
+        filled_on=today - timedelta(days=1), fill_number=0, product_id=FIRST_NDC, quantity=Decimal(30),
         days_supply=15, dosage_units="01", origin="05", payment_type="04", sold_on=today - timedelta(days=1),
     )  # fmt: skip
     return encode(record)[0]
@@ -70,7 +72,7 @@ def file_body(no: int, records: int, now: datetime) -> bytes:
     fixed = {
         "PAT02": "06", "PAT08": "Robin", "PAT14": "Hartford", "PAT15": "CT", "PAT16": "06103", "PAT18": "19800214",
         "PAT19": "F", "PAT20": "01", "DSP01": "00", "DSP03": written, "DSP04": "2", "DSP05": filled, "DSP06": "00",
-        "DSP07": "01", "DSP08": "00093005801", "DSP09": "30", "DSP10": "15", "DSP11": "01", "DSP12": "05",
+        "DSP07": "01", "DSP08": FIRST_NDC, "DSP09": "30", "DSP10": "15", "DSP11": "01", "DSP12": "05",
         "DSP13": "00", "DSP16": "04", "DSP17": sold, "PRE01": "1234567893", "PRE02": "AS1234563", "PRE05": "Birch",
         "PRE06": "Kim", "AIR04": "06", "AIR05": "987654321", "AIR06": "01",
     }  # fmt: skip

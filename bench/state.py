@@ -13,7 +13,7 @@ from functools import partial
 from itertools import islice
 from typing import Final
 
-from bench.load import dea_number, made_at
+from bench.load import FIRST_NDC, dea_number, made_at
 from handlers.patients.keys import Person, patient_key
 from handlers.patients.names import encode_name_sounds, encode_sound
 from handlers.program.policy import Policy
@@ -40,7 +40,7 @@ _DRUGS: Final = tuple(
     for no, (name, schedule, drug_class) in enumerate(
         [("oxycodone", "II", "opioid"), ("methylphenidate", "II", "stimulant"), ("diazepam", "IV", "benzodiazepine")]
         * 5,
-        start=11_111_000_001,
+        start=int(FIRST_NDC),
     )
 )
 _TABLES: Final = {
