@@ -1,7 +1,7 @@
-"""The clock that a test gives to the code that it runs in its own process."""
+"""Make tests independent of the hour: a clock for their own process, and a time zone for other processes."""
 
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 
 
 @dataclass
@@ -15,3 +15,8 @@ class Clock:
 
     def later(self, **by: float) -> None:
         self.now += timedelta(**by)
+
+
+def find_zone_at_noon():
+    """Return a time zone in which it is about noon. There, no daily job is still to run for yesterday."""
+    return f"Etc/GMT{datetime.now(UTC).hour - 12:+d}"

@@ -1,7 +1,7 @@
 """Lead a running site from a pharmacy's file to a prescriber's review reminder, by commands alone."""
 
 import json
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from notifier.folder import read_folder
@@ -19,11 +19,6 @@ _FILL = """\
 DSP*00*RX{day:%m%d}*{day:%Y%m%d}*0*{day:%Y%m%d}*00*01*00406051201*90*30*01*05*00***04*{day:%Y%m%d}~
 PRE*1234567893*AS1234563***Birch*Kim~
 """
-
-
-def find_zone_at_noon():
-    """Return a time zone in which it is about noon. There, no daily job is still to run for yesterday."""
-    return f"Etc/GMT{datetime.now(UTC).hour - 12:+d}"
 
 
 def wait_for_email(mail_folder, template, recipient):

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 import kubernetes_validate
 import pytest
 
+from tests.helpers.clock import find_zone_at_noon
 from tests.helpers.first_history import get_first_history
 from tests.helpers.http_api import basic
 from tests.helpers.looking import read_rows
@@ -22,7 +23,7 @@ from tests.helpers.servers import fresh_database, wait_until
 from tests.helpers.site import SEALING_KEY
 from tests.installations.dovecot import dovecot_mailbox, list_uids
 from tests.installations.pods import MANIFESTS, Cluster, find_pod_spec, read_resources
-from tests.installations.reminders import find_zone_at_noon, get_review_reminder, wait_for_email
+from tests.installations.reminders import get_review_reminder, wait_for_email
 from tests.installations.site_servers import drug_directory, smtp_server
 from workers import factory
 from workers.infrastructure import pool_sizes

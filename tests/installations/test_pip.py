@@ -16,9 +16,10 @@ import tomllib
 import pytest
 from packaging.requirements import Requirement
 
+from tests.helpers.clock import find_zone_at_noon
 from tests.helpers.first_history import Terminal, get_first_history
 from tests.helpers.repository import ROOT
-from tests.installations.reminders import find_zone_at_noon, get_review_reminder, wait_for_email
+from tests.installations.reminders import get_review_reminder, wait_for_email
 from tests.integration.local_site import variables_in
 
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]

@@ -21,6 +21,7 @@ import pytest
 from handlers.secrets import SealingKey
 from messages.envelope import JSON
 from notifier.folder import read_folder
+from tests.helpers.clock import find_zone_at_noon
 from tests.helpers.repository import ROOT
 from tests.helpers.servers import wait_until
 from tests.integration.local_site import END_SECONDS, environment, running
@@ -44,6 +45,7 @@ STORY = (
 class LocalSite:
     folder: Path
     variables: Mapping[str, str]
+    time_zone: str
 
     def wait_for_mail(self, template: str, address: str) -> str:
         """Return the text of an email, once it is in the mail folder."""
@@ -61,8 +63,10 @@ def local_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalSite]:
     folder = tmp_path_factory.mktemp("quickstart")
     for name, target in {".venv": sys.prefix, "messages": ROOT / "messages", "examples": ROOT / "examples"}.items():
         (folder / name).symlink_to(target)
-    with running(folder, DOCKER_HOST=f"unix://{folder}/none") as (process, variables):  # Docker would leave a volume
-        yield LocalSite(folder, variables)
+    time_zone = find_zone_at_noon()  # The pages' dates would be off after midnight.
+    no_docker = f"unix://{folder}/none"  # Docker would leave a volume.
+    with running(folder, DOCKER_HOST=no_docker, PMP_PROGRAMME__TIME_ZONE=time_zone) as (process, variables):
+        yield LocalSite(folder, variables, time_zone)
         process.send_signal(signal.SIGINT)
         process.wait(END_SECONDS)
 
@@ -79,7 +83,7 @@ def run_page(page: Path, site: LocalSite) -> None:
         text=True,
         check=False,
         cwd=site.folder,
-        env=environment(site.folder),
+        env=environment(site.folder, PMP_PROGRAMME__TIME_ZONE=site.time_zone),
     )
     assert done.returncode == 0, done.stdout + done.stderr
     shown_lines = "".join(find_blocks(page, "text")).splitlines()
