@@ -24,12 +24,12 @@ from store.messaging.held_messages import HeldMessage
 from store.operations import flow, paused, queue_samples
 from store.operations.clocks import is_from_future
 
-_DECISIONS: Final = {
+DECISION_NAMES: Final = {
     AccountSuspended.kind: "a suspension",
     AccountRevoked.kind: "a revocation",
     AccountDeactivated.kind: "a deactivation",
 }
-_KINDS: Final = frozenset({*_DECISIONS, CredentialChanged.kind, CredentialRosterReceived.kind})
+_KINDS: Final = frozenset({*DECISION_NAMES, CredentialChanged.kind, CredentialRosterReceived.kind})
 _QUEUES: Final = ("pmp.account", "pmp.credential", "pmp.import")
 _STARTUP: Final = timedelta(minutes=2)
 """After a stop of the whole site, the first heartbeat can come this long before the first samples."""
@@ -112,7 +112,7 @@ def _describe_delay(sample: queue_samples.QueueSample, now: datetime, *, is_paus
 
 async def list_discard_tasks(context: AnyContext) -> list[str]:
     """Return a task for each account that keeps or can regain its access if this message is discarded."""
-    is_decision = context.message.kind in _DECISIONS
+    is_decision = context.message.kind in DECISION_NAMES
     remedy = (
         "If it still applies, repeat it." if is_decision else "Ask the licensing office to send the current status."
     )
@@ -136,10 +136,10 @@ async def has_newer_status(context: HandlerContext[CredentialChanged]) -> bool:
 async def _iter_withdrawals(context: AnyContext) -> AsyncIterator[tuple[Account, str]]:
     """Yield each account whose access the message would end at once, with a description of the decision."""
     message = context.message
-    if message.kind in _DECISIONS:
+    if message.kind in DECISION_NAMES:
         account = await accounts.get(context.tx, message.account_id)
         if account is not None and await _would_restrict(context, account):
-            yield account, _DECISIONS[message.kind]
+            yield account, DECISION_NAMES[message.kind]
         return
     for account, status in await list_ended_credentials(context):
         ending = status.status if status.status in SANCTIONS else "lapsed"

@@ -8,16 +8,10 @@ from __future__ import annotations
 from typing import Final, get_args
 
 from handlers.accounts.delegates import find_links_for_message
-from handlers.accounts.held_withdrawals import list_discard_tasks
+from handlers.accounts.held_withdrawals import DECISION_NAMES, list_discard_tasks
 from handlers.context import AnyContext
 from handlers.replays.former_addresses import follow_address_changes, follow_later_moves
-from messages.account import (
-    AccountCaseClosed,
-    AccountDeactivated,
-    AccountFactorRemoved,
-    AccountRevoked,
-    AccountSuspended,
-)
+from messages.account import AccountCaseClosed, AccountFactorRemoved
 from messages.credential import CredentialChanged, CredentialRosterReceived
 from messages.delegate import DelegateUnlinked
 from messages.dispenser import DispenserSenderDecided
@@ -31,11 +25,9 @@ from store.registration import registrations
 from store.reviews import reviews
 
 _NAMES: Final = {
+    **DECISION_NAMES,
     AccountCaseClosed.kind: "an administrator's request to close a case",
-    AccountDeactivated.kind: "a deactivation",
     AccountFactorRemoved.kind: "a reset of multi-factor authentication (MFA)",
-    AccountRevoked.kind: "a revocation",
-    AccountSuspended.kind: "a suspension",
     CredentialChanged.kind: "a report about a license or registration",
     CredentialRosterReceived.kind: "a license list",
     DelegateUnlinked.kind: "a request to remove a delegate",

@@ -80,9 +80,8 @@ class Site:
 
 @pytest.fixture
 async def site(fresh_postgres_url, monkeypatch):
-    monkeypatch.setattr(
-        "store.engines.standby._CHECK_SECONDS", math.inf
-    )  # This query depends on time, not on messages.
+    # This query depends on time, not on messages.
+    monkeypatch.setattr("store.engines.standby._CHECK_SECONDS", math.inf)
     store = await open_postgres(fresh_postgres_url, connections=2)
     with ThreadPoolExecutor(1) as threads:
         site = Site(store, threads)

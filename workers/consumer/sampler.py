@@ -74,8 +74,7 @@ class QueueSampler:
                 log.warning("queue_not_counted", queue=queue, error=type(error).__name__)
                 break  # These samples go stale, but the others must still be stored.
             is_known = await self._unread.accept_count(self.store, queue, counts, counted_at)
-            if (
-                is_known and not counts.consumers
-            ):  # A consumer's unacknowledged messages would be missing from the count.
+            # A consumer's unacknowledged messages would be missing from the count.
+            if is_known and not counts.consumers:
                 readings[queue] = Reading(counted_at, counts.messages, None if counts.messages else counted_at)
         return readings

@@ -73,6 +73,13 @@ async def _has_message(tx: Transaction, table: str, key: Key) -> bool:
     return await inbox.find_message(tx, *key) is not None
 
 
+def choose_branch(branches: Sequence[Branch], through: str) -> Branch:
+    """Return the first branch that is not idle. If some have the change record ``through``, choose among those."""
+    requested = [branch for branch in branches if any(record.note_id == through for record in branch.path)]
+    candidates = requested or branches
+    return next(branch for branch in candidates if not branch.is_idle_among(candidates))
+
+
 def describe_choice(restored: Branch, others: Iterable[Branch]) -> str:
     """Describe the branches, and say how to restore each of the others."""
     sentences = [f"More than one database has continued this backup. The restored one has {restored.describe()}."]
