@@ -104,6 +104,17 @@ async def test_the_visible_form_never_ends_the_conversation(portal):
     assert "call us at" in (await user.open(user.path)).text
 
 
+async def test_staff_learn_when_the_requester_can_no_longer_reply(portal):
+    path, administrator = (await with_ticket(portal)).path, await portal.person(ADMIN)
+    staff = await (await portal.browser(administrator)).open(f"/admin{path}")
+    assert "cannot reply" not in staff.text
+    await staff.press("Resolve ticket", {"Resolution": "Restarted"})
+    for days, is_too_late in ((14, False), (1, True)):
+        portal.clock.later(days=days)
+        staff = await (await portal.browser(administrator)).open(f"/admin{path}")
+        assert ("cannot reply" in staff.text) is is_too_late
+
+
 async def test_the_one_time_link_comes_first_where_it_opens_the_page(portal):
     visitor = await portal.browser()
     for path, is_first in {"/tickets/T2026-000001": True, "/reports": True, "/search": False}.items():
