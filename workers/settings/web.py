@@ -31,7 +31,8 @@ class WebSettings(BaseSettings):
 
     console_listen: str = Field(
         "127.0.0.1:8484",
-        description="The address on which the operator console listens. If empty, the console is disabled.",
+        description="The address on which the operator console listens. If empty, `pmp run` has no console, and `pmp web` "
+        "refuses to start.",
     )
     console_url: str = Field(
         "",
