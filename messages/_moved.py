@@ -72,6 +72,9 @@ MOVED = {
     ),
     "handlers.accounts.suspensions:record": "handlers.accounts.suspensions:record_account_change what=change_type",
     "handlers.accounts.suspensions:set_state": "handlers.accounts.suspensions:set_account_state",
+    "handlers.accounts.validity:find_blocking_kinds": (
+        "handlers.accounts.validity:find_blocking_credentials causes=suspension_causes"
+    ),
     "handlers.administrators": "handlers.rights.staff",
     "handlers.conduct_cases": "handlers.rights.conduct_cases",
     "handlers.dates": "handlers.program.dates",
@@ -444,6 +447,7 @@ MOVED = {
     "handlers.registration.change_requests:wanted_of_others": "handlers.registration.change_requests:list_requirements_for_user",
     "handlers.registration.corrections:would_undo": "handlers.registration.corrections:would_undo_correction",
     "handlers.registration.form:accepted_form": "handlers.registration.form:validate_form",
+    "handlers.registration.form:check_numbers": "handlers.registration.form:refuse_other_persons_numbers",
     "handlers.registration.form:impossible_values": "handlers.registration.form:find_impossible_values",
     "handlers.registration.form:numbers_in_use": "handlers.registration.form:find_fields_with_used_numbers",
     "handlers.registration.form:version_of": "handlers.registration.form:hash_form",
@@ -469,10 +473,15 @@ MOVED = {
     "handlers.registration.states:wanted_documents": "handlers.registration.states:list_documents_to_send facts=progress",
     "handlers.registration.states:wanted_of_applicant": "handlers.registration.states:list_applicant_tasks facts=progress",
     "handlers.registration.transitions:check_may_decide": "handlers._legacy",
+    "handlers.registration.transitions:check_ready": "handlers.registration.transitions:check_requirements_met",
     "handlers.registration.transitions:close": "handlers.registration.transitions:close_registration",
     "handlers.registration.transitions:facts_of": "handlers.registration.transitions:load_progress",
+    "handlers.registration.transitions:record_announced_expiry": (
+        "handlers.registration.transitions:store_emailed_registration_deadline"
+    ),
     "handlers.registration.transitions:role_of": "handlers.registration.transitions:get_requested_role",
     "handlers.registration.transitions:save": "handlers.registration.transitions:save_registration",
+    "handlers.registration.waits:record_announcement": "handlers.registration.waits:store_emailed_deadline",
     "handlers.registry:outcome_of": "handlers.registry:run_handler",
     "handlers.reviews.assessment:Assessed": "handlers.reviews.assessment:RuleAssessment",
     "handlers.reviews.assessment:Reached": "handlers.reviews.assessment:ReachedPeriod",
@@ -717,6 +726,7 @@ MOVED = {
     "notifier.transport:plain_reply": "notifier.transport:sanitize_reply",
     "store.accounts.accounts:by_address": "store.accounts.accounts:find_by_address",
     "store.accounts.accounts:find_by_number": "store._legacy",
+    "store.accounts.accounts:open_account": "store.accounts.accounts set_on=password_set_on",
     "store.accounts.addresses:accounts_of": "store.accounts.addresses:list_accounts",
     "store.accounts.addresses:last_closed": "store.accounts.addresses:find_last_closed_id",
     "store.accounts.addresses:of_role": "store.accounts.addresses:list_by_role",

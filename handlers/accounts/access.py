@@ -20,7 +20,7 @@ from handlers.accounts.suspensions import (
     reinstate,
     set_account_state,
 )
-from handlers.accounts.validity import find_blocking_kinds
+from handlers.accounts.validity import find_blocking_credentials
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
@@ -159,7 +159,7 @@ async def _sync_credential_suspensions(context: Context, account: Account) -> bo
     role = context.programme.roles.named(account.role)
     held = await credentials.list_for_account(tx, account_id)
     causes = await suspensions.list_causes(tx, account_id)
-    blocking_kinds = find_blocking_kinds(role, held, causes, context.today, context.policy)
+    blocking_kinds = find_blocking_credentials(role, held, causes, context.today, context.policy)
     for kind, cause in CREDENTIAL_CAUSES.items():
         if kind in blocking_kinds:
             await suspensions.begin(tx, account_id, cause=cause, until_on=None, now=context.now)

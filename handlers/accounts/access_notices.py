@@ -13,7 +13,7 @@ from typing import Final, cast
 from pydantic import JsonValue
 
 from handlers.accounts.states import CREDENTIAL_NAMES, REASON_TEXTS
-from handlers.accounts.validity import describe_license_list, find_blocking_kinds
+from handlers.accounts.validity import describe_license_list, find_blocking_credentials
 from handlers.context import Context
 from handlers.program.dates import format_long_date
 from messages.credential import SANCTIONS
@@ -80,7 +80,7 @@ async def _list_obstacles(context: Context, account: Account, end_dates: dict[Ca
     }
     role = context.programme.roles.named(account.role)
     obstacles = []
-    for kind in sorted(find_blocking_kinds(role, held.values(), end_dates, context.today, context.policy)):
+    for kind in sorted(find_blocking_credentials(role, held.values(), end_dates, context.today, context.policy)):
         # An account that was imported as suspended may have no status on file.
         credential = held.get(kind) or HeldCredential(account.account_id, kind, lapses_on=context.today)
         obstacles.append(_Obstacle(cast("Cause", f"credential:{kind}"), credential))

@@ -14,7 +14,7 @@ from typing import Final, Literal
 
 from handlers.accounts.precedence import Report
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, update_credential_suspensions
-from handlers.accounts.validity import assess_validity, find_blocking_kinds
+from handlers.accounts.validity import assess_validity, find_blocking_credentials
 from handlers.context import AnyContext, Context
 from handlers.program.expiration_limits import HELD_ACCOUNTS_MIN, is_implausible
 from handlers.rights.users import lock_account
@@ -119,7 +119,7 @@ async def _apply_now(context: Context, credential: HeldCredential, apply: Apply)
     account = await lock_account(context, credential.account_id)
     role = context.programme.roles.named(account.role)
     causes = await suspensions.list_causes(context.tx, account.account_id)
-    is_blocking = "csp" in find_blocking_kinds(role, [credential], causes, context.today, context.policy)
+    is_blocking = "csp" in find_blocking_credentials(role, [credential], causes, context.today, context.policy)
     if is_blocking != (_CAUSE in causes):
         await apply(context, [credential])
         return "suspended" if is_blocking else "reinstated"

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from handlers.accounts.access_notices import notify_of_access
 from handlers.accounts.change_requests import end_request
 from handlers.accounts.states import CREDENTIAL_NAMES, State
-from handlers.accounts.validity import find_blocking_kinds
+from handlers.accounts.validity import find_blocking_credentials
 from handlers.context import Context
 from store.accounts import accounts, change_requests, delegates, prescriber_numbers, sessions, suspensions
 from store.accounts.accounts import Account
@@ -154,7 +154,7 @@ async def update_credential_suspensions(context: Context, held_credentials: Iter
         kind, cause = credential.kind, CREDENTIAL_CAUSES[credential.kind]
         role = context.programme.roles.named(account.role)
         causes = await suspensions.list_causes(context.tx, account.account_id)
-        is_blocking = kind in find_blocking_kinds(role, [credential], causes, context.today, context.policy)
+        is_blocking = kind in find_blocking_credentials(role, [credential], causes, context.today, context.policy)
         if is_blocking == (cause in causes):
             continue
         if is_blocking:

@@ -41,13 +41,13 @@ def _assess(credential: HeldCredential | CredentialStatus, today: date, policy: 
     return "lapsed" if is_listed_after_expiration else "unconfirmed"
 
 
-def find_blocking_kinds(
-    role: Role, held: Iterable[HeldCredential], causes: Collection[str], today: date, policy: Policy
+def find_blocking_credentials(
+    role: Role, held: Iterable[HeldCredential], suspension_causes: Collection[str], today: date, policy: Policy
 ) -> set[Kind]:
     """Return which credentials block an account. Without a confirmed status, an open cause of suspension stays as it is."""
     validities = {credential.kind: _assess(credential, today, policy) for credential in held}
     lapsed = {kind for kind in role.credentials if validities.get(kind) == "lapsed"}
-    suspended = {kind for kind in role.credentials if f"credential:{kind}" in causes}
+    suspended = {kind for kind in role.credentials if f"credential:{kind}" in suspension_causes}
     return lapsed | {kind for kind in suspended if validities.get(kind) != "valid"}
 
 

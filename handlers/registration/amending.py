@@ -12,7 +12,7 @@ from typing import Final
 
 from handlers.accounts.license_scopes import inherit_license_status
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, end_unneeded_suspension, update_credential_suspensions
-from handlers.accounts.validity import find_blocking_kinds
+from handlers.accounts.validity import find_blocking_credentials
 from handlers.context import Context
 from handlers.outcomes import Refuse
 from handlers.registration.form import validate_form
@@ -103,7 +103,7 @@ async def recheck_credentials(context: Context, account_id: str, changed: Collec
     held = await credentials.list_for_account(context.tx, account_id)
     await update_credential_suspensions(context, [one for one in held if one.kind in role.credentials])
     causes = set(await suspensions.list_causes(context.tx, account_id)) - {CREDENTIAL_CAUSES[kind] for kind in changed}
-    blocking_kinds = find_blocking_kinds(role, held, causes, context.today, context.policy)
+    blocking_kinds = find_blocking_credentials(role, held, causes, context.today, context.policy)
     for kind in sorted(CREDENTIAL_CAUSES.keys() - blocking_kinds):
         account = await lock_account(context, account_id)  # Its state may have changed above.
         await end_unneeded_suspension(context, account, kind, actor=by)

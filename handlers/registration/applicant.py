@@ -1,14 +1,20 @@
 """Handle an applicant's steps: register, verify the email address, send documents and answer questions (rules 1–4, 7, 13).
 
-With ``hides_accounts``, replies must not reveal who has an account (rule 127). All checks against other accounts then
-wait until the address is verified, and until then the registration is "unproven".
+For example, a nurse fills in the *form* (the field ``applicant``), and names a physician as her *supervisor*, on whose behalf she
+will search. ``register`` stores the registration and emails her a link. When she opens it, ``verify_address`` emails the
+physician a request for approval. A step such as this loads the registration with ``load_for_step``, which refuses a step that is
+not possible in its state, and stores it with ``save_registration``, which computes its next state.
+
+A form is compared with the existing accounts: its address, NPI and DEA number must be unused, and its supervisors must exist. On
+a public page, the result would tell a stranger who has an account. Such a page therefore sets ``hides_accounts``, which postpones
+the comparison until the applicant has verified the address (rule 127). Until then, the registration ``is_unproven``.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
 
@@ -27,10 +33,10 @@ from handlers.registration.transitions import (
     get_requested_role,
     load_for_step,
     name_registration_wait,
-    record_announced_expiry,
     save_registration,
+    store_emailed_registration_deadline,
 )
-from handlers.registration.waits import record_announcement
+from handlers.registration.waits import store_emailed_deadline
 from handlers.registry import ReplyPolicy, handles
 from handlers.rights.users import check_address_free, check_supervisor
 from handlers.secrets.links import new_link
@@ -66,53 +72,88 @@ def hash_password(message: RegistrationSubmitted, context: PrepareContext) -> st
 async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
     """Store the registration, and ask the applicant to confirm the address (rules 1–3, 13)."""
     message = context.message
-    registration_id = context.message.registration_id
-    if await registrations.get(context.tx, registration_id) is not None:
+    if await registrations.get(context.tx, message.registration_id) is not None:
         raise Refuse("registration_exists", "A registration with this ID already exists.", field="registration_id")
-    if not message.hides_accounts:
-        await check_address_free(context.tx, message.email, field="email")
+    if message.hides_accounts:
+        return await _register_from_public_page(context)
+    await check_address_free(context.tx, message.email, field="email")
     role, form = await _validate_role_and_form(context, message)
-    await check_consent(context, message.consent)  # the applicant's acceptance of the terms of use
-    if message.hides_accounts and await registrations.address_in_use(context.tx, message.email):
+    await check_consent(context, message.consent)  # This is the applicant's acceptance of the terms of use.
+    supervisors = await load_supervisors(context, message.supervisors)
+    return await _start_registration(context, role, form, supervisors)
+
+
+async def _register_from_public_page(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
+    """Give the same reply whichever accounts exist. ``_run_postponed_checks`` compares the form with them later."""
+    message = context.message
+    role, form = await _validate_role_and_form(context, message)
+    await check_consent(context, message.consent)
+    if await registrations.address_in_use(context.tx, message.email):
         # The reply looks like a success. Only the owner of the address learns that it is in use.
         notices.send_address_in_use(context, message.email)
         return DONE
-    supervisors = [] if message.hides_accounts else await load_supervisors(context, message.supervisors)
+    return await _start_registration(context, role, form, supervisors=())
+
+
+async def _start_registration(
+    context: HandlerContext[RegistrationSubmitted, str], role: Role, form: Applicant, supervisors: Collection[Account]
+) -> Done:
+    """Store a valid registration with its requests to supervisors, and email the verification link."""
+    message = context.message
+    registration_id = message.registration_id
     # Only the hash of the verification link's secret is stored. The vault encrypts the secret for the email.
     link = new_link(context.programme.vault, page="/verify", link_id=registration_id)
     await registrations.insert(
         context.tx,
         message.model_copy(update={"applicant": form}),
         role=role.name,
-        state=compute_pending_state(RegistrationProgress(), role),  # no requirement is met yet
-        password_hash=context.prepared,  # the result of ``hash_password``
+        state=compute_pending_state(RegistrationProgress(), role),  # No requirement is met yet.
+        password_hash=context.prepared,  # This is the result of ``hash_password``.
         verification_hash=link.secret_hash,
-        verification_ends_at=context.now + timedelta(hours=context.policy.verification_hours),
+        verification_ends_at=context.now + _get_link_lifetime(context),
         now=context.now,
         seq=context.seq,
     )
-    for supervisor in supervisors:
-        # This link is the relationship between a delegate and a supervisor. It stays pending until the supervisor decides.
-        await delegates.request_link(context.tx, registration_id, supervisor.account_id, now=context.now)
+    await _store_supervisor_requests(context, registration_id, supervisors)
     notices.send_registration_received(context, role, link)
-    await record_announcement(context, name_registration_wait(registration_id), context.now)
+    # That email gives the day on which an unfinished registration expires. The daily job that expires it must keep to that day.
+    await store_emailed_deadline(context, key=name_registration_wait(registration_id), since=context.now)
     context.publish("registration.received", {"registration_id": registration_id, "role": role.name})
-    return Done(brings=(f"registration_id:{registration_id}",))
+    return Done(
+        brings=(f"registration_id:{registration_id}",)
+    )  # This wakes the messages that wait for the registration.
+
+
+async def _store_supervisor_requests(
+    context: AnyContext, registration_id: str, supervisors: Collection[Account]
+) -> bool:
+    """Store a request to each supervisor, which ``_ask_supervisors`` emails. Return whether any of them is new."""
+    has_new_request = False
+    for supervisor in supervisors:
+        if await delegates.request_link(context.tx, registration_id, supervisor.account_id, now=context.now):
+            has_new_request = True
+    return has_new_request
 
 
 @handles(RegistrationFormChecked, reply=ReplyPolicy.read_only())
 async def check_form(context: HandlerContext[RegistrationFormChecked]) -> Done:
     """Validate a form without storing it. A refusal has the errors of all its parts (rules 2, 3, 7)."""
     message = context.message
-    refusals = list[Refuse]()
     if message.hides_accounts:
         await _validate_role_and_form(context, message)
-        return DONE
-    for check in (
-        partial(check_address_free, context.tx, message.email, field="email"),
-        partial(_validate_role_and_form, context, message),
-        partial(load_supervisors, context, message.supervisors),
-    ):
+    else:
+        await _run_all_checks(
+            partial(check_address_free, context.tx, message.email, field="email"),
+            partial(_validate_role_and_form, context, message),
+            partial(load_supervisors, context, message.supervisors),
+        )
+    return DONE
+
+
+async def _run_all_checks(*checks: Callable[[], Awaitable[object]]) -> None:
+    """Run every check, even after one has failed, and raise one refusal for all that have."""
+    refusals = list[Refuse]()
+    for check in checks:
         try:
             await check()
         except Refuse as refusal:
@@ -121,7 +162,6 @@ async def check_form(context: HandlerContext[RegistrationFormChecked]) -> Done:
         raise _combine_refusals(refusals)
     if refusals:
         raise refusals[0]
-    return DONE
 
 
 def _combine_refusals(refusals: list[Refuse]) -> Refuse:
@@ -173,7 +213,21 @@ async def verify_address(context: HandlerContext[RegistrationEmailVerified, str]
             "link_unknown", "No verification link was sent for this registration ID (rule 13).", field="registration_id"
         )
     registration = await load_for_step(context, step="email_verified")
-    token_hash = context.prepared
+    emailed_at = _check_verification_link(context, registration, token_hash=context.prepared)
+    # The link has arrived, so the address works, even if an earlier email to it bounced.
+    await bounces.restore_if_reached(context.tx, registration.email, emailed_at=emailed_at, now=context.now)
+    verified = replace(registration, verified_at=context.now)
+    if verified.hides_accounts:
+        saved = await _run_postponed_checks(context, verified)
+    else:
+        saved = await save_registration(context, verified)
+    await _ask_supervisors(context, saved)
+    context.publish("registration.email_verified", {"registration_id": saved.registration_id})
+    return DONE
+
+
+def _check_verification_link(context: AnyContext, registration: Registration, *, token_hash: str) -> datetime:
+    """Refuse a link that has been replaced or has expired. Return when it was emailed."""
     if token_hash != registration.verification_hash:
         raise Refuse(
             "link_unknown",
@@ -182,56 +236,62 @@ async def verify_address(context: HandlerContext[RegistrationEmailVerified, str]
         )
     if registration.verification_ends_at is None or context.now >= registration.verification_ends_at:
         raise Refuse("link_expired", "This link has expired. Please request a new link (rule 13).", field="token")
-    emailed_at = registration.verification_ends_at - timedelta(hours=context.policy.verification_hours)
-    await bounces.restore_if_reached(context.tx, registration.email, emailed_at=emailed_at, now=context.now)
-    verified = replace(registration, verified_at=context.now)
-    if verified.hides_accounts:
-        saved = await _compare_with_accounts(context, verified)
-    else:
-        saved = await save_registration(context, verified)
-    await _ask_supervisors(context, saved)
-    context.publish("registration.email_verified", {"registration_id": saved.registration_id})
-    return DONE
+    return registration.verification_ends_at - _get_link_lifetime(context)
 
 
-async def _compare_with_accounts(context: AnyContext, registration: Registration) -> Registration:
-    """Run the checks that waited for the verified address, store the registration, and email what to correct (rule 127)."""
-    tx = context.tx
-    registration_id = registration.registration_id
-    unknown_supervisors = []
-    for address in await registrations.named_supervisors(tx, registration_id):
-        try:
-            supervisor = await check_supervisor(context, address, field="supervisors")
-        except Refuse:
-            unknown_supervisors.append(address)
-        else:
-            await delegates.request_link(tx, registration_id, supervisor.account_id, now=context.now)
-    question = ""
-    if conflicting_fields := await find_fields_with_used_numbers(context, registration.applicant):
-        labels = join_with_and([NUMBER_LABELS[name] for name in conflicting_fields])
-        question = (
-            f"Another account already has the {labels} that you entered. "
-            "If you made a typo, please correct your information. "
-            "If that account is yours, withdraw this registration and sign in to that account. "
-            "Otherwise, please explain in your response."
-        )
-        await registrations.add_question(tx, registration_id, question, by="system", now=context.now)
+def _get_link_lifetime(context: AnyContext) -> timedelta:
+    return timedelta(hours=context.policy.verification_hours)
+
+
+async def _run_postponed_checks(context: AnyContext, registration: Registration) -> Registration:
+    """Compare the form with the existing accounts, store the registration, and email what to correct (rule 127)."""
+    supervisors, unknown_addresses = await _find_named_supervisors(context, registration)
+    await _store_supervisor_requests(context, registration.registration_id, supervisors)
+    question = await _add_question_about_used_numbers(context, registration)
     saved = await save_registration(context, registration)
     if question:
         notices.send_question(context, saved, question)
-    if unknown_supervisors:
-        notices.send_supervisors_unknown(context, saved, unknown_supervisors)
-    if question or unknown_supervisors:
-        is_stranded = bool(unknown_supervisors) and not await delegates.list_supervisors(tx, registration_id)
-        await record_announced_expiry(context, saved, is_stranded=is_stranded)
+    has_no_supervisor = False
+    if unknown_addresses:
+        notices.send_supervisors_unknown(context, saved, unknown_addresses)
+        has_no_supervisor = not await delegates.list_supervisors(context.tx, saved.registration_id)
+    if question or unknown_addresses:
+        await store_emailed_registration_deadline(context, saved, is_stranded=has_no_supervisor)
     return saved
+
+
+async def _find_named_supervisors(context: AnyContext, registration: Registration) -> tuple[list[Account], list[str]]:
+    """Return the supervisors whom the form names, and the addresses on it that belong to no supervisor."""
+    supervisors, unknown_addresses = [], []
+    for address in await registrations.named_supervisors(context.tx, registration.registration_id):
+        try:
+            supervisors.append(await check_supervisor(context, address, field="supervisors"))
+        except Refuse:
+            unknown_addresses.append(address)
+    return supervisors, unknown_addresses
+
+
+async def _add_question_about_used_numbers(context: AnyContext, registration: Registration) -> str | None:
+    """Store and return a question to the applicant, if another account has the form's NPI or DEA number."""
+    conflicting_fields = await find_fields_with_used_numbers(context, registration.applicant)
+    if not conflicting_fields:
+        return None
+    labels = join_with_and([NUMBER_LABELS[name] for name in conflicting_fields])
+    question = (
+        f"Another account already has the {labels} that you entered. "
+        "If you made a typo, please correct your information. "
+        "If that account is yours, withdraw this registration and sign in to that account. "
+        "Otherwise, please explain in your response."
+    )
+    await registrations.add_question(context.tx, registration.registration_id, question, by="system", now=context.now)
+    return question
 
 
 @handles(RegistrationVerificationRequested)
 async def send_new_link(context: HandlerContext[RegistrationVerificationRequested]) -> Done:
     """Send a new link to verify the address. The earlier one no longer works (rule 13)."""
     registration = await load_for_step(context, step="verification_requested")
-    lifetime = timedelta(hours=context.policy.verification_hours)
+    lifetime = _get_link_lifetime(context)
     pause = timedelta(minutes=context.policy.verification_pause_minutes)
     if registration.verification_ends_at is not None:
         last_sent_at = registration.verification_ends_at - lifetime
@@ -252,7 +312,7 @@ async def store_document(context: HandlerContext[RegistrationDocumentReceived]) 
     registration = await load_for_step(context, step="document_received")
     if not await documents.insert(context.tx, message, seq=context.seq):
         raise Refuse("document_exists", "This registration already has a document with this ID.", field="document_id")
-    if registration.state != "approved":
+    if registration.state != "approved":  # An approved user sends documents only for a requested change of role.
         await save_registration(context, registration)
     context.publish(
         "registration.document_received",
@@ -271,48 +331,57 @@ async def store_information(context: HandlerContext[RegistrationInformationSuppl
     message = context.message
     step = _classify_information(message)
     registration = await load_for_step(context, step=step)
+    registration_id = registration.registration_id
     role = get_requested_role(context, registration)
+
     form = registration.applicant
     if message.applicant is not None:
         form = await validate_form(context, message.applicant, role, hides_accounts=registration.is_unproven)
-    _refuse_unneeded_supervisors(message.supervisors, role)
-    if message.supervisors and registration.is_unproven:
-        raise Refuse("not_ready", "Please verify your email address first (rule 127).", field="supervisors")
-    supervisors = await load_supervisors(context, message.supervisors)
-    await _check_request_limit(context, registration.registration_id, supervisors)
-    was_asked = await registrations.has_open_question(context.tx, registration.registration_id)
-    if not was_asked and _identity_values(form) != _identity_values(registration.applicant):
-        # The applicant changed their identity unprompted, so the documents must be reviewed again.
-        await documents.reopen_identity_documents(context.tx, registration.registration_id)
-    if step != "supervisors_named":
-        await registrations.answer_questions(context.tx, registration.registration_id, message.answer, now=context.now)
-    earlier_links = await delegates.list_supervisors(context.tx, registration.registration_id)
-    registration = await _request_links(context, registration, supervisors)
+    supervisors = await _load_added_supervisors(context, registration, role, message.supervisors)
+
+    await _reopen_documents_if_identity_changed(context, registration, form)
+    if step != "supervisors_named":  # A corrected form answers an open question too.
+        await registrations.answer_questions(context.tx, registration_id, message.answer, now=context.now)
+    earlier_requests = await delegates.list_supervisors(context.tx, registration_id)
+    if await _store_supervisor_requests(context, registration_id, supervisors):
+        registration = _restart_deadline(registration, context.now)
     saved = await save_registration(context, replace(registration, applicant=form))
-    await _ask_supervisors(context, saved, earlier_links=earlier_links)
-    context.publish("registration.information_supplied", {"registration_id": registration.registration_id})
+
+    await _ask_supervisors(context, saved, earlier_requests=earlier_requests)
+    context.publish("registration.information_supplied", {"registration_id": registration_id})
     return DONE
 
 
-async def _check_request_limit(context: AnyContext, registration_id: str, supervisors: Collection[Account]) -> None:
-    """Refuse to ask a supervisor whom this applicant has asked too often (rule 7)."""
+async def _load_added_supervisors(
+    context: AnyContext, registration: Registration, role: Role, addresses: tuple[str, ...]
+) -> Collection[Account]:
+    """Return the supervisors whom the applicant adds. Refuse the message if one of them may not be asked (rule 7)."""
+    _refuse_unneeded_supervisors(addresses, role)
+    if addresses and registration.is_unproven:
+        raise Refuse("not_ready", "Please verify your email address first (rule 127).", field="supervisors")
+    supervisors = await load_supervisors(context, addresses)
     for supervisor in supervisors:
-        if await delegates.count_past_requests(context.tx, registration_id, supervisor.account_id) >= _REQUESTS_MAX:
+        count = await delegates.count_past_requests(context.tx, registration.registration_id, supervisor.account_id)
+        if count >= _REQUESTS_MAX:
             text = f"You can ask the same supervisor no more than {_REQUESTS_MAX} times. Please add a different one (rule 7)."
             raise Refuse("too_many_requests", text, field="supervisors")
+    return supervisors
 
 
-async def _request_links(
-    context: AnyContext, registration: Registration, supervisors: Collection[Account]
-) -> Registration:
-    """Store a request to each supervisor. A new one restarts the days until the returned registration expires (rule 12)."""
-    has_new_link = False
-    for supervisor in supervisors:
-        ids = registration.registration_id, supervisor.account_id
-        has_new_link |= await delegates.request_link(context.tx, *ids, now=context.now)
-    if has_new_link and registration.verified_at is not None and registration.state not in WAITS_ON_PROGRAMME:
-        return replace(registration, state_since=context.now)
-    return registration
+async def _reopen_documents_if_identity_changed(
+    context: AnyContext, registration: Registration, new_form: Applicant
+) -> None:
+    """Have the identity documents reviewed again if the applicant changes what they prove without being asked (rule 4)."""
+    was_asked = await registrations.has_open_question(context.tx, registration.registration_id)
+    if not was_asked and _identity_values(new_form) != _identity_values(registration.applicant):
+        await documents.reopen_identity_documents(context.tx, registration.registration_id)
+
+
+def _restart_deadline(registration: Registration, now: datetime) -> Registration:
+    """Restart the days until the registration expires, so that a new supervisor has time to decide (rule 12)."""
+    is_verified = registration.verified_at is not None  # No supervisor is emailed before that.
+    can_expire = registration.state not in WAITS_ON_PROGRAMME  # It does not expire while the program's staff must act.
+    return replace(registration, state_since=now) if is_verified and can_expire else registration
 
 
 def _classify_information(message: RegistrationInformationSupplied) -> str:
@@ -339,14 +408,16 @@ async def withdraw(context: HandlerContext[RegistrationWithdrawn]) -> Done:
 
 
 async def _ask_supervisors(
-    context: AnyContext, registration: Registration, *, earlier_links: Collection[SupervisorLink] = ()
+    context: AnyContext, registration: Registration, *, earlier_requests: Collection[SupervisorLink] = ()
 ) -> None:
     """Email the supervisors who must still decide. Wait with it until the address is verified (rule 13)."""
     if registration.verified_at is None:
         return
-    links = await delegates.list_supervisors(context.tx, registration.registration_id)
-    new_links = [link for link in links if link.state == "asked" and link.is_open and link not in earlier_links]
-    asked_before = {link.supervisor_id for link in earlier_links}
-    notices.send_supervisor_requests(context, registration, new_links, asked_before=asked_before)
-    if new_links and registration.state != "documents":  # Only then has the applicant been emailed too.
-        await record_announced_expiry(context, registration)
+    requests = await delegates.list_supervisors(context.tx, registration.registration_id)
+    undecided = [request for request in requests if request.state == "asked" and request.is_supervisor_active]
+    new_requests = [request for request in undecided if request not in earlier_requests]
+    asked_before = {request.supervisor_id for request in earlier_requests}
+    notices.send_supervisor_requests(context, registration, new_requests, asked_before=asked_before)
+    # That also emails the applicant the deadline, unless the email about missing documents has already given it.
+    if new_requests and registration.state != "documents":
+        await store_emailed_registration_deadline(context, registration)

@@ -36,7 +36,7 @@ from handlers.registration.amending import (
 from handlers.registration.change_requests import as_registration, list_request_requirements, load_open_request
 from handlers.registration.corrections import apply_correction, check_correction, would_undo_correction
 from handlers.registration.earlier_requests import end_earlier_requests
-from handlers.registration.form import check_numbers
+from handlers.registration.form import refuse_other_persons_numbers
 from handlers.registration.newer_data import (
     NewerData,
     can_replace_main_dea,
@@ -171,7 +171,7 @@ async def _check_ready(context: _DecisionContext, account: Account, request: Cha
     if request.started_by is None:
         # In the form of a registration, the request's NPI and DEA numbers can be compared with other people's.
         registration = await as_registration(context, account, request)
-        await check_numbers(context, registration, are_confirmed=bool(message.numbers_confirmed))
+        await refuse_other_persons_numbers(context, registration, are_confirmed=bool(message.numbers_confirmed))
         return
     if not await are_independent(context, request.started_by, message.administrator):
         text = (

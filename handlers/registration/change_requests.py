@@ -27,7 +27,7 @@ from handlers.registration.states import (
     list_unmet_requirements,
 )
 from handlers.registration.transitions import load_progress
-from handlers.registration.waits import load_expiry, record_announcement
+from handlers.registration.waits import load_expiry, store_emailed_deadline
 from handlers.registry import handles
 from handlers.rights.second_administrator import are_independent
 from handlers.rights.subjects import is_same_person
@@ -267,7 +267,7 @@ async def notify_missing_requirements(context: Context, account_id: str) -> None
     missing = await load_missing_items(context, account, request)
     if missing.texts:
         send_missing_items(context, account, request, missing, compute_registration_expiry(context.now, context.policy))
-        await record_announcement(context, name_role_wait(request), context.now, is_stranded=missing.is_stranded)
+        await store_emailed_deadline(context, name_role_wait(request), context.now, is_stranded=missing.is_stranded)
 
 
 def describe_missing_items(missing: MissingItems) -> dict[str, JsonValue]:

@@ -25,7 +25,7 @@ from handlers.registration.amending import (
     recheck_credentials,
     validate_form_values,
 )
-from handlers.registration.form import check_numbers
+from handlers.registration.form import refuse_other_persons_numbers
 from handlers.registration.newer_data import find_reassigned_credentials, is_same_number
 from handlers.registry import handles
 from handlers.rights.users import lock_account
@@ -76,7 +76,7 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
     account = await lock_account(context, message.account_id)
     plan = await _plan_correction(context, account, message)
     # This refuses the correction if the account would get another person's NPI or DEA number.
-    await check_numbers(context, plan.checked, are_confirmed=bool(message.numbers_confirmed))
+    await refuse_other_persons_numbers(context, plan.checked, are_confirmed=bool(message.numbers_confirmed))
     if not plan.lines:
         raise Refuse("nothing_changed", "This account already has these values.")
     text = "\n".join((*plan.lines, message.reason))
@@ -122,7 +122,9 @@ async def check_correction(context: Context, account: Account, request: ChangeRe
     """Refuse the approval of a correction that is no longer possible, or would do something else than its request says."""
     assert request.correction is not None
     plan = await _plan_correction(context, account, request.correction)
-    await check_numbers(context, plan.checked, are_confirmed=is_confirmed or bool(request.correction.numbers_confirmed))
+    await refuse_other_persons_numbers(
+        context, plan.checked, are_confirmed=is_confirmed or bool(request.correction.numbers_confirmed)
+    )
     if plan.summary != request.value or await _would_replace_newer_number(context, request, plan):
         text = (
             "The account has changed since this correction was started. "

@@ -212,7 +212,7 @@ async def _find_number_warnings(context: Context, registration: Registration) ->
             yield FormWarning(field=name, code=code, text=text, other_id=other.registration_id)
 
 
-async def check_numbers(context: Context, registration: Registration, *, are_confirmed: bool) -> None:
+async def refuse_other_persons_numbers(context: Context, registration: Registration, *, are_confirmed: bool) -> None:
     """Refuse the approval if the account would get another person's number."""
     for name, number in numbers.list_personal_numbers(registration.applicant).items():
         await check_numbers_unused(context.tx, registration.registration_id, [number], field=f"applicant.{name}")

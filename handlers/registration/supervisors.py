@@ -12,7 +12,7 @@ from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done
 from handlers.registration import notices
 from handlers.registration.states import PENDING_STATES
-from handlers.registration.transitions import record_announced_expiry, save_registration
+from handlers.registration.transitions import save_registration, store_emailed_registration_deadline
 from handlers.registry import handles
 from messages.delegate import DelegateDecided, DelegateUnlinked
 from store.accounts import delegates
@@ -54,4 +54,4 @@ async def update_applicant(context: AnyContext, registration: Registration, reas
     saved = await save_registration(context, registration, has_new_request=not has_supervisor)
     if not has_supervisor:
         notices.send_supervisors_refused(context, saved, reason)
-        await record_announced_expiry(context, saved, is_stranded=saved.verified_at is not None)
+        await store_emailed_registration_deadline(context, saved, is_stranded=saved.verified_at is not None)

@@ -25,7 +25,7 @@ from handlers.registration.states import (
     compute_pending_state,
     list_unmet_requirements,
 )
-from handlers.registration.waits import load_expiry, record_announcement
+from handlers.registration.waits import load_expiry, store_emailed_deadline
 from store.accounts import change_requests, delegates, sessions
 from store.contract import Conflict, Transaction
 from store.registration import agencies, documents, registrations
@@ -51,13 +51,13 @@ async def load_for_step(context: AnyContext, step: str) -> Registration:
     if verdict == "not_pending":
         raise Refuse(verdict, f"This registration is already {registration.state}.", field="registration_id")
     if verdict == "not_ready":
-        await check_ready(context, registration)  # the state may be out of date, so check the facts
+        await check_requirements_met(context, registration)  # the state may be out of date, so check the facts
     elif verdict != "possible":
         raise Refuse(verdict, _REFUSALS[verdict])
     return registration
 
 
-async def check_ready(context: AnyContext, registration: Registration) -> None:
+async def check_requirements_met(context: AnyContext, registration: Registration) -> None:
     """Refuse the message if something is missing before the approval. The refusal names all of it (rules 4–10, 13)."""
     unmet = list_unmet_requirements(
         await load_progress(context.tx, registration), get_requested_role(context, registration)
@@ -125,7 +125,7 @@ async def save_registration(
         # The email also names the supervisors who were asked for approval and have not decided yet.
         pending_links = [link for link in links if link.state == "asked"]
         notices.send_documents_request(context, saved, progress, role, pending_links)
-        await record_announced_expiry(context, saved)
+        await store_emailed_registration_deadline(context, saved)
     return saved
 
 
@@ -134,11 +134,13 @@ def name_registration_wait(registration_id: str) -> str:
     return f"registration {registration_id}"
 
 
-async def record_announced_expiry(context: Context, registration: Registration, *, is_stranded: bool = False) -> None:
+async def store_emailed_registration_deadline(
+    context: Context, registration: Registration, *, is_stranded: bool = False
+) -> None:
     """Store that the applicant was just emailed the expiration date, if the registration can expire (rule 12)."""
     if registration.state not in WAITS_ON_PROGRAMME:
         key = name_registration_wait(registration.registration_id)
-        await record_announcement(context, key, registration.state_since, is_stranded=is_stranded)
+        await store_emailed_deadline(context, key, registration.state_since, is_stranded=is_stranded)
 
 
 async def load_with_new_state(context: Context, registration_id: str) -> Registration | None:

@@ -97,7 +97,7 @@ def _compute_expiry(since: datetime, stored: WaitRecord | None, policy: Policy) 
     return max(expires_on, stored.expires_on) if stored and stored.expires_on else expires_on
 
 
-async def record_announcement(context: Context, key: str, since: datetime, *, is_stranded: bool = False) -> None:
+async def store_emailed_deadline(context: Context, key: str, since: datetime, *, is_stranded: bool = False) -> None:
     """Store that a handler has emailed the expiration date of a wait that begins now."""
     expires_on = compute_registration_expiry(since, context.policy)
     await waits.put(context.tx, key, WaitRecord(since, expires_on, is_announced=True, is_stranded=is_stranded))

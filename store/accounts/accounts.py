@@ -60,7 +60,7 @@ class ExpiringPassword:
 
 
 async def open_account(
-    tx: Transaction, registration: Registration, *, set_on: date, expires_on: date, now: datetime
+    tx: Transaction, registration: Registration, *, password_set_on: date, expires_on: date, now: datetime
 ) -> None:
     """Create an account from an approved registration.
 
@@ -75,7 +75,7 @@ async def open_account(
         form,
         account_id=registration.registration_id,
         email_key=normalize_address(registration.email),
-        password_set_on=set_on,
+        password_set_on=password_set_on,
         password_expires_on=expires_on,
         approved_at=now,
         facility=form.employer_name or "",

@@ -70,4 +70,4 @@ async def open_approved_account(
     registration = await registrations.get(tx, message.registration_id)
     assert registration is not None
     await registrations.decide(tx, registration, "approved", now=now, by=by, reason=None)
-    await accounts.open_account(tx, registration, set_on=set_on, expires_on=expires_on, now=now)
+    await accounts.open_account(tx, registration, password_set_on=set_on, expires_on=expires_on, now=now)

@@ -199,7 +199,7 @@ async def test_rule_21_a_new_account_gets_the_numbers_on_the_form(bench: Handler
     async def unit(tx: Transaction) -> list[object]:
         registration = await registrations.get(tx, "REG-1")
         assert registration is not None
-        await accounts.open_account(tx, registration, set_on=NOW.date(), expires_on=NOW.date(), now=NOW)
+        await accounts.open_account(tx, registration, password_set_on=NOW.date(), expires_on=NOW.date(), now=NOW)
         kinds: tuple[credentials.Kind, ...] = ("csp", "dea", "license")
         held = [await credentials.get_number(tx, "REG-1", kind) for kind in kinds]
         return [*held, await terms.accepted_at(tx, "REG-1", "2026-01")]
