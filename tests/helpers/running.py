@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from handlers.program.policy import Policy
 from handlers.sweeps import IntervalSweep, sweeps
 from store.contract import Transaction, format_db_timestamp
 from store.dispensing import drugs
-from store.dispensing.drugs import Drug
+from store.dispensing.drugs import Drug, DrugEntry, DrugTableContents
 from store.operations import flow, queue_samples
 from store.operations.flow import Process
 from workers.broker.topology import plan_topology
@@ -30,12 +31,20 @@ async def sample_queue(tx: Transaction, now: datetime, queue: str, count: int = 
     await queue_samples.put(tx, queue, message_count=count, watermark=watermark, sampled_at=now)
 
 
+async def load_as_directory(tx: Transaction, products: Iterable[Drug], now: datetime) -> None:
+    """Store made-up drugs as if the FDA's directory listed them."""
+    before = await drugs.load_contents(tx)
+    loaded = {drug.ndc: DrugEntry(drug, "directory", format_db_timestamp(now)) for drug in products}
+    after = DrugTableContents(before.entries | loaded, before.covered, others=before.others)
+    assert await drugs.write_changes(tx, drugs.compute_changes(before, after), now=now)
+
+
 async def runs_well(tx: Transaction, now: datetime, waiting: dict[str, tuple[int, int]] | None = None) -> None:
     """Nothing needs a person. ``waiting`` has the length and the wait in seconds of the queues that are not empty."""
     await flow.write_heartbeat(tx, process(now), {("ticket.opened", "done"): 3})
     for queue in QUEUES:
         await sample_queue(tx, now, queue, *(waiting or {}).get(queue, ()))
-    await drugs.put_all(tx, [Drug("999010099", "Made-up", "V", "", "over_48_hours", for_animals=True)], now=now)
+    await load_as_directory(tx, [Drug("999010099", "Made-up", "V", "", "over_48_hours", for_animals=True)], now)
     at, today = format_db_timestamp(now), Policy().local_date(now).isoformat()
     for name, sweep in sweeps().items():
         if isinstance(sweep, IntervalSweep):
