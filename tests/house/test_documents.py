@@ -135,6 +135,15 @@ def test_every_page_is_at_most_two_clicks_from_the_readme() -> None:
     assert set(committed("*.md")) - reached == set()
 
 
+def test_the_manual_has_the_last_two_upgrades_and_the_older_notes_have_the_others() -> None:
+    def list_versions(page: str, heading: str) -> list[str]:
+        return re.findall(rf"^## {heading}(\d+\.\d+\.\d+)", prose(ROOT / page), re.MULTILINE)
+
+    _, *earlier_releases = list_versions("CHANGELOG.md", "")
+    assert list_versions("docs/operations/upgrade-notes.md", "Upgrading from ") == earlier_releases[:2]
+    assert list_versions("deploy/older-upgrade-notes.md", "Upgrading from ") == earlier_releases[2:]
+
+
 def test_every_page_that_code_names_exists() -> None:
     """Errors, email templates, console pages, alarms, scripts and comments name a page by its path in the project."""
     files = [path for path in committed() if path.suffix not in {".md", ".png"} and "releases" not in path.parts]
@@ -193,7 +202,7 @@ def test_every_metric_is_in_the_reference() -> None:
 
 
 def test_documents_name_only_commands_and_settings_that_exist() -> None:
-    text = "".join(page.read_text("utf-8") for page in committed("README.md", "docs/*.md"))
+    text = "".join(page.read_text("utf-8") for page in committed("README.md", "docs/*.md", "deploy/*.md"))
     assert set(re.findall(r"(?:`|^ {4}|^)pmp ([a-z-]{2,})\b", text, re.MULTILINE)) <= COMMANDS.keys()
     settings = {f"PMP_{name.upper()}" for name in fields()} | {"PMP_SETTINGS_FILE", "PMP_PRIVATE_RABBITMQ"}
     settings |= set(re.findall(r"^\| `(PMP_PROGRAMME__\w+)`", (ROOT / "docs/reference/settings.md").read_text(), re.M))
@@ -234,7 +243,7 @@ def test_documents_name_only_subcommands_and_options_that_exist() -> None:
         name: {"--help", *(flag for argument in command.assemble_argument_collection() for flag in argument.names)}
         for name, command in commands()
     }
-    text = "".join(page.read_text("utf-8") for page in committed("README.md", "docs/*.md"))
+    text = "".join(page.read_text("utf-8") for page in committed("README.md", "docs/*.md", "deploy/*.md"))
     wrong = set()
     for line in re.findall(r"(?:`|^ {4}|^)(pmp [a-z][^`#|\n]*)", text, re.MULTILINE):
         words = line.split()
