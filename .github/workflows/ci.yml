@@ -24,10 +24,11 @@ jobs:
       # Tests wait for killed processes to disappear, which needs an init process. Those of pods create namespaces.
       options: --init --privileged --shm-size 6g
     steps:
+      # The tests unpack their servers and their other tools from Debian's packages.
       - &install
         run: |
           apt-get update
-          apt-get install --yes --no-install-recommends ca-certificates curl git make procps python3-venv
+          apt-get install --yes --no-install-recommends ca-certificates curl git make npm procps python3-venv
           git config --system safe.directory "$GITHUB_WORKSPACE"
       - &checkout
         uses: actions/checkout@v5

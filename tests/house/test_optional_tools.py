@@ -1,8 +1,11 @@
 """A missing optional tool skips its test on a developer's machine, and fails it in CI."""
 
+import re
+
 import pytest
 
 from tests.helpers import tools
+from tests.helpers.repository import ROOT, committed
 
 
 @pytest.mark.parametrize(("ci", "outcome"), [("", pytest.skip.Exception), ("true", pytest.fail.Exception)])
@@ -19,3 +22,11 @@ def test_a_tool_that_cannot_be_had_is_named_with_the_cause(monkeypatch, tmp_path
         tools.environment_with("php")
 
     assert ended.type is outcome
+
+
+def test_the_workflow_installs_each_tool_that_the_tests_cannot_unpack():
+    sources = "".join(path.read_text() for path in committed("tests/*.py"))
+    required = set(re.findall(r'unavailable\("([a-z-]+)"', sources))
+    (packages,) = re.findall(r"apt-get install (.*)", (ROOT / ".github/workflows/ci.yml").read_text())
+    assert required
+    assert required - tools.PACKAGES.keys() <= set(packages.split())
