@@ -19,7 +19,15 @@ from typing import Any
 import mdformat
 
 ROOT = Path(__file__).resolve().parents[2]
-_PAGE_PATTERNS = ("README.md", "CHANGELOG.md", "SECURITY.md", "bench/README.md", "tests/README.md", "deploy/*.md", "docs/**/*.md")
+_PAGE_PATTERNS = (
+    "README.md",
+    "CHANGELOG.md",
+    "SECURITY.md",
+    "bench/README.md",
+    "tests/README.md",
+    "deploy/*.md",
+    "docs/**/*.md",
+)
 _COPIED_SUFFIXES = {".png", ".json"}
 """The linked files that a browser can show as they are. Any other file is shown on a page of its own."""
 
