@@ -10,6 +10,9 @@ from cyclopts import App, Argument
 
 from workers.cli.app import _app, _shown_default, store_to_change
 
+_COMMON_OPTION_COMMANDS = 5
+"""How many commands make an option common. With fewer, repeating its description is easier on the reader than a link."""
+
 
 def commands(app: App | None = None, name: str = "pmp") -> Iterator[tuple[str, App]]:
     """Yield each command and subcommand that does something, with its full name."""
@@ -34,6 +37,16 @@ def options(command: App) -> list[tuple[str, str, str]]:
         for argument in command.assemble_argument_collection()
         if argument.show
     ]
+
+
+def find_common_options() -> dict[tuple[str, str], list[str]]:
+    """Return the spelling and meaning of each option that many commands share, with the names of those commands."""
+    names_by_option: dict[tuple[str, str], list[str]] = {}
+    for name, command in commands():
+        for spelling, _, meaning in options(command):
+            if spelling.startswith("`--"):
+                names_by_option.setdefault((spelling, meaning), []).append(name)
+    return {option: names for option, names in names_by_option.items() if len(names) >= _COMMON_OPTION_COMMANDS}
 
 
 def has_dry_run(command: App) -> bool:

@@ -17,7 +17,7 @@ from types import ModuleType
 from cyclopts import App
 from prometheus_client.metrics import MetricWrapperBase
 
-from docs.commands import commands, description, has_dry_run, options, publishes_change_record
+from docs.commands import commands, description, find_common_options, has_dry_run, options, publishes_change_record
 from docs.message_fields import FAMILIES, describe_family
 from docs.tables import format_table
 from handlers.lists.owners import READERS
@@ -148,13 +148,40 @@ def _commands() -> str:
     return format_table(["command", "description"], [(f"`pmp {name}`", told) for name, (_, told) in COMMANDS.items()])
 
 
+def _common_options() -> str:
+    """Return the options that many commands share. One that belongs to a single group of commands names that group."""
+    rows = []
+    for (spelling, meaning), names in sorted(find_common_options().items()):
+        groups = {name.split()[1] for name in names}
+        rows.append((f"{spelling} of `pmp {groups.pop()}`" if len(groups) == 1 else spelling, meaning))
+    return format_table(["option", "description"], rows)
+
+
 def _options() -> str:
+    common_options = find_common_options()
     sections = []
     for name, command in commands():
-        rows = options(command)
-        table = f"\n{format_table(['argument', 'default', 'description'], rows)}" if rows else ""
-        sections.append(f"### `{name}`\n{description(command)}\n{table}")
+        own_rows, common_labels = [], []
+        for spelling, default, meaning in options(command):
+            if (spelling, meaning) in common_options:
+                common_labels.append(_label_option(spelling, default))
+            else:
+                own_rows.append((spelling, default, meaning))
+        paragraphs = [f"### `{name}`\n{description(command)}\n"]
+        if own_rows:
+            paragraphs.append(format_table(["argument", "default", "description"], own_rows))
+        if common_labels:
+            paragraphs.append(f"[Common options](#common-options): {', '.join(common_labels)}.\n")
+        sections += paragraphs
     return "\n".join(sections)
+
+
+def _label_option(spelling: str, default: str) -> str:
+    """Return an option's name together with its default, which can differ between commands."""
+    label = spelling.replace(", ", " or ")
+    if default == "required":
+        return f"{label} (required)"
+    return f"{label} (default {default})" if default else label
 
 
 def _commands_that(fits: Callable[[App], bool]) -> str:
@@ -208,9 +235,9 @@ def _linked_pages(notice: str, sample_link: str) -> set[str]:
 
 
 def _refusals() -> str:
-    return format_table(
-        ["code", "cause", "what to do"], [(f"`{one.code}`", one.cause, one.remedy) for one in problems().values()]
-    )
+    """Return the error codes without the checks of pharmacy files, which have their own table."""
+    rows = [(f"`{one.code}`", one.cause, one.remedy) for one in problems().values() if one.topic != "check"]
+    return format_table(["code", "cause", "what to do"], rows)
 
 
 def _checks() -> str:
@@ -248,6 +275,7 @@ TABLES: dict[str, Callable[[], str]] = {
     "lists": _lists,
     "settings": _settings,
     "commands": _commands,
+    "common-options": _common_options,
     "options": _options,
     "dry-runs": lambda: _commands_that(has_dry_run),
     "journaled-commands": lambda: _commands_that(publishes_change_record),

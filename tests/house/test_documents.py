@@ -14,6 +14,7 @@ from docs.commands import commands, has_dry_run, options, publishes_change_recor
 from docs.generate import TABLES, outdated
 from docs.message_fields import FAMILIES
 from handlers.operations.alert_help import HELP
+from messages.asap.severities import CHECKS
 from messages.envelope import JSON
 from messages.message import kinds
 from messages.problems import problems
@@ -173,10 +174,13 @@ def test_every_fixed_link_of_the_console_has_a_route() -> None:
     assert [link for link in linked if not any(re.fullmatch(route, link) for route in routes)] == []
 
 
-def test_every_code_with_a_page_is_in_the_reference() -> None:
+def test_the_reference_explains_every_code_and_check_once() -> None:
     """The `type` of an HTTP error links to /problems/CODE."""
-    listed = re.findall(r"^\| `(\w+)` \|", (ROOT / "docs/reference/errors.md").read_text("utf-8"), re.MULTILINE)
-    assert set(listed) == problems().keys()
+    page = (ROOT / "docs/reference/errors.md").read_text("utf-8")
+    codes = re.findall(r"^\| `(\w+)` \|", page, re.MULTILINE)
+    checks = re.findall(r"^\| ([A-Z]\d+[\w.]*) \|", page, re.MULTILINE)
+    assert checks == list(CHECKS)
+    assert sorted([*codes, *{check.partition(".")[0] for check in checks}]) == sorted(problems())
 
 
 @pytest.mark.parametrize("family", FAMILIES)
@@ -215,6 +219,20 @@ def test_the_reference_has_every_command_with_its_subcommands_and_options() -> N
     assert {"pmp history", "pmp history copy"} <= found.keys()
     defaults = {spelling: default for spelling, default, _ in options(found["pmp dead-letters replay"])}
     assert {"`NUMBERS…`": "", "`--why`": "required", "`--upto`": ""}.items() <= defaults.items()
+
+
+def test_each_command_names_all_its_options_and_common_ones_are_described_once() -> None:
+    page = (ROOT / "docs/reference/cli.md").read_text("utf-8")
+    sections = dict(re.findall(r"^### `(.+?)`\n(.*?)(?=^### |\Z)", page, re.DOTALL | re.MULTILINE))
+    common_table = page.partition("<!-- table: common-options -->")[2].partition("<!-- end -->")[0]
+    for name, command in commands():
+        for spelling, default, meaning in options(command):
+            assert all(word in sections[name] for word in (*spelling.split(", "), default))
+            assert meaning.replace("|", "\\|") in sections[name] + common_table
+    common_rows = re.findall(r"^\| (`.*?) \| (.*) \|", common_table, re.MULTILINE)
+    assert {"`--json`", "`--why`", "`--dry-run`", "`--dry-run` of `pmp import`"} <= dict(common_rows).keys()
+    assert len(dict(common_rows)) == len(common_rows)
+    assert {page.count(meaning) for _, meaning in common_rows} == {1}
 
 
 @pytest.mark.parametrize(
