@@ -15,7 +15,8 @@ def test_each_message_type_has_either_a_step_or_a_reason():
     assert played.isdisjoint(REASONS)
 
 
-@pytest.mark.parametrize("seed", [*range(1, 9), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(9, 41))])
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(1, 41))
 def test_a_story_on_sqlite(seed):
     play_story(seed)
 

@@ -20,6 +20,8 @@ from tests.conformance import plan_exceptions
 from tests.helpers.databases import create_tables
 from tests.helpers.plans import PostgresPlanner, SqlitePlanner
 
+pytestmark = pytest.mark.long
+
 NARROW, OWNERS, FEW_PER_OWNER, SMALL_TABLES, OPEN_WORK, BOUNDED, WHOLE_TABLES = (
     {entry for entries in getattr(plan_exceptions, name).values() for entry in entries.split()}
     for name in ("NARROW", "OWNERS", "FEW_PER_OWNER", "SMALL_TABLES", "OPEN_WORK", "BOUNDED", "WHOLE_TABLES")

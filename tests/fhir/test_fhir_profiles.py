@@ -2,6 +2,8 @@
 
 from datetime import timedelta
 
+import pytest
+
 from messages.values.date_display import format_date
 from tests.fhir.profiles import faults, resources
 from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN
@@ -11,6 +13,7 @@ NAMED = {"last_name": "VAN DER BERG", "first_name": "MARY ANN"}
 ELM = {"address": "5 Elm St, Suite 2", "city": "Hartford", "state": "CT", "zip": "06103"}
 
 
+@pytest.mark.long
 async def test_records_with_the_required_fields_only_and_with_each_warning(ehr):
     yesterday = (ehr.portal.today - timedelta(days=1)).isoformat()
     ingredient = {"number": 1, "product_qualifier": "01", "product_id": OPIOID, "quantity": "15", "dosage_units": "01"}

@@ -76,6 +76,7 @@ async def test_rule_96_an_investigator_asks_for_one_name(ehr):
     assert refused.value.answer.field == "other_names"
 
 
+@pytest.mark.long
 async def test_an_unsure_match_is_chosen_in_the_portal(ehr):
     await ehr.fill()
     moved = {"address": [{"postalCode": "06511"}]}
@@ -94,6 +95,7 @@ async def test_an_unsure_match_is_chosen_in_the_portal(ehr):
     assert ("list-persons" in str(answer), "link" in str(answer)) == (True, False)
 
 
+@pytest.mark.long
 async def test_rule_94_each_treating_role_is_found_by_each_number_that_its_form_requires(ehr):
     written = {
         "npi": lambda value: {"system": "urn:oid:2.16.840.1.113883.4.6", "value": value},

@@ -20,6 +20,7 @@ def find_calls(name):
                     yield f"{file.relative_to(ROOT)}:{node.lineno}", node
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["Operator", "Programme"])
 def test_every_call_passes_the_audit_keys(name):
     calls = dict(find_calls(name))

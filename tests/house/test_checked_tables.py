@@ -50,5 +50,6 @@ def with_new_deletion(monkeypatch):
     monkeypatch.setattr(effects, "list_permanent_inserts", effects.list_permanent_inserts.__wrapped__)
 
 
+@pytest.mark.long
 def test_one_new_deletion_is_noticed(with_new_deletion):
     assert find_unchecked_tables() - list_excused_tables() == {"dispensations"}

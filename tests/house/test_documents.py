@@ -72,6 +72,7 @@ def rules_tested(source: str) -> Iterator[int]:
             yield from rules_named(f"{node.name} {ast.get_docstring(node) or ''}")
 
 
+@pytest.mark.long
 def test_generated_tables_are_up_to_date() -> None:
     assert [path.name for path, _ in outdated()] == [], "Run `make docs`."
 
@@ -82,12 +83,14 @@ def test_every_table_is_in_a_document() -> None:
     assert set(re.findall("<!-- table: ([a-z-]+) -->", text)) == set(TABLES)
 
 
+@pytest.mark.long
 def test_every_rule_that_is_named_exists() -> None:
     """Code and tests name only rules that docs/rules.md explains."""
     named = {rule for path in committed("*.py") for rule in rules_named(path.read_text("utf-8"))}
     assert named <= set(known_rules())
 
 
+@pytest.mark.long
 def test_every_rule_has_code_and_a_test() -> None:
     """A search for a rule's number finds both."""
     product = committed("handlers/*.py", "messages/*.py", "notifier/*.py", "store/*.py", "workers/*.py")
@@ -118,6 +121,7 @@ def test_a_page_shows_its_example_as_it_is(example: str, page: str) -> None:
     assert code in (ROOT / "docs" / page).read_text("utf-8")
 
 
+@pytest.mark.long
 def test_every_link_arrives_at_its_file_and_anchor() -> None:
     broken = [(page.name, *link) for page in committed("*.md") for link in links(page) if not arrives(*link)]
     assert broken == []
@@ -145,6 +149,7 @@ def test_the_manual_has_the_last_two_upgrades_and_the_older_notes_have_the_other
     assert list_versions("deploy/older-upgrade-notes.md", "Upgrading from ") == earlier_releases[2:]
 
 
+@pytest.mark.long
 def test_every_page_that_code_names_exists() -> None:
     """Errors, email templates, console pages, alarms, scripts and comments name a page by its path in the project."""
     files = [path for path in committed() if path.suffix not in {".md", ".png"} and "releases" not in path.parts]

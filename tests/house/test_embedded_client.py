@@ -25,6 +25,7 @@ PACKAGES = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_client_first", [True, False])
 @pytest.mark.parametrize("files", [PACKAGES, ["store", "notifier", "handlers"]], ids=["packages", "modules"])
 def test_a_program_keeps_its_own_modules(tmp_path, files, is_client_first):

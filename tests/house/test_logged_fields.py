@@ -5,11 +5,14 @@ from __future__ import annotations
 import ast
 from pathlib import Path
 
+import pytest
+
 from workers.infrastructure.logs import ALLOWED
 
 ROOT = Path(__file__).resolve().parents[2]
 
 
+@pytest.mark.long
 def test_every_field_that_is_logged_is_allowed() -> None:
     """Each keyword of each call of a module's ``log``, in all the code there is."""
     fields = {

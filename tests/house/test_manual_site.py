@@ -43,6 +43,7 @@ def built_site(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return build_sample(tmp_path_factory.mktemp("manual"), f"[An anchor as on GitHub]({GUIDE}#restore-pmp--more)")
 
 
+@pytest.mark.long
 def test_lists_and_tables_look_as_on_github(built_site: Path) -> None:
     page = (built_site / "docs/guide.html").read_text()
     assert re.search(r"<ol>\s*<li>Stop the workers.\s*<ul>\s*<li>Wait", page)
@@ -58,6 +59,7 @@ def test_linked_files_are_in_the_site_but_not_in_its_search(built_site: Path) ->
     assert "LONGEST_SUPPLY" not in (built_site / "search.json").read_text()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("link", ["gone.md", f"{GUIDE}#gone", "#gone", "rules/gone.py"])
 def test_a_broken_link_fails_the_build(tmp_path: Path, link: str) -> None:
     with pytest.raises(SiteError, match=r"(?s)README\.md.*gone"):

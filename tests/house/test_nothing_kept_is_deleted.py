@@ -72,6 +72,7 @@ def test_rule_60_what_says_what_happened_is_not_changed(engine: Engine) -> None:
     assert {(name, table) for name, table in changed if is_append_only(table)} == set()
 
 
+@pytest.mark.long
 async def test_rule_62_sqlite_itself_finds_no_other_deletion(tmp_path: Path) -> None:
     """The engine's own parser is asked, so that no way of writing it gets past the words above."""
     path = tmp_path / "pmp.db"
@@ -105,6 +106,7 @@ def test_rule_62_no_statement_and_no_migration_empties_a_table(engine: Engine) -
     assert {name for name, script in migrations(engine) if _DELETES.search(re.sub(r"--.*", "", script))} == set()
 
 
+@pytest.mark.long
 def test_rule_62_no_code_holds_a_deletion_of_its_own() -> None:
     """SQL stands in store/sql; the exceptions are a transaction's staging table and the integrity check's temporary file."""
     found = set()

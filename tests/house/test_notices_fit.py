@@ -38,6 +38,7 @@ def _named() -> set[str]:
     return set(re.findall(r'(?:notify\w*\(|"mail",)\s*"([a-z_.]+)"', code))
 
 
+@pytest.mark.long
 async def test_every_notice_that_is_told_is_rendered_with_its_own_facts_and_reads_well(
     previews: list[tuple[str, Preview]],
 ) -> None:

@@ -16,6 +16,7 @@ from tests.helpers.repository import FLOORS, committed
 from tests.helpers.sftp_server import Broker, put, served
 
 
+@pytest.mark.long
 def test_the_product_uses_no_other_private_name():
     """List the private attributes of other objects and of base classes. Private types in annotations are left to mypy."""
     own = {

@@ -4,6 +4,8 @@ import re
 import sqlite3
 from contextlib import closing
 
+import pytest
+
 from store.statements import migrations, statements
 from tests.helpers.repository import ROOT
 
@@ -15,6 +17,7 @@ def named(section):
     return re.findall(r"`(\w+)`", " ".join(cells))
 
 
+@pytest.mark.long
 def test_every_table_has_one_period():
     with closing(sqlite3.connect(":memory:")) as connection:
         for _, script in migrations("sqlite"):

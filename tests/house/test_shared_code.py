@@ -22,6 +22,7 @@ def imports_test_module(text):
     return False
 
 
+@pytest.mark.long
 def test_no_file_imports_from_a_test_module():
     importers = [path for path in committed("*.py", "*.md") if imports_test_module(path.read_text("utf-8"))]
     assert [str(path.relative_to(ROOT)) for path in importers] == [], "Move the shared code into a helper module."

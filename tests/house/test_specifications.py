@@ -32,6 +32,7 @@ def test_openapi_is_valid_and_describes_every_kind() -> None:
     }
 
 
+@pytest.mark.long
 def test_every_reference_in_asyncapi_leads_somewhere() -> None:
     """Channels, operations, messages and schemas belong together."""
     document = asyncapi()
@@ -43,6 +44,7 @@ def test_every_reference_in_asyncapi_leads_somewhere() -> None:
     assert document["channels"].keys() - {"answers", "events"} == kinds().keys()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("release", frozen.RELEASES, ids=lambda release: release.name)
 def test_no_message_of_a_release_is_refused_now(release: Any) -> None:
     """If a change must break senders, give the kind a new version: see docs/adding-a-message.md."""
@@ -51,6 +53,7 @@ def test_no_message_of_a_release_is_refused_now(release: Any) -> None:
     assert breaking_changes(released, openapi()["components"]["schemas"], models(released)) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("change", "found"),
     [
@@ -78,6 +81,7 @@ def test_a_breaking_change_is_named(change: Any, found: str) -> None:
     assert breaking_changes(before, now, ["TicketOpened"]) == [found]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("document", [openapi, asyncapi])
 def test_no_two_schemas_have_one_title(document):
     """Generators name their classes after the titles, and drop a second class of the same name."""
@@ -85,6 +89,7 @@ def test_no_two_schemas_have_one_title(document):
     assert [title for title, number in titles.items() if number > 1] == []
 
 
+@pytest.mark.long
 def test_both_documents_lead_from_a_kind_to_its_result():
     def result_in(document, reference):
         schemas = document["components"]["schemas"]

@@ -59,6 +59,7 @@ def test_lock_files_hold_no_download_address(pattern: str) -> None:
     assert [path.name for path in committed(pattern) if re.search(r"https?://", path.read_text())] == []
 
 
+@pytest.mark.long
 def test_no_file_names_a_home_folder() -> None:
     """The project can stand anywhere."""
     home = re.compile(rb"(?<![\w.:/-])/(?:home/(?!linuxbrew)|Users/|root/)\w")
@@ -79,6 +80,7 @@ def test_what_the_packages_read_is_packed_with_them() -> None:
     assert load_catalog()
 
 
+@pytest.mark.long
 def test_no_log_field_can_hold_a_value_of_a_message() -> None:
     """Only names on the allow-list are logged; none of them is a field of a person."""
     personal = {

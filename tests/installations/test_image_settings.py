@@ -130,6 +130,7 @@ def test_a_variable_still_chooses_the_database_but_with_a_warning(volume, monkey
     assert database_warnings() == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("line", "variable", "same", "different"),
     [

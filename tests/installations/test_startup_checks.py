@@ -66,6 +66,7 @@ def test_the_mail_folder_may_be_missing_and_a_mail_server_needs_none(tmp_path):
     assert not (tmp_path / "new").exists()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", ["worker", "run", "drugs update"])
 def test_a_missing_temporary_folder_stops_the_start(command, tmp_path, monkeypatch, capsys):
     with monkeypatch.context() as without_broker:

@@ -19,6 +19,8 @@ from workers.server_common.serve import open_listener, serve
 from workers.settings import load_settings
 from workers.web.console.app import console_app
 
+pytestmark = pytest.mark.long
+
 ANA: Mapping[str, object] = {"sub": "4711", "preferred_username": "ana", "groups": ["ops", "everybody"]}
 
 

@@ -11,6 +11,7 @@ import json
 from datetime import datetime, timedelta
 from pathlib import Path
 
+import pytest
 import time_machine
 
 from tests.helpers.every_row import every_row
@@ -36,6 +37,7 @@ def entries():
         yield Delivered(tag, False, entry["routing_key"], properties, body)
 
 
+@pytest.mark.long
 async def test_the_messages_end_as_in_the_release_and_the_missing_notes_are_reported(
     empty_store_url, tmp_path, monkeypatch, capsys
 ):

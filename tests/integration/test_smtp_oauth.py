@@ -81,6 +81,7 @@ async def test_an_expired_token_is_not_used(servers):
     assert [await transport.probe(), await transport.probe(), len(tokens.forms)] == [None, None, 2]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("answer", "result"),
     [

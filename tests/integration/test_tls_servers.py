@@ -16,6 +16,8 @@ from workers.broker.management import Management
 from workers.factory import open_store
 from workers.settings import load_settings
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 async def authority(fresh_postgres_url: str, tmp_path: Path) -> AsyncIterator[Path]:

@@ -2,6 +2,8 @@
 
 from datetime import timedelta
 
+import pytest
+
 from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountFactorAdded
 from tests.helpers.databases import change
@@ -15,6 +17,7 @@ async def opened(browser, person):
     return await browser.follow(person.name)
 
 
+@pytest.mark.long
 async def test_each_decision_is_confirmed_takes_effect_once_and_stays_in_the_history(portal):
     officer, admin = await portal.person(OFFICER, is_trained=False), await portal.person(ADMIN)
     browser = await opened(await portal.browser(admin), officer)
@@ -55,6 +58,7 @@ async def test_each_decision_is_confirmed_takes_effect_once_and_stays_in_the_his
     assert "Suspend account" not in (await opened(browser, admin)).text
 
 
+@pytest.mark.long
 async def test_the_list_can_be_filtered_by_last_use(portal):
     gone, present = await portal.person(), await portal.person()
     await portal.browser(present)
@@ -66,6 +70,7 @@ async def test_the_list_can_be_filtered_by_last_use(portal):
     assert "Last use Not recorded" in (await browser.follow(gone.name)).text
 
 
+@pytest.mark.long
 async def test_bad_searches_and_unknown_addresses_are_explained_and_others_are_refused(portal):
     doctor = await portal.person()
     browser = await portal.browser(await portal.person(ADMIN))
@@ -82,6 +87,7 @@ async def test_bad_searches_and_unknown_addresses_are_explained_and_others_are_r
         assert (await other.open(f"/admin/{path}")).status == 403
 
 
+@pytest.mark.long
 async def test_a_reported_change_leads_from_todays_list_to_the_decision(portal):
     doctor = await portal.person()
     own, staff = await portal.browser(doctor), await portal.browser(await portal.person(ADMIN))
@@ -103,6 +109,7 @@ async def test_a_reported_change_leads_from_todays_list_to_the_decision(portal):
     assert "Name changes to confirm (1)" in staff.text
 
 
+@pytest.mark.long
 async def test_a_new_address_needs_the_password_and_its_link_works_once(portal):
     doctor = await portal.person()
     browser = await portal.browser(doctor)
@@ -137,6 +144,7 @@ async def test_terms_are_published_after_a_confirmation_and_only_once(portal):
     assert "already been published" in browser.error_at("Version name")
 
 
+@pytest.mark.long
 async def test_an_administrator_removes_a_lost_second_factor(portal):
     doctor = await portal.person()
     secrets = {"seed": SEED, "code": generate_code(SEED, portal.clock()), "recovery_codes": " ".join(RECOVERY_CODES)}

@@ -12,6 +12,8 @@ from tests.portal.patients import fills
 from tests.portal.people import ADMIN, ADMINISTRATOR, OFFICER, made_up
 from workers.portal.wording import format_date
 
+pytestmark = pytest.mark.long
+
 
 async def test_only_investigators_can_open_the_pages(portal):
     doctor = await portal.person()

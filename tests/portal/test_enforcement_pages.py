@@ -2,6 +2,8 @@
 
 from datetime import date, timedelta
 
+import pytest
+
 from messages.approval import ApprovalAgencyListReceived
 from messages.card import CardRosterReceived
 from messages.history import HistoryRequested
@@ -11,6 +13,7 @@ from tests.portal.people import ADMIN, OFFICER
 BORN = date(1980, 1, 31)
 
 
+@pytest.mark.long
 async def test_a_list_is_pasted_corrected_and_replaced(portal):
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/agencies/new")
     answers = {
@@ -40,6 +43,7 @@ async def test_a_list_is_pasted_corrected_and_replaced(portal):
     assert "kim@example.org Not on roster" in admin.text
 
 
+@pytest.mark.long
 async def test_a_case_is_opened_once_and_closed_after_a_confirmation(portal):
     officer = await (await portal.browser(await portal.person(OFFICER, is_trained=False))).open("/cases")
     assert "You must complete a 30-minute training" in officer.text
@@ -54,6 +58,7 @@ async def test_a_case_is_opened_once_and_closed_after_a_confirmation(portal):
         assert (await doctor.open(path)).status == 403
 
 
+@pytest.mark.long
 async def test_repeated_requests_without_a_case_reach_the_administrators(portal):
     person = await portal.person(OFFICER)
     officer = await (await portal.browser(person)).open("/search")
@@ -64,6 +69,7 @@ async def test_repeated_requests_without_a_case_reach_the_administrators(portal)
     assert f"User involved {person.name} Filed by System (automatic)" in admin.text
 
 
+@pytest.mark.long
 async def test_the_first_decision_on_a_request_stands(portal):
     officer, admin = await portal.person(OFFICER), await portal.person(ADMIN)
     await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")
@@ -97,6 +103,7 @@ async def test_the_registry_learns_only_whether_a_card_is_valid(portal):
     assert "valid" not in registry.text
 
 
+@pytest.mark.long
 async def test_the_approver_is_warned_while_the_agencys_roster_lacks_the_requester(portal):
     officer, approver = await portal.person(OFFICER), await portal.person(ADMIN)
     await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")

@@ -91,6 +91,7 @@ async def test_a_double_click_with_a_password_is_one_message_and_gives_one_new_c
     assert portal.counted.number("SELECT count(*) FROM inbox WHERE kind = 'account.login_attempted'") == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("wanted", ["//example.com", "/\\example.com", "https://example.com", "/\t/example.com"])
 async def test_after_the_sign_in_only_a_local_page_follows(portal, wanted):
     doctor, browser = await portal.person(), await portal.browser()
@@ -106,6 +107,7 @@ async def test_a_form_needs_the_token_of_this_browser(portal):
     assert portal.counted.tickets() == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("path", ["/example", "/private"])
 async def test_without_rabbitmq_a_form_says_so_and_keeps_its_text(portal, path):
     browser = await (await portal.browser(await portal.person() if path == "/private" else None)).open(path)
@@ -188,10 +190,12 @@ def test_the_portal_cannot_claim_a_login():
     assert not {"account.login_succeeded", "account.login_failed"} & set(routing.sent_kinds())
 
 
+@pytest.mark.long
 def test_every_template_compiles():
     assert all(templates().get_template(name) for name in templates().list_templates())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("role", "home"), [(ADMIN, "/admin/today"), (OFFICER, "/cases"), (DELEGATE, "/search")])
 async def test_users_start_where_their_work_begins(portal, role, home):
     person = await portal.person(role, supervisor=await portal.person() if role == DELEGATE else None)

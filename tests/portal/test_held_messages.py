@@ -16,6 +16,8 @@ from tests.portal.pharmacies import pharmacy, upload
 from workers.operator_tools.discards import Discarder
 from workers.operator_tools.operator_actions import Decision
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 async def portal(tmp_path):

@@ -208,6 +208,7 @@ def test_every_page_of_the_portal_has_its_row():
     assert EXPECTED.keys() == own - NOT_IN_EMAILS
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("journey", [*JOURNEYS, _mended_and_approved, _combined_notices], ids=lambda one: one.__name__)
 async def test_story_11_every_link_opens_its_page(tmp_path, journey):
     programme = example_programme()

@@ -80,6 +80,7 @@ def test_the_fault_of_a_value_becomes_advice(kind, text, beginning):
     assert wording.describe_field_error("Job title", fault.code, fault.text).startswith(beginning)
 
 
+@pytest.mark.long
 async def test_a_typing_error_in_a_search_is_no_task_and_opens_no_case(portal):
     doctor, officer, chief = await portal.person(), await portal.person(OFFICER), await portal.person(ADMIN)
     await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26 0042/A")

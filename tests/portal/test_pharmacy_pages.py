@@ -18,6 +18,7 @@ async def contact(portal, **given):
     return await pharmacy(portal, email=person.email, **given), await portal.browser(person)
 
 
+@pytest.mark.long
 async def test_each_faulty_record_says_what_to_correct(portal):
     own, browser = await contact(portal)
     file = own.file("1", own.record("<b>7</b>", DSP09="none"), own.record("8", DSP05="soon"), own.record("9"))
@@ -88,6 +89,7 @@ async def test_a_double_click_stores_one_report(portal):
     assert portal.counted.number("SELECT count(*) FROM submissions") == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("last", "error"), [(1, "today or earlier"), (-3, "before the start date")])
 async def test_a_wrong_last_day_is_an_error_at_its_field(portal, last, error):
     _, browser = await contact(portal)
@@ -98,6 +100,7 @@ async def test_a_wrong_last_day_is_an_error_at_its_field(portal, last, error):
     assert browser.value("Day") == str(days["Start date"].day)
 
 
+@pytest.mark.long
 async def test_missing_days_are_shown_until_a_zero_report_covers_them(portal):
     person, first = await portal.person("Pharmacist"), portal.today
     own = await pharmacy(portal, email=person.email)

@@ -2,6 +2,8 @@
 
 from datetime import date
 
+import pytest
+
 from messages.approval import ApprovalAgencyListReceived
 from messages.dispenser import DispenserRegistered
 from tests.portal.people import ADMINISTRATOR, DELEGATE, OFFICER, PASSWORD, made_up
@@ -33,6 +35,7 @@ async def confirm(portal):
     await (await (await portal.browser()).open(link)).press("Confirm email address", {"Link from the email": link})
 
 
+@pytest.mark.long
 async def test_rule_127_a_partly_filled_form_reads_the_same_for_a_user_and_a_stranger(portal):
     doctor = await portal.person()
     for role, label, of in (
@@ -64,6 +67,7 @@ async def test_rule_127_the_other_public_forms_read_the_same(portal):
         assert len(seen) == 1, path
 
 
+@pytest.mark.long
 async def test_rule_127_only_the_owner_learns_that_an_address_is_in_use(portal):
     doctor = await portal.person()
     form = DELEGATES_FORM | {"Supervisor’s": doctor.email}
@@ -74,6 +78,7 @@ async def test_rule_127_only_the_owner_learns_that_an_address_is_in_use(portal):
     assert portal.counted.number("SELECT count(*) FROM registrations") == 2
 
 
+@pytest.mark.long
 async def test_rule_127_numbers_and_supervisors_are_checked_after_the_address_is_confirmed(portal):
     doctor = await portal.person()
     await register(
@@ -95,6 +100,7 @@ async def test_rule_127_numbers_and_supervisors_are_checked_after_the_address_is
     assert "try again after" in (await own.press("Request approval", {"Supervisor’s": "typo@example.org"})).errors[0]
 
 
+@pytest.mark.long
 async def test_rule_127_an_agencys_list_is_not_shown_before_the_address_is_confirmed(portal):
     await portal.does(
         ApprovalAgencyListReceived, administrator=ADMINISTRATOR, agency="Troop A", official_name="Lee Chief",

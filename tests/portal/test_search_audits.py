@@ -3,6 +3,8 @@
 import re
 from datetime import timedelta
 
+import pytest
+
 from messages.account import AccountRevoked
 from messages.conduct import ConductReported
 from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequested
@@ -18,6 +20,7 @@ async def search(portal, person, request_id, first_name, **fields):
     await portal.does(HistoryRequested, request_id=request_id, requester=person.id, patient=patient, **fields)
 
 
+@pytest.mark.long
 async def test_a_report_of_misuse_is_investigated_and_leaves_today(portal):
     doctor, administrator = await portal.person(), await portal.person(ADMIN)
     for first_name in ("Toby", "Tobias"):
@@ -57,6 +60,7 @@ async def test_a_report_of_misuse_is_investigated_and_leaves_today(portal):
     assert "(account not found)" in admin.text
 
 
+@pytest.mark.long
 async def test_the_printouts_of_a_case_have_what_decides_it(portal):
     doctor, other = await portal.person(), await portal.person()
     await fills(portal, doctor, "Toby", "Quill")
@@ -83,6 +87,7 @@ async def test_the_printouts_of_a_case_have_what_decides_it(portal):
     assert (await admin.follow("Back to complaint")).path == case
 
 
+@pytest.mark.long
 async def test_an_administrator_sees_the_patient_of_another_only_to_decide(portal):
     doctor, officer = await portal.person(), await portal.person(OFFICER)
     await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")
@@ -99,6 +104,7 @@ async def test_an_administrator_sees_the_patient_of_another_only_to_decide(porta
     assert "Quill" not in (await admin.open("/admin/requests/R-2")).text
 
 
+@pytest.mark.long
 async def test_an_administrator_closes_a_former_officers_case_from_the_patients_copy(portal):
     doctor, officer = await portal.person(), await portal.person(OFFICER)
     await fills(portal, doctor, "Toby", "Quill")

@@ -1,5 +1,7 @@
 """The pages for signing in, passwords, the second factor and the terms."""
 
+import pytest
+
 from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountSuspended
 from messages.ticket import TicketOpened
@@ -17,6 +19,7 @@ def codes_of(browser):
     return [one.text for one in browser.main.all("li")]
 
 
+@pytest.mark.long
 async def test_each_refusal_says_what_to_do_and_keeps_the_address(portal):
     doctor, other = await portal.person(), await portal.person()
     said = [(await signed_in(portal, doctor, "Not-The-One1")) for _ in range(4)]
@@ -35,6 +38,7 @@ async def test_each_refusal_says_what_to_do_and_keeps_the_address(portal):
     assert "has expired" in (await signed_in(portal, doctor)).errors[0]
 
 
+@pytest.mark.long
 async def test_an_applicant_resets_the_password_and_mistakes_keep_the_link(portal):
     applicant = await portal.applicant()
     browser = await (await portal.browser()).open("/forgot-password")
@@ -50,6 +54,7 @@ async def test_an_applicant_resets_the_password_and_mistakes_keep_the_link(porta
     assert (await signed_in(portal, applicant, NEW)).path == f"/registrations/{applicant.id}"
 
 
+@pytest.mark.long
 async def test_a_one_time_link_opens_tickets_and_nothing_else(portal):
     doctor = await portal.person()
     await portal.does(
@@ -68,6 +73,7 @@ async def test_a_one_time_link_opens_tickets_and_nothing_else(portal):
     assert (await second.press("Continue", {"Link from": link})).title == "This link is no longer valid"
 
 
+@pytest.mark.long
 async def test_the_first_administrator_of_a_new_site_passes_both_gates(tmp_path):
     async with portal_in(tmp_path, programme={"second_factor_required": True}) as portal:
         first = await portal.person(ADMIN)
@@ -89,6 +95,7 @@ async def test_the_first_administrator_of_a_new_site_passes_both_gates(tmp_path)
         assert (await other.press("Sign in", {"Verification code": codes[9]})).path == "/account/password"
 
 
+@pytest.mark.long
 async def test_the_key_in_use_is_never_shown_again_and_a_new_one_needs_the_password(portal):
     doctor = await portal.person()
     browser = await (await portal.browser(doctor)).open("/account/factor")

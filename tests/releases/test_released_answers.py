@@ -18,6 +18,8 @@ from tests.releases.frozen import RELEASES, document, lines
 from tests.unit.workers.processing import bench, threads
 from workers.web.specifications import asyncapi, openapi
 
+pytestmark = pytest.mark.long
+
 __all__ = ["answered", "bench", "threads"]  # fixtures
 
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)

@@ -1,5 +1,7 @@
 """The keys of the Dashboard's sections are public. The snapshots before 0.10.0 lack them, so they are listed here."""
 
+import pytest
+
 from handlers.digest import sections, sections_by_key
 from tests.releases.surface import public_surface
 
@@ -24,6 +26,7 @@ tickets-awaiting-the-help-desk users-no-longer-on-their-agencys-roster users-who
 RETIRED_KEYS = {"new-tickets", "overdue-tickets", "unanswered-critical-and-high-tickets"}
 
 
+@pytest.mark.long
 def test_every_released_key_is_in_the_snapshot():
     released = {f"section {key}" for key in (*FOLLOW_UPS.split(), *OTHER_KEYS.split(), *RETIRED_KEYS)}
     released |= {f"section {key} follow-up {key}" for key in FOLLOW_UPS.split()}

@@ -12,6 +12,8 @@ from tests.conformance.change import change
 from tests.helpers.every_row import every_row
 from tests.unit.workers.cli.conftest import pmp, site
 
+pytestmark = pytest.mark.long
+
 __all__ = ["pmp", "site"]
 
 LAST_MIGRATIONS = {"73ce432": "0016_troubles", "0.1.0": "0063_cheaper_new_rows"}

@@ -5,11 +5,14 @@ from __future__ import annotations
 import json
 from datetime import timedelta
 
+import pytest
+
 from handlers.secrets.one_time_codes import generate_code
 from tests.releases.stores import story
 from tests.releases.stores.copies import upgraded
 
 
+@pytest.mark.long
 async def test_users_and_imported_data_are_as_they_were(empty_store_url, tmp_path):
     async with upgraded("format4", empty_store_url, tmp_path) as site:
         site.clock.now = story.LAST_DAY + timedelta(minutes=1)

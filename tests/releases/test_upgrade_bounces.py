@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from datetime import timedelta
 
+import pytest
+
 from store.contract import format_db_timestamp
 from tests.helpers.databases import change
 from tests.helpers.mail_site import MailSite
@@ -12,6 +14,7 @@ from tests.releases.stores.copies import upgraded
 ADDRESS = "robin@closed.example"
 
 
+@pytest.mark.long
 async def test_earlier_bounces_and_rejections_have_no_effect(empty_store_url, tmp_path):
     async with upgraded("format8", empty_store_url, tmp_path) as old_site:
         site = MailSite(old_site.store, now=old_site.clock.now)

@@ -16,6 +16,7 @@ from workers.factory import open_store
 IN_QUESTION = 28
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_moved", [False, True])
 async def test_an_earlier_move_is_a_task_but_takes_no_access_away(has_moved, empty_store_url, tmp_path):
     await restore("format9", empty_store_url)

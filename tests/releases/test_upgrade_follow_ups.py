@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from datetime import timedelta
 
+import pytest
+
 from store.dispensing import submissions
 from tests.releases.stores.copies import upgraded
 from tests.unit.handlers.bench import HandlerBench
 
 
+@pytest.mark.long
 async def test_an_upgraded_database_sends_no_reminders_of_earlier_failed_files(empty_store_url, tmp_path):
     async with upgraded("format6", empty_store_url, tmp_path) as site:
         assert "failed" in {row["verdict"] for row in await site.store.read(submissions.load_page)}

@@ -14,6 +14,8 @@ from tests.releases.stores.copies import restore, settings_of
 from tests.unit.handlers.bench import NOW, HandlerBench, example_programme
 from workers.factory import open_store
 
+pytestmark = pytest.mark.long
+
 UPGRADED_ON = date(2026, 6, 15)
 SUSPENDED = (
     "UPDATE accounts SET state = 'suspended' WHERE account_id = 'doctor'",

@@ -30,6 +30,7 @@ async def merge_as_0_7_0(store, surviving_id, merged_id, decided_by, seq):
         await change(store, statement)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("decided_by", "seq", "stays_merged"), [("the system", -999, False), ("a@example.org", 999, True)]
 )

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from datetime import date, timedelta
 
+import pytest
+
 from tests.helpers.databases import change, rows
 from tests.releases.stores.copies import restore, settings_of, upgraded
 from tests.unit.handlers.bench import HandlerBench
 from workers.factory import open_store
+
+pytestmark = pytest.mark.long
 
 DEA = "BX1234563"
 

@@ -19,6 +19,7 @@ AS_IN_0_6_0 = (
 MISSED = "SELECT written_on, prescriber, patient_id FROM missed_reviews"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("settings", "reminder_days"),
     [({}, [date(2026, 10, 12)]), ({"review_days_schedule_v": 365}, [])],

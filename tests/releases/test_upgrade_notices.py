@@ -44,6 +44,7 @@ def earlier(name, **changed):
     return build_preview(example_renderer().preview(name, NOTICES["format1"][name]["sample"] | changed))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("release", STORES)
 @pytest.mark.parametrize("choose", [least, most])
 def test_the_facts_of_every_notice_render_without_a_gap(release, choose):

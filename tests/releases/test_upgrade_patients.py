@@ -21,6 +21,7 @@ def _numbers(answer):
     return {one["prescription_number"] for one in answer["report"]["fills"]}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["format1", "format2"])  # later releases wrote the keys of today
 async def test_the_histories_of_a_release_are_corrected(name, empty_store_url, tmp_path):
     async with upgraded(name, empty_store_url, tmp_path) as site:

@@ -10,6 +10,7 @@ from tests.helpers.lists import read
 from tests.releases.stores.copies import upgraded
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["format1", "format3"])
 async def test_a_contact_reads_old_files_without_owning_their_sender(name, empty_store_url, tmp_path):
     async with upgraded(name, empty_store_url, tmp_path) as site:

@@ -11,6 +11,8 @@ from tests.releases.stores import copies, story
 from tests.unit.handlers.bench import HandlerBench
 from workers import factory
 
+pytestmark = pytest.mark.long
+
 SECOND_DEA = "FB5520019"
 NPI = story.FORMS["Physician (MD/DO)"]["npi"]
 ALERTS_ON = {"mails_per_recipient_hour": 1000, "alert_opioid_with_benzodiazepine": True}

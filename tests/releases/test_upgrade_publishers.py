@@ -31,6 +31,7 @@ async def answer_to(site, envelope):
     return json.loads((await site.rows(query))[0][0])
 
 
+@pytest.mark.long
 async def test_only_a_named_broker_user_may_use_the_old_sealing(tmp_path):
     async with upgraded("format2", str(tmp_path / "pmp.db"), tmp_path, legacy_publishers=["portal"]) as site:
         login = partial(old_message, site, "account.login_attempted", {"address": "doctor@example.org"}, story.PASSWORD)
@@ -43,6 +44,7 @@ async def test_only_a_named_broker_user_may_use_the_old_sealing(tmp_path):
         assert (await answer_to(site, moved))["code"] == "password_not_readable"
 
 
+@pytest.mark.long
 async def test_a_replay_does_not_let_a_new_message_pass_with_the_old_sealing(tmp_path):
     async with upgraded("format2", str(tmp_path / "pmp.db"), tmp_path) as site:
         envelope = old_message(site, "account.password_set", {"account_id": "doctor"}, story.NEW_PASSWORD)

@@ -42,6 +42,7 @@ async def run_script(url, script):
             connection.executescript(script)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("days_down", [0, 1, 17])
 async def test_an_upgrade_during_a_mail_outage_sends_one_current_reminder(empty_store_url, tmp_path, days_down):
     await restore("format6", empty_store_url)

@@ -94,6 +94,7 @@ async def test_rules_36_37_logins_and_new_passwords(bench: HandlerBench) -> None
     assert len(await bench.sweep(date(2026, 9, 5))) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("first_day", "last_day", "is_listed"),
     [(0, 9, True), (-9, 0, True), (0, 0, True), (1, 9, False), (-9, -1, False)],
@@ -156,6 +157,7 @@ async def _history(tx: Transaction) -> list[str]:
     return [row["what"] for row in reversed(rows) if row["account_id"] == "REG-1"]
 
 
+@pytest.mark.long
 async def test_rule_5_a_long_roster_arrives_in_several_messages(bench: HandlerBench) -> None:
     await bench.open_account()
     await bench.store.write(lambda tx: credentials.set_number(tx, "REG-1", "csp", "CSP 7"))

@@ -44,6 +44,7 @@ async def waiting(office):
     return [request.change_id for request in await office.store.read(lambda tx: change_requests.list_open(tx, "doc"))]
 
 
+@pytest.mark.long
 async def test_no_administrator_alone_changes_a_number(office):
     for given in (
         {"npi": NEW["npi"]},
@@ -95,6 +96,7 @@ async def test_the_approval_checks_a_correction_again(office):
     assert await waiting(office) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("asked", "given"),
     [

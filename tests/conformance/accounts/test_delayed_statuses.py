@@ -131,6 +131,7 @@ async def test_a_recorded_renewal_does_not_hide_a_late_sanction(bench, sanction,
     assert not await suspended(bench)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "number"), [("csp", "12345"), ("csp", None), ("dea", "AB1234563"), ("license", "PCT.0012345")]
 )

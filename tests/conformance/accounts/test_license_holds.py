@@ -55,6 +55,7 @@ def test_both_the_share_and_the_minimum_must_be_reached(count, total, is_held):
     assert is_implausible(count, total) == is_held
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("corrected_on", [3, 4])
 async def test_an_old_file_with_todays_date_suspends_nobody_and_a_current_one_ends_the_hold(bench, corrected_on):
     assert (await load_list(bench, old_list(3), on=3))["held"] == len(NAMES)
@@ -68,6 +69,7 @@ async def test_an_old_file_with_todays_date_suspends_nobody_and_a_current_one_en
     assert (await suspended(bench), await alerts_on(bench, 4)) == (RETIRED, [])
 
 
+@pytest.mark.long
 async def test_only_the_right_number_confirms_and_sanctions_never_wait(bench):
     bench.now = evening(3)
     await send_rows(bench, licenses(NAMES[:15], 3, "revoked") + licenses(NAMES[15:], 3, "lapsed"), has_more=True)
@@ -77,6 +79,7 @@ async def test_only_the_right_number_confirms_and_sanctions_never_wait(bench):
     assert (await suspended(bench), await alerts_on(bench, 3)) == (set(NAMES), [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("make_list", "expected", "alerts"), [(old_list, set(), HELD), (current_list, RETIRED, [])])
 async def test_a_roster_in_several_messages_is_judged_after_a_pause(bench, make_list, expected, alerts):
     bench.now = evening(3)
@@ -123,6 +126,7 @@ async def test_a_short_copy_of_a_list_on_hold_is_held_too(bench):
     assert await suspended(bench) == set()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("remedy", ["confirm", "correct"])
 @pytest.mark.parametrize("count", [9, 10])
 async def test_a_list_that_ends_many_sanctions_waits(bench, count, remedy):
@@ -148,6 +152,7 @@ async def test_a_list_on_hold_ends_no_sanction(bench):
     assert await rows(bench.store, "SELECT status FROM credentials WHERE number_key = 'D00'") == [("revoked",)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("make_list", "expected", "alerts"), [(old_list, set(), HELD), (current_list, RETIRED, [])])
 async def test_dates_that_pass_are_judged_too_if_renewals_arrive_as_messages(store, make_list, expected, alerts):
     bench = await open_state(store, NAMES, renewals_by_message=True)

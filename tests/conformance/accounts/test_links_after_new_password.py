@@ -55,6 +55,7 @@ async def open_link(bench, link):
     return await bench.send(AccountEmailChangeConfirmed(change_id=change_id, token=bench.seal(secret)))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("replace_password", [change_password, reset_password])
 @pytest.mark.parametrize("address_request", [BY_USER, BY_ADMINISTRATOR], ids=["user", "administrator"])
 async def test_a_new_password_cancels_the_link_but_not_a_later_one(bench, address_request, replace_password):

@@ -1,11 +1,14 @@
 """Administrators can page through all the accounts that one license list has suspended (rule 21)."""
 
+import pytest
+
 from handlers.accounts.digest import expired_credentials
 from handlers.digest import ROWS_MAX, DigestContext
 from messages.account import AccountDeactivated
 from tests.helpers.license_lists import licenses, load_list, open_state
 
 
+@pytest.mark.long
 async def test_the_count_and_the_last_page_have_only_accounts_that_are_still_suspended(store):
     names = [f"D{number:03}" for number in range(ROWS_MAX + 4)]
     bench = await open_state(store, names)

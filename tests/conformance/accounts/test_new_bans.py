@@ -51,6 +51,7 @@ async def list_urgent(bench):
     return [row.reference for row in (await read_section(bench)).rows if row.rank == "urgent"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("ban", [REVOCATION, suspension("KIM"), SANCTION], ids=lambda ban: ban.kind)
 async def test_a_ban_and_its_settlement_show_at_once_and_are_examined_only_until_the_job_runs(bench, ban):
     settlement = AccountDeactivated(account_id="SECOND", ground="other", **BY)

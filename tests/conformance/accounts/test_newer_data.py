@@ -77,6 +77,7 @@ async def load_standing(office, kind):
     return account.state, await office.store.read(lambda tx: credentials.get_number(tx, ACCOUNT, kind))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", NEWER)
 @pytest.mark.parametrize("is_revoked_first", [False, True])
 async def test_a_number_set_after_the_request_stays_and_its_revocation_suspends(office, kind, is_revoked_first):
@@ -90,6 +91,7 @@ async def test_a_number_set_after_the_request_stays_and_its_revocation_suspends(
     assert await load_standing(office, kind) == ("suspended", NEWER[kind])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", NEWER)
 @pytest.mark.parametrize("revoked_kind", NEWER)
 async def test_the_approver_is_warned_if_the_replaced_number_is_under_a_sanction(office, kind, revoked_kind):
@@ -110,6 +112,7 @@ async def test_the_licensing_system_also_wins_over_a_number_that_the_user_typed_
     assert await load_standing(office, "license") == ("active", "1070707")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("requested", "expected"), [("TRAINING1", "1070707"), ("TYPED2", "TYPED2")])
 async def test_a_later_request_replaces_the_number_only_with_a_new_one(office, requested, expected):
     await assign(office, "license", "1070707")
@@ -147,6 +150,7 @@ async def test_an_additional_dea_number_does_not_replace_a_newer_revoked_one(off
     assert await load_standing(office, "dea") == ("suspended", NEWER["dea"])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["license", "csp"])
 async def test_a_pending_correction_cannot_replace_a_newer_number(office, kind):
     correction = AccountCorrected(

@@ -61,6 +61,7 @@ CASES = [
 ]
 
 
+@pytest.mark.long
 async def test_every_order_has_the_same_result(bench):
     for reports, status in CASES:
         for ordered in permutations(reports):

@@ -221,6 +221,7 @@ def _old_reminders(supervisor, *offsets):
     )
 
 
+@pytest.mark.long
 async def test_an_upgraded_site_continues_its_reminders_and_knows_earlier_uses(empty_store, monkeypatch):
     store = empty_store
     engine = "sqlite" if isinstance(store, sqlite.SqliteStore) else "postgres"

@@ -97,6 +97,7 @@ async def test_the_alert_needs_many_open_tasks_and_a_check_lasts_30_days(bench):
     assert "D02: on no license list" in await listed(bench, TO_VERIFY)
 
 
+@pytest.mark.long
 async def test_a_small_share_of_a_large_state_raises_no_alert(store):
     names = [f"D{number:03}" for number in range(200)]
     bench = await open_state(store, names)

@@ -22,6 +22,7 @@ def read_row(report):
     return describe_reported_days(report.pharmacies[0]).replace("\u00a0", " ")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_closed", [False, True])
 async def test_a_day_leaves_the_top_after_90_days_but_stays_in_the_row(month, has_closed):
     await month.send_file(4, fill(3), PHA10="8605550107")

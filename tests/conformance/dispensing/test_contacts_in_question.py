@@ -99,6 +99,7 @@ async def test_the_old_mailbox_cannot_submit_until_it_is_confirmed(month):
     assert (await count_tasks(month), await can_submit_by_link(month)) == (0, True)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("loss", "can_submit"), [(suspension(), False), (REVOKE, False), (DEACTIVATE, True)])
 async def test_a_confirmation_ends_the_task_but_no_ban_and_covers_no_later_loss(month, loss, can_submit):
     await accept(month, loss)
@@ -133,6 +134,7 @@ async def test_an_account_that_returns_to_a_confirmed_address_bars_it_again(mont
     assert (await count_tasks(month), await can_submit_by_link(month)) == (1, False)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "remedy",
     [
@@ -161,6 +163,7 @@ async def test_a_vacated_address_is_forgotten_only_when_no_pharmacy_has_it(month
         assert await can_submit_by_link(month) == can_submit
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_moved", [False, True])
 async def test_the_pharmacys_emails_continue_and_say_whom_to_ask(month, has_moved):
     if has_moved:
@@ -180,6 +183,7 @@ async def test_only_a_contact_other_than_the_administrator_can_be_confirmed(mont
     assert (await month.send(own)).code == "own_contact"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_sent_first", [False, True])
 @pytest.mark.parametrize("event", [move, lambda month: accept(month, DEACTIVATE)], ids=["moved", "deactivated"])
 async def test_a_replayed_confirmation_covers_only_what_happened_before_it(month, event, is_sent_first):

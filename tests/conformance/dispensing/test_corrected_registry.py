@@ -37,6 +37,7 @@ async def skip_june_3_and_9(month):
     month.go_to(12)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("ended_on", "missing"), [(1, [3, 9]), (2, [3, 9]), (3, [9]), (9, [])])
 async def test_the_skipped_days_after_the_new_end_of_an_exemption_are_owed(month, ended_on, missing):
     await exempt(month, "temporarily_closed")
@@ -63,6 +64,7 @@ async def test_a_veterinarian_s_timely_weeks_stay_reported(store):
     assert await month.missing_days() == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("was_mistake", "missing"), [(True, [3]), (None, [])])
 async def test_a_removed_closed_weekday_is_owed_again_only_if_it_was_a_mistake(month, was_mistake, missing):
     await decide(month, DispenserChanged, **ENTRY, closed_weekdays=("tuesday", "wednesday"))
@@ -72,6 +74,7 @@ async def test_a_removed_closed_weekday_is_owed_again_only_if_it_was_a_mistake(m
     assert await month.missing_days() == [(june(day), june(day)) for day in missing]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("is_date_corrected", "was_mistake", "missing"), [(True, None, [3, 9]), (False, True, [3, 9]), (False, None, [])]
 )
@@ -87,6 +90,7 @@ async def test_days_are_owed_after_a_wrong_closing_but_not_after_a_reopening(
     assert await month.missing_days() == [(june(day), june(day)) for day in missing]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "correct",
     [

@@ -19,6 +19,8 @@ from tests.helpers.databases import change, rows
 from tests.helpers.pharmacy_files import PHARMACY, hand_in
 from tests.unit.handlers.bench import NOW, HandlerBench, example_programme
 
+pytestmark = pytest.mark.long
+
 OTHER_PHARMACY = {"PHA03": "AS1234563", "PHA04": "OTHER PHARMACY"}
 RECORD = Content(
     "AB1234563", "1", "2026-06-12", 0, "30", 0, "active", "2026-06-15", "2026-06-10", 10, "00093005801", "AB1234563",

@@ -9,6 +9,8 @@ from tests.helpers.asap_writer import write_transaction, write_void
 from tests.helpers.pharmacy_files import CREATED, PHARMACY, dispensing, hand_in, register
 from tests.unit.handlers.bench import HandlerBench, example_programme
 
+pytestmark = pytest.mark.long
+
 NUMBERS = [str(number) for number in range(7000, 7130)]
 BAD, CHANGED = {"DSP09": "none"}, {"DSP10": "5"}
 STORES = {"first@example.org": "AB1234563", "second@example.org": "AS1234563", "third@example.org": "BB5851197"}

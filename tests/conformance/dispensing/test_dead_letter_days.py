@@ -84,6 +84,7 @@ async def test_a_veterinarians_week_is_postponed_as_a_whole(office):
     assert [bool(await month.remind_of_days(day)) for day in (9, 15, 16)] == [False, False, True]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("failed_on", "listed_from"), [(1, 10), (9, 17), (10, 10)])
 async def test_an_error_that_may_have_been_corrected_in_time_is_listed_a_week_later(office, failed_on, listed_from):
     month = await begin(office)

@@ -68,6 +68,7 @@ async def fail(month, transaction="C1", sender="vendor"):
     assert (await hand_in(month, body, sender=sender))["verdict"] == "failed"
 
 
+@pytest.mark.long
 async def test_a_failed_file_gets_seven_reminders_and_then_reaches_administrators(month):
     await fail(month)
     reminded_on = []
@@ -314,6 +315,7 @@ async def test_unreadable_records_are_replaced_only_by_a_file_of_the_same_day(mo
     assert await month.open_errors() == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("damage", [with_old_version, cut_off, lambda body: body[: body.rindex(b"PAT*")]])
 async def test_the_next_export_of_a_rolling_window_replaces_a_failed_one(month, damage):
     await month.send_file(3, fill(1), fill(2))

@@ -109,6 +109,7 @@ async def test_errors_of_the_taken_part_stay_in_the_report(bench):
     assert [fault for fault in faults(report) if fault[1] == "error"] == [("R22", "error", "3")]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_partly_taken", [False, True])
 @pytest.mark.parametrize("hours", [0, 9], ids=["same header time", "header time ahead"])
 async def test_a_repeat_undoes_no_correction(bench, is_partly_taken, hours):

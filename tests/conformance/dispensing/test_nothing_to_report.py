@@ -28,6 +28,7 @@ async def read_ends(month):
     return [one.to_on for one in listed.exemptions]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_single_record", [False, True])
 async def test_the_next_fill_ends_the_exemption_and_is_not_marked(month, is_single_record):
     assert (await month.remind_of_days(400), await month.tasks(400)) == ([], [])
@@ -49,6 +50,7 @@ async def test_an_import_records_it_once_and_does_not_bring_it_back(store):
     assert await read_ends(month) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_imported", [False, True])
 @pytest.mark.parametrize(
     ("first_day", "last_day", "is_rejected"), [(2, None, True), (5, None, True), (6, None, False), (3, 4, False)]
@@ -92,6 +94,7 @@ async def test_a_late_fill_makes_the_days_after_it_owed(month):
     assert (await read_ends(month), await month.missing_days()) == ([june(7)], [(june(9), june(10))])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("day", [2, 9])
 @pytest.mark.parametrize("void", ["record", "single record", "file"])
 async def test_the_exemption_resumes_if_its_only_fill_is_voided(month, void, day):

@@ -59,6 +59,7 @@ async def cover_gaps(month):
     return await month.send(DispenserErrorsClosed(errors=(ErrorsOfFile(file=error.file, number=DEA),), **CALLED))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("report", [by_pharmacy(MISSING), by_administrator(MISSING), form(1, 23)])
 async def test_one_zero_report_ends_the_whole_follow_up(month, report):
     assert await read_days(month) == [MISSING, []]
@@ -91,6 +92,7 @@ async def test_days_that_change_before_the_confirmation_are_not_covered(month, r
     assert await read_days(month) == [[(24, 25)], []]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cause", ["rejected", "rejected from a former submitter", "awaited"])
 @pytest.mark.parametrize("is_form", [True, False])
 async def test_a_day_with_rejected_or_awaited_records_stays_missing(month, cause, is_form):
@@ -108,6 +110,7 @@ async def test_a_day_with_rejected_or_awaited_records_stays_missing(month, cause
     assert await read_days(month) == [[(18, 23)], [(9, 9)]]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("statement", "is_held"),
     [

@@ -106,6 +106,7 @@ def each_case(*more):
     return [(str(number), *case) for number, case in enumerate(product(WAYS, CHANGES, *more))]
 
 
+@pytest.mark.long
 async def test_a_report_from_a_fast_gateway_that_waited_in_the_broker_is_corrected(site):
     for record, way, status, first_way, pause in each_case(("file", "list"), (SECOND / 10, MINUTE)):
         await site.store.write(lambda tx: unprocessed.set_watermark(tx, QUEUE, site.now))
@@ -119,6 +120,7 @@ async def test_a_report_from_a_fast_gateway_that_waited_in_the_broker_is_correct
         assert await site.record(record) == CHANGES[status]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("before", "after"), [(RIGHT, -5 * HOUR), (5 * HOUR, RIGHT), (MINUTE * 3, RIGHT)])
 async def test_a_correction_wins_after_our_clock_was_set_back(site, before, after):
     for record, way, status, first_way in each_case(WAYS):
@@ -156,6 +158,7 @@ async def test_a_change_that_waited_in_the_broker_follows_the_record_of_its_seco
     assert await site.record() == ("voided", 10)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("queue", "way"), [(QUEUE, "file"), ("pmp.dispensation", "list")])
 @pytest.mark.parametrize("void_waits", [False, True])
 async def test_a_record_sent_again_follows_its_void_although_another_worker_takes_over(site, queue, way, void_waits):
@@ -175,6 +178,7 @@ async def test_a_record_sent_again_follows_its_void_although_another_worker_take
     assert await site.record() == ("active", 20)
 
 
+@pytest.mark.long
 async def test_steps_of_one_second_keep_their_order_if_the_last_waits_past_midnight(site):
     one_queue = [("file",) * 3, *product(("single", "list", "undated list"), repeat=3)]
     for record, (ways, ending) in enumerate(product(one_queue, STEPS)):
@@ -206,6 +210,7 @@ async def test_an_undated_list_is_as_old_as_its_timestamp_or_else_new(site, has_
     assert await site.record() == (state, 10)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", WAYS)
 async def test_steps_keep_their_order_whenever_our_clock_jumps(site, monkeypatch, way):
     def read_clock(_):
@@ -246,6 +251,7 @@ async def test_a_timestamp_from_before_the_queue_was_empty_caps_nothing(site):
     assert await site.record() == ("voided", 10)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("wrong_by", [RIGHT, -5 * HOUR])
 async def test_an_older_correction_loses_and_says_so(site, wrong_by):
     for record, way, status in each_case():
@@ -310,6 +316,7 @@ async def test_the_void_of_a_transaction_says_that_a_newer_file_keeps_its_record
     assert await site.record() == ("active", 10)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_jumps", [False, True])
 async def test_any_order_of_processing_gives_the_result_of_the_model(site, has_jumps):
     """With a right clock, headers have any time. With jumps, the messages arrive in the order in which they were made."""

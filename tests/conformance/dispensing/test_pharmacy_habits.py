@@ -17,6 +17,7 @@ SEEDS = range(*map(int, os.environ.get("PHARMACY_SEEDS", "0:20").split(":")))
 PER_STORE = 10
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("first", range(0, len(SEEDS), PER_STORE))
 async def test_a_pharmacy_is_told_what_clinicians_will_see(store, first):
     await use_patient_secret(store)

@@ -28,6 +28,7 @@ async def begin(store, count=10):
     return month
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("count", "missing"), [(10, [(june(10), june(10))]), (9, [])])
 async def test_a_later_pickup_hides_a_lost_file_only_at_a_pharmacy_that_is_not_busy(store, count, missing):
     month = await begin(store, count)
@@ -36,6 +37,7 @@ async def test_a_later_pickup_hides_a_lost_file_only_at_a_pharmacy_that_is_not_b
     assert len(await month.cautions()) == len(missing)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("remedy", ["file", "record without a date sold", "zero report"])
 async def test_later_pickups_do_not_end_the_follow_up_even_after_the_pharmacy_has_become_small(store, remedy):
     month = await begin(store)

@@ -59,6 +59,7 @@ async def send_zero_form(month, first_day, last_day):
     return await month.send(message)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_failed", [False, True], ids=["lost", "failed"])
 async def test_a_day_between_two_evening_files_is_missing_once_its_deadline_has_passed(month, has_failed):
     await month.send_file(2, fill(2))
@@ -98,6 +99,7 @@ async def test_the_first_and_last_day_of_a_gap_do_not_report_the_days_between(re
     assert await resumed.missing_days() == [(june(3), june(9))]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", ["00", "01"])
 async def test_new_and_revised_records_report_the_days_on_which_they_were_filled_and_sold(month, status):
     await month.send_file(5, fill(4))
@@ -189,6 +191,7 @@ async def test_an_old_fill_beside_a_new_one_does_not_hide_the_gap(month):
     assert await month.missing_days() == [(june(2), june(10))]
 
 
+@pytest.mark.long
 async def test_a_gap_gets_three_reminders_and_then_stays_one_task(month):
     await month.send_file(5, fill(2), fill(4))
     await month.send(DispenserClosed(dispenser=DEA, closed_on=june(4)))
@@ -200,6 +203,7 @@ async def test_a_gap_gets_three_reminders_and_then_stays_one_task(month):
     assert await month.tasks(12) == await month.tasks(120) == expected
 
 
+@pytest.mark.long
 async def test_a_pharmacy_without_zero_reports_gets_one_reminder_a_week_one_task_and_a_short_caution(month):
     reminded_on = {}
     for day in range(3, 46):
@@ -273,6 +277,7 @@ async def test_no_day_before_the_go_live_date_is_missing(month, first_day, missi
     assert len(await month.open_errors()) == len(missing)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("first_day", "last_day", "has_caution"), [(1, 2, False), (1, 3, True), (9, 12, True), (10, 12, False)]
 )
@@ -349,6 +354,7 @@ async def test_a_pharmacy_is_not_listed_while_its_file_may_wait_in_our_queue(mon
     assert await month.late_pharmacies() == [DEA]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "habit", ["next morning", "same evening", "single records", "quiet days", "Friday evening and mornings"]
 )

@@ -65,6 +65,7 @@ async def sale(store):
     return sale
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("changes", [(NEW,), (NEW, THIRD), (NEW, OLD)], ids=["sold", "sold twice", "taken back"])
 async def test_each_number_reaches_the_records_of_each_other(sale, changes):
     for number in changes:
@@ -141,6 +142,7 @@ async def test_days_are_reported_under_either_number(store):
     assert [pharmacy.reported_to for pharmacy in (await sale.patient_report()).pharmacies] == [june(4)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("other", [{"is_new": True}, {}, {"npi": None}], ids=["new", "replacing", "no other number"])
 async def test_a_dispenser_that_registers_the_former_number_reaches_none_of_the_records(sale, other):
     await sale.renumber(NEW)

@@ -110,6 +110,7 @@ WAITS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("acts_on", [2, 4, None], ids=["acts", "overlooks", "has left"])
 @pytest.mark.parametrize("name", WAITS)
 async def test_reminders_and_tasks_last_as_long_as_the_wait(month, name, acts_on):
@@ -215,6 +216,7 @@ RECORD = DispensationRecordSubmitted.model_validate_json(
 )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("message", "setting", "task_count"),
     [

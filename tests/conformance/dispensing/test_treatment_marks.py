@@ -46,6 +46,7 @@ async def observe(registry):
     return sum((await registry.read_doses()).values()), missed, alerts
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", WAYS[:2])
 @pytest.mark.parametrize(
     ("facility", "fields", "expected"),
@@ -76,6 +77,7 @@ async def test_treatment_needs_no_review_but_overlaps_a_benzodiazepine(registry,
     assert await list_due_alerts(registry) == [OVERLAP]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_exempt", [False, True])
 @pytest.mark.parametrize(("treatment_type", "missed"), [("", 2), ("02", 1)])
 async def test_a_program_s_other_drugs_count(registry, is_exempt, treatment_type, missed):
@@ -90,6 +92,7 @@ async def test_a_program_s_other_drugs_count(registry, is_exempt, treatment_type
     ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["message", "import"])
 async def test_marking_a_program_and_taking_it_back_reach_the_stored_fills(registry, way):
     await registry.fill(CLINIC, 80)
@@ -118,6 +121,7 @@ async def test_a_script_that_drops_the_type_takes_nothing_back(registry):
     assert (await observe(registry), await registry.tasks()) == (TREATMENT, {CLINIC})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_before_upgrade", [False, True])
 async def test_taking_back_alerts_once_about_the_present_and_not_about_the_past(registry, is_before_upgrade):
     await registry.change(CLINIC, facility=PROGRAM)
@@ -144,6 +148,7 @@ async def test_a_late_record_of_a_past_episode_is_still_news(registry):
     assert await list_due_alerts(registry) == [OVERLAP]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("seller", "buyer", "doses"), [(PROGRAM, "none", (0, 188)), (None, PROGRAM, (376, 0))])
 async def test_a_sale_changes_nothing_about_the_earlier_fills(registry, seller, buyer, doses):
     await registry.change(CLINIC, npi=NPI, facility=seller)
@@ -162,6 +167,7 @@ async def test_a_sale_changes_nothing_about_the_earlier_fills(registry, seller, 
     assert await count_missed_reviews(registry, "ADA") == (1 if seller else 2)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("ingredient", "expected"), [("methadone", TREATMENT), ("oxycodone", (120, 1, [DOSE]))])
 async def test_a_product_that_is_listed_later_gets_the_right_mark(registry, ingredient, expected):
     await registry.change(CLINIC, facility=PROGRAM)
@@ -193,6 +199,7 @@ async def test_the_upgrade_corrects_the_stored_fills_without_an_email_about_the_
     assert await rows(registry.store, "SELECT rule, is_quiet FROM clinical_alerts") == [(OVERLAP, 1)]
 
 
+@pytest.mark.long
 async def test_the_upgrade_treats_a_program_whose_type_was_dropped(registry):
     await registry.fill(CLINIC, 80)
     assert await observe(registry) == COUNTED

@@ -54,6 +54,7 @@ async def upgrade(store):
     await Registry(store).upgrade()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", WAYS)
 @pytest.mark.parametrize(
     ("fields", "is_program"),
@@ -79,6 +80,7 @@ async def test_a_rejected_record_claims_nothing(registry):
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("decision", ["none", "institutional"])
 async def test_a_decision_reveals_the_fills_and_overrules_later_claims(registry, decision):
     await registry.exempt(CLINIC)
@@ -96,6 +98,7 @@ async def test_a_decision_reveals_the_fills_and_overrules_later_claims(registry,
     assert await list_labeled(registry) == {1, 2}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fields", [{}, {"facility": "institutional", "keeps_protection": True}])
 async def test_a_message_without_a_decision_changes_the_facility_and_reveals_nothing(registry, fields):
     await registry.change(CLINIC, facility=PROGRAM)
@@ -108,6 +111,7 @@ async def test_a_message_without_a_decision_changes_the_facility_and_reveals_not
     assert (await registry.disclosed(), await registry.tasks()) == (set(), set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_imported", [False, True])
 async def test_the_protection_outlasts_the_exemption_and_its_marks(registry, is_imported):
     if is_imported:
@@ -148,6 +152,7 @@ async def test_a_saved_report_on_an_unregistered_site_follows_the_protection(reg
     assert (await registry.send(reopening)).code == "treatment_program"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("facility", [PROGRAM, None])
 async def test_a_decision_about_the_buyer_reveals_nothing_of_the_seller(registry, facility):
     await registry.change(CLINIC, facility=facility)
@@ -194,6 +199,7 @@ async def test_a_program_that_is_registered_without_its_dea_number_is_protected_
     assert (await registry.disclosed(), await registry.tasks()) == (set(), set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("first_site", "fields"), [(PROGRAM, {}), ("institutional", {"PHA14": "05"})])
 async def test_a_second_site_with_the_same_npi_is_not_a_sale(registry, first_site, fields):
     await registry.change(CLINIC, npi=NPI, facility=first_site)
@@ -224,6 +230,7 @@ LATE_SIGNS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("sign", "way"), list(zip(LATE_SIGNS, (*WAYS, "file"), strict=True)))
 @pytest.mark.parametrize("is_registered", [False, True])
 async def test_a_site_s_stored_fills_are_hidden_when_the_program_is_recognized(registry, sign, way, is_registered):
@@ -256,6 +263,7 @@ async def test_a_mistyped_number_whose_fills_were_voided_is_no_site(registry):
     assert await registry.tasks() == set()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", WAYS)
 async def test_a_registered_site_with_a_program_s_npi_is_hidden_until_a_decision(registry, way):
     await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
@@ -299,6 +307,7 @@ async def test_a_site_is_hidden_where_unregistered_pharmacies_only_get_a_warning
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW, STORE})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_first", [False, True])
 @pytest.mark.parametrize("facility", ["institutional", "licensed_facility"])
 async def test_an_imported_type_does_not_overrule_a_claim(registry, facility, is_first):
@@ -310,6 +319,7 @@ async def test_an_imported_type_does_not_overrule_a_claim(registry, facility, is
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("sign", [{"PHA14": "05"}, {"DSP24": "02"}, {"npi": NPI}])
 @pytest.mark.parametrize(
     "entry", [{"facility": "licensed_facility"}, {"facility": "none"}, {"facility": "none", "keeps_protection": False}]
@@ -322,6 +332,7 @@ async def test_nothing_is_decided_before_there_is_a_sign(registry, entry, sign):
     assert (await registry.disclosed(), await registry.study(), await registry.tasks()) == (set(), [], {NEW})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("facility", ["none", "licensed_facility"])
 async def test_a_registration_decides_only_if_it_says_so(registry, facility):
     await registry.change(CLINIC, facility=PROGRAM)
@@ -332,6 +343,7 @@ async def test_a_registration_decides_only_if_it_says_so(registry, facility):
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "decision",
     [{"facility": "none"}, {"facility": "licensed_facility"}, {"facility": "institutional", "keeps_protection": False}],
@@ -349,6 +361,7 @@ async def test_an_unchanged_type_decides_nothing(registry, decision):
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["register", "change", "import_entry", "upgrade"])
 async def test_a_repeated_none_decides_nothing(registry, way):
     if way == "upgrade":
@@ -364,6 +377,7 @@ async def test_a_repeated_none_decides_nothing(registry, way):
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_dropped_first", [False, True])
 async def test_none_ends_the_protection_of_a_marked_program(registry, is_dropped_first):
     await registry.change(CLINIC, facility="none")
@@ -375,6 +389,7 @@ async def test_none_ends_the_protection_of_a_marked_program(registry, is_dropped
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("number", "way", "ingredient", "purpose", "is_sign"),
     [
@@ -399,6 +414,7 @@ async def test_methadone_that_is_listed_later_is_a_sign(registry, number, way, i
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("facility", ["none", "licensed_facility"])
 async def test_an_imported_program_is_protected_although_an_edited_type_stays(registry, facility):
     async def import_program():
@@ -435,6 +451,7 @@ async def test_a_pharmacy_s_new_number_is_still_a_sale(registry):
     assert await registry.disclosed() == {1}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("sign", ["mark", "revised mark", "exemption", "unregistered"])
 async def test_the_upgrade_protects_what_earlier_releases_stored(registry, sign):
     await registry.register(STORE)
@@ -451,6 +468,7 @@ async def test_the_upgrade_protects_what_earlier_releases_stored(registry, sign)
     assert (await registry.disclosed(), await registry.tasks()) == ({1, 2}, set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["file", "import"])
 async def test_the_upgrade_protects_a_program_s_other_sites(registry, way):
     await registry.fill(NEW, 1, way, npi=NPI)
@@ -466,6 +484,7 @@ async def forget_statuses(registry, status=None):
         await change(registry.store, f"INSERT INTO treatment_statuses VALUES ('{CLINIC}', '', '{status}')")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", [None, "typed", "denied"])
 @pytest.mark.parametrize(
     ("way", "fields", "is_sign"),
@@ -495,6 +514,7 @@ async def test_the_upgrade_asks_about_an_overruled_claim(registry):
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fields", [CLAIM, {}])
 @pytest.mark.parametrize(("act", "stays"), [("dispenser.changed", True), ("dispenser.registered", False)])
 async def test_the_upgrade_keeps_only_a_denial_that_answered_a_sign(registry, fields, act, stays):

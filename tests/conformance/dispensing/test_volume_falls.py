@@ -12,6 +12,8 @@ from messages.approval import ApprovalFollowedUp
 from messages.dispenser import DispenserClosed, DispenserExemptionDeclared
 from tests.helpers.reporting_month import ADMINISTRATOR, CONTACT, DEA, ReportingMonth, fill, june
 
+pytestmark = pytest.mark.long
+
 TITLE = "Pharmacies with a sharp drop in volume"
 USUAL = (6, 6, 6, 6, 6)
 

@@ -27,6 +27,7 @@ async def list_gaps(month):
     return [(gap.missing_from, gap.missing_to) for gap in pharmacy.gaps]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_skipped_meanwhile", [False, True])
 @pytest.mark.parametrize("setting", [{"begins_on": june(400)}, {"begins_on": june(4)}, {"closing_days": {june(3)}}])
 async def test_a_missing_day_returns_when_the_setting_is_corrected(store, setting, is_skipped_meanwhile):

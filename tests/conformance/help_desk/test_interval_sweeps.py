@@ -34,6 +34,7 @@ async def _open_tickets(store: Store, number: int) -> None:
     await store.write(unit)
 
 
+@pytest.mark.long
 async def test_six_schedulers_on_two_machines_send_each_mail_once(store: Store, open_store: OpenStore) -> None:
     """Also if an operator runs the sweep at the same time."""
     await _open_tickets(store, 40)

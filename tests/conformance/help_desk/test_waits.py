@@ -33,6 +33,7 @@ async def leave(site, name):
     await site.do(AccountDeactivated(account_id=name, administrator=ADMINISTRATOR, ground="left_profession"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "steps",
     [
@@ -59,6 +60,7 @@ async def test_a_ticket_is_listed_every_morning_until_staff_respond(site, steps,
     assert (site.told_of(TICKET), await list_cards(site)) == ([], [])
 
 
+@pytest.mark.long
 async def test_a_ticket_returns_at_its_deadline_if_the_requester_never_answers_a_question(site):
     await site.do(opened(category="high"), ACTS["answered"])
     await site.next_morning(days=2)
@@ -77,6 +79,7 @@ async def test_an_overdue_critical_ticket_is_on_one_card(site):
     assert card.number == 1
 
 
+@pytest.mark.long
 async def test_support_staff_get_only_tickets_and_only_on_help_desk_days(site):
     await site.do(opened(category="low"), complaint_about("somebody@example.org"))
     await site.next_morning(days=5)  # Saturday
@@ -94,6 +97,7 @@ async def test_staff_who_have_left_get_nothing_and_an_administrator_on_the_staff
     assert site.told_of(TICKET) == ADMINISTRATORS
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("category", ["high", "critical"])
 async def test_the_help_desk_hears_at_once_whenever_a_ticket_becomes_urgent(site, category):
     site.configure(on_call=("night@example.org",))
@@ -120,6 +124,7 @@ async def test_only_the_steps_of_one_ticket_share_an_email_and_none_says_that_no
     assert not site.told_of("o action is needed")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("steps", "days", "follows"), [((), 20, True), (("resolved",), 14, True), (("resolved",), 15, False)]
 )
@@ -153,6 +158,7 @@ def complaint_about(address):
     return ConductReported(case_id="C-1", what="suspected_misuse", text=SECRET, account_email=address)
 
 
+@pytest.mark.long
 async def test_only_the_other_administrators_hear_of_a_complaint_until_it_is_closed(site):
     site.configure(programme_manager=MANAGER)
     await site.do(complaint_about(OTHER_ADMINISTRATOR))
@@ -171,6 +177,7 @@ async def test_the_task_count_of_the_daily_email_leaves_out_a_complaint_about_it
     assert [site.to(address)[0].subject[:12] for address in ADMINISTRATORS] == ["Tasks: 2 new", "Tasks: 1 new"]
 
 
+@pytest.mark.long
 async def test_a_complaint_about_the_only_administrator_is_reported_weekly_until_there_is_another(site):
     site.configure(administrators=(ADMINISTRATOR,), programme_manager=MANAGER)
     await site.do(complaint_about(ADMINISTRATOR))

@@ -13,6 +13,8 @@ from tests.helpers.merges import BORN_ON, DECISION, audit_patient, describe_audi
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import NOW, know_drugs
 
+pytestmark = pytest.mark.long
+
 PATIENTS = {"ADA": ("Hansen", "AS1234563"), "BO": ("Hanson", "AB1234563")}
 
 

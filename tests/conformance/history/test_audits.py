@@ -135,6 +135,7 @@ async def test_each_try_to_get_an_own_report_after_the_right_has_ended_is_listed
     assert rows(await by_user(office, "LEE"))[1:] == [("LEE", "refused", "not_linked", None)] * 3
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_in_broker", [False, True])
 async def test_no_fill_is_ruled_out_while_a_file_waits(office, is_in_broker):
     async def own_fills():

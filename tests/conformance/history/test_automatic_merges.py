@@ -36,6 +36,7 @@ def list_spellings(answer):
     return sorted(identity.last_name for identity in answer.report.patient.identities)
 
 
+@pytest.mark.long
 async def test_two_spellings_get_one_treatment_its_reminders_and_one_report(office):
     day_0 = date(2026, 3, 2)
     practice = Practice(HandlerBench(office.store, example_programme()))
@@ -112,6 +113,7 @@ async def test_an_open_mix_up_holds_the_merge_until_it_is_closed(office):
     assert await settle(office) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("first", "second", "merged_keys"),
     [
@@ -207,6 +209,7 @@ async def approve_request(office, last_name, **fields):
     return request.request_id
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_automatic", [True, False])
 async def test_a_merge_does_not_widen_an_approved_request(office, is_automatic):
     await open_case(office)
@@ -249,6 +252,7 @@ async def test_an_approved_request_keeps_its_period_after_a_merge(office):
     assert sorted(row["filled_on"] for row in approved) == [first_day.isoformat(), last_day.isoformat()]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("store_url", ["sqlite"], indirect=True)  # The rule has no SQL of its own.
 @pytest.mark.parametrize(
     ("last_name", "other_name", "details", "merged_keys"),
@@ -278,6 +282,7 @@ def list_strangers(number):
     return [{"last_name": name, "address": f"{place + 20} {name} RD"} for place, name in enumerate(names[:number])]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("others", "is_merged_first", "merged_keys"),
     [

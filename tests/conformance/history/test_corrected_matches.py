@@ -24,6 +24,7 @@ async def report(office, number, patient, **fields):
     return [state for (state,) in await rows(office.store, "SELECT state FROM patient_proposals")]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("status", "patient"), [("revise", NORA), ("void", MISTYPED)])
 async def test_a_match_ends_with_the_last_mistyped_record_and_returns_with_the_next(office, status, patient):
     await report(office, "1", NORA)

@@ -95,6 +95,7 @@ async def describe_nora(office):
 FOLLOWED, NOT_FOLLOWED = (1, True, True), (0, False, False)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "wrong",
     [{"gender": "M"}, {"gender": "U"}, TYPO, {"last_name": "FENELLY"}, {"date_of_birth": "1961-09-04"}],
@@ -115,6 +116,7 @@ async def test_everything_follows_a_corrected_patient(office, wrong, remedy):
     assert await audit_reports(office) == [["FENNELLY"] if "gender" in wrong else []]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("wrong", "right"),
     [
@@ -175,6 +177,7 @@ async def correct_in_steps(office, spellings, remedy="revise"):
                 await report(office, day, patient, status, quantity=str(quantity))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "spellings",
     [
@@ -192,6 +195,7 @@ async def test_everything_follows_a_chain_of_corrections(office, spellings, reme
     assert await describe_nora(office) == FOLLOWED
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "spellings",
     [
@@ -224,6 +228,7 @@ async def test_a_chain_carries_nothing_from_or_through_somebody_else(office, spe
     assert await audit_reports(office) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("spellings", [[MAN | BIRTHDAY, BIRTHDAY, {}], [{}, MAN, {}]], ids=["onward", "taken back"])
 async def test_a_report_that_was_read_between_two_corrections_follows_too(office, spellings):
     await correct_in_steps(office, spellings[:2])
@@ -234,6 +239,7 @@ async def test_a_report_that_was_read_between_two_corrections_follows_too(office
     assert await describe_nora(office) == (2, True, True)
 
 
+@pytest.mark.long
 async def test_a_correction_is_followed_again_when_a_move_to_a_stranger_is_taken_back(office):
     await correct_in_steps(office, [MAN, {}, STRANGER])
     assert not (await request_copy(office, "Quill", first_name="Ida", date_of_birth="1975-01-30")).report.access
@@ -241,6 +247,7 @@ async def test_a_correction_is_followed_again_when_a_move_to_a_stranger_is_taken
     assert (await count_accesses(office), await is_reviewed(office)) == (1, True)
 
 
+@pytest.mark.long
 async def test_a_chain_waits_while_a_spelling_on_the_way_has_a_record(office):
     await report(office, -200, CORA)
     await correct_in_steps(office, [CORA | SURNAME, CORA, {}])
@@ -255,6 +262,7 @@ async def test_a_first_correction_stays_followed_while_only_some_records_have_a_
     assert await count_accesses(office) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("spelling", [CORA | SURNAME, CORA], ids=["first", "second"])
 @pytest.mark.parametrize(("middle_name", "accesses"), [("JOSE", 1), ("LUISA", 0)])
 async def test_a_later_record_ends_a_chain_only_if_it_shows_a_twin(office, spelling, middle_name, accesses):
@@ -263,6 +271,7 @@ async def test_a_later_record_ends_a_chain_only_if_it_shows_a_twin(office, spell
     assert await count_accesses(office) == accesses
 
 
+@pytest.mark.long
 async def test_a_chain_ends_when_an_administrator_declines_to_merge_a_spelling_on_the_way(office):
     await correct_in_steps(office, [CORA | SURNAME, CORA, {}])
     await report(office, 0, CORA)
@@ -275,6 +284,7 @@ async def test_a_chain_ends_when_an_administrator_declines_to_merge_a_spelling_o
     assert await count_accesses(office) == 0
 
 
+@pytest.mark.long
 async def test_a_reversed_correction_leaves_no_trace(office):
     await report(office, -200, {})
     await treat(office, {"first_name": "CORA"})
@@ -284,6 +294,7 @@ async def test_a_reversed_correction_leaves_no_trace(office):
     assert await count_accesses(office) == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("middle_name", "accesses"), [("JOSE", 1), ("LUISA", 0)])
 async def test_a_later_record_under_the_former_spelling_adds_nothing_and_may_show_a_twin(office, middle_name, accesses):
     await treat(office, TYPO | {"middle_name": "JOSE"})
@@ -293,6 +304,7 @@ async def test_a_later_record_under_the_former_spelling_adds_nothing_and_may_sho
     assert await count_accesses(office) == accesses
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_declined_first", [False, True])
 async def test_nothing_follows_between_patients_whom_an_administrator_has_declined_to_merge(office, is_declined_first):
     await treat(office, TYPO)
@@ -317,6 +329,7 @@ async def test_a_namesake_of_the_corrected_patient_gets_no_access(office):
         assert sum(access.role == PRESCRIBER for access in copy.report.access) == accesses
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("other_day", "is_open"), [(-200, False), (-20, True)])
 async def test_an_alert_is_new_if_the_corrected_patient_adds_a_fill_to_it(office, other_day, is_open):
     await treat(office, TYPO)

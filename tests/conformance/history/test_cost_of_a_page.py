@@ -113,6 +113,7 @@ async def add_searches(office, days):
     return times, times_about_maria
 
 
+@pytest.mark.long
 async def test_an_activity_report_on_a_pharmacy(office):
     days = [NOW.date() - timedelta(days=1 + number // FILLS_A_DAY) for number in range(LONG_DAYS * FILLS_A_DAY)]
     await bring(office.store, record("0", filled_on=days[0]))
@@ -138,6 +139,7 @@ async def test_an_activity_report_on_a_pharmacy(office):
     assert long.report.period.from_on == NOW.date() - timedelta(days=8)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "fields"),
     [

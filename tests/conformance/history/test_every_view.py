@@ -233,6 +233,7 @@ async def test_both_audits_state_each_exemption_and_the_earlier_views(office):
         assert any("0.11.0" in omission for omission in omissions)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("viewer", "seen", "look"), [way[1:] for way in WAYS], ids=[way[0] for way in WAYS])
 async def test_both_audits_show_the_view_with_its_sender(office, viewer, seen, look):
     await look(office)
@@ -348,6 +349,7 @@ async def test_senders_outlast_the_inbox(office):
     assert [entry.sender for entry in (await audit_user(office, "ADA")).searches] == ["clinic", "ehr"]
 
 
+@pytest.mark.long
 def test_a_signature_covers_every_column_of_the_access_log():
     for name in SIGNED_STATEMENTS:
         assert tuple(list_permanent_inserts()[name].columns.values()) == tuple(statements("sqlite")[name].parameters)
@@ -357,6 +359,7 @@ async def load_rows(tx, table):
     return [row async for page in iter_table(tx, table, page=100) for row in page]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("table", ["history_releases", "patient_views", "query_origins", "patient_queries"])
 async def test_the_integrity_check_notices_an_edit_of_any_column(office, table):
     async def count_damaged_rows():

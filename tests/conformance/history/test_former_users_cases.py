@@ -35,6 +35,7 @@ async def list_in_agency(office, agency, *officers):
     await office.send(ApprovalAgencyListReceived(administrator=JO, agency=agency, persons=persons, **official))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("decision", [AccountRevoked, AccountDeactivated, AccountSuspended])
 async def test_the_look_appears_once_an_administrator_has_closed_the_case(office, decision):
     ordinary = await make_copy(office)
@@ -63,6 +64,7 @@ async def test_a_lapsed_credential_leaves_the_case_with_its_user(office):
     assert list_warnings(await make_copy(office)) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("agencies", "is_withheld"),
     [({}, True), ({"Troop A": ("KIM", "LOU")}, True), ({"Troop A": ("KIM",), "Troop B": ("LOU",)}, False)],
@@ -120,6 +122,7 @@ async def test_only_administrators_see_the_reason_and_the_colleague(office):
         assert (REASON in page, "is_continued" in page) == (False, False)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("listed", [(), ("KIM",), ("LOU",)])
 async def test_closing_ones_own_case_reveals_no_look_while_an_unknown_agency_continues_it(office, listed):
     await list_in_agency(office, "Troop A", *listed)

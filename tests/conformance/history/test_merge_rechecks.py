@@ -45,6 +45,7 @@ async def count_undos(office):
     return len(await rows(office.store, "SELECT no FROM audit WHERE actor = 'pmp' AND act = 'patient.merge_undone'"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("number", "status", "details"),
     [("3", "void", LICENSE), ("3", "revise", OWN_LICENSE), ("4", "new", OWN_LICENSE)],
@@ -82,6 +83,7 @@ async def resend(office, status, quantity="120"):
     await report(office, "2", status, quantity, last_name="FENELLY", middle_name="ANN", **LICENSE)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "wrong",
     [{"id": "048371927"}, {"id": "907722651"}, {"middle_name": "ANNE"}, {"last_name": "FENNELLY JR"}],
@@ -96,6 +98,7 @@ async def test_a_right_merge_returns_when_the_wrong_record_is_corrected(office, 
     assert await settle(office) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("quantity", "is_news"), [("120", False), ("110", False), ("300", True)])
 async def test_merging_again_repeats_no_alert_unless_the_dose_has_risen(office, quantity, is_news):
     await merge_spellings(office, alert_daily_mme=90)
@@ -120,6 +123,7 @@ async def test_an_administrators_undo_of_a_repeated_merge_stands(office):
         assert await settle(office) == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_from_0_8_0", [False, True])
 @pytest.mark.parametrize("is_declined", [False, True])
 async def test_a_refusal_outlasts_the_end_of_its_match(office, is_declined, is_from_0_8_0):
@@ -161,6 +165,7 @@ async def test_twins_are_separated_by_later_middle_names(office):
     assert await settle(office) == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_from_0_7_0", [False, True])
 async def test_a_new_address_a_common_one_a_filler_and_a_rebuild_undo_nothing(office, is_from_0_7_0):
     await report(office, "1")
@@ -176,6 +181,7 @@ async def test_a_new_address_a_common_one_a_filler_and_a_rebuild_undo_nothing(of
     assert await settle(office) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_from_0_7_0", [False, True])
 async def test_an_address_that_was_always_common_does_not_replace_a_voided_id_number(office, is_from_0_7_0):
     await report(office, "1", **LICENSE)
@@ -202,6 +208,7 @@ async def test_an_administrators_merge_is_never_undone(office, is_system_faster)
     assert await load_matches(office, "open") == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("depends_on_it", [False, True])
 async def test_an_administrator_who_merged_a_third_patient_is_asked(office, depends_on_it):
     await merge_by_mistake(office)
@@ -261,6 +268,7 @@ async def test_an_alert_ends_when_the_shared_number_turns_out_to_be_a_filler(off
     assert await load_doubts(office) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("contradicted", ["FENNELLY", "FENELLY"])
 async def test_a_mix_up_stays_with_the_patient_who_has_two_numbers(office, contradicted):
     await merge_by_mistake(office)
@@ -270,6 +278,7 @@ async def test_a_mix_up_stays_with_the_patient_who_has_two_numbers(office, contr
     assert [task.patient_id for task in await load_matches(office, "open") if task.is_mix] == [keys[contradicted]]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("one", "other", "are_twins"),
     [

@@ -82,6 +82,7 @@ async def describe(office, request_id):
     return request
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "roles",
     [
@@ -145,6 +146,7 @@ async def test_a_role_counts_from_the_time_when_it_took_effect(office, seq):
 OWN, OTHER = "Own Agency", "Other Agency"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("role", [OFFICER, EXAMINER])
 @pytest.mark.parametrize(
     ("rosters", "code"),

@@ -71,6 +71,7 @@ async def test_an_operator_counts_as_one_of_the_many_users_for_a_patient(office)
     assert listed == {*doctors[:4], "operator:olga"}
 
 
+@pytest.mark.long
 async def test_an_operators_reports_on_untreated_patients_are_compared_with_the_accounts_role(office):
     await open_account(office.store, "BEN", PRESCRIBER, dea="BT1234563")
     for _ in range(20):

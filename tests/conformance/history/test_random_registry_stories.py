@@ -241,6 +241,7 @@ class Story:
         }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(6))
 async def test_every_report_and_the_study_follow_the_story(store, seed):
     story = Story(await Registry.begin(store), seed)

@@ -55,6 +55,7 @@ async def test_nobody_is_asked_to_decide_after_the_case_or_account_is_closed(day
     assert await load_state(days) == "denied"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("collect_days", "reminder_days"), [(30, [7, 23]), (10, [3]), (3, [1])])
 async def test_an_overlooked_approval_has_reminders_and_is_not_extended(days, collect_days, reminder_days):
     days.set_policy(history_collect_days=collect_days)
@@ -68,6 +69,7 @@ async def test_an_overlooked_approval_has_reminders_and_is_not_extended(days, co
     assert await load_state(days) == "expired"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "messages",
     [[LEFT], [suspension("KIM")], [ReviewCaseClosed(**CASE)], [ReviewCaseClosed(**CASE), ReviewCaseOpened(**CASE)]],

@@ -64,6 +64,7 @@ async def namesakes(office, **of_james_r):
     return row
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("store_url", ["sqlite"], indirect=True)
 async def test_a_hundred_due_reviews_at_ten_seconds_each_block_and_list_nobody(office):
     for number in range(100):
@@ -143,6 +144,7 @@ async def test_only_a_period_through_yesterday_completes_a_review(office):
     assert (review.is_complete, review.next_due_on) == (True, None), "Bo has no treatment to continue"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "of_james_r", [{"prescriber": OTHER_PRESCRIBER}, {"filled_on": TODAY - timedelta(days=300)}], ids=["never", "once"]
 )

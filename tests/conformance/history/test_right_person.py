@@ -27,6 +27,7 @@ async def fills_by_middle_name(office, middle_name):
     return len((await office.ask("ADA", *MARIA, middle_name=middle_name)).report.fills)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_read", [False, True])
 async def test_rule_82_namesakes_are_a_choice_and_records_that_fit_both_are_named(office, is_read):
     await twins(office)
@@ -90,6 +91,7 @@ async def test_an_identity_number_places_a_record_without_a_middle_name(office):
     assert len((await office.ask("ADA", *MARIA, zip="06103")).report.fills) == 3
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("shared", [LICENSE, {"phone": "8605550146"}])
 async def test_rule_85_a_record_under_another_name_is_found_from_the_own_records_and_added(office, shared):
     await office.fills(*MARIA, patient=shared)

@@ -62,6 +62,7 @@ async def answers(office, questions):
     return found
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 async def test_a_search_answers_the_same_before_and_after_the_projection(office, seed):
     chance = random.Random(seed)
@@ -87,6 +88,7 @@ async def test_a_search_answers_the_same_before_and_after_the_projection(office,
     assert await office.count("unread_persons") == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("send", [send_file, send_list, send_import, send_late])
 async def test_a_mistyped_birth_date_is_found_among_more_records_than_a_search_would_read(office, send, monkeypatch):
     monkeypatch.setattr(fills, "SEARCHED_MAX", 2)

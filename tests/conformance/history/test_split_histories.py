@@ -46,6 +46,7 @@ async def collect(registry):
     return await registry.open(HistoryReportCollected, requester="KIM", request_id="I")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("other", "is_split"),
     [
@@ -77,6 +78,7 @@ async def test_the_administrator_is_warned_when_a_clinician_is(registry, other, 
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_merged", [False, True])
 async def test_a_decision_ends_the_warning(registry, is_merged):
     await registry.fill(CLINIC, 2, **WILLIAM | {"PAT08": "BILL"})

@@ -19,6 +19,8 @@ from workers.history_client import HistoryClient, ask_privately
 from workers.operator_tools import key_uses
 from workers.scheduler.scheduler import Scheduler
 
+pytestmark = pytest.mark.long
+
 
 async def reopened(site, **more):
     request_id = next(iter(site.told["reports"]))

@@ -113,6 +113,7 @@ async def office(store):
     return office
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_projected", [False, True])
 @pytest.mark.parametrize("account", ["open", "revoked", "absent"])
 async def test_a_report_on_an_npi_has_each_of_its_fills_and_no_colleague_s(office, account, is_projected):
@@ -185,6 +186,7 @@ async def test_another_person_s_form_or_account_adds_no_number(office):
     assert "accounts of several prescribers" in await office.warning_on(OWN)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_linked", [False, True])
 async def test_hidden_fills_change_nothing_in_a_report(office, monkeypatch, is_linked):
     async def describe_pages():
@@ -236,6 +238,7 @@ async def test_a_report_names_its_subject_and_case_and_each_other_prescriber(off
     assert (report.subject_name, names) == ("Elm Drugs", ["TINA OAK", "TINA LINDEN", "SAMUEL LINDENN"])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("has_account", "npi", "name", "is_shared"),
     [
@@ -266,6 +269,7 @@ async def test_a_resident_s_institution_number_is_shared_unless_it_has_the_suffi
     assert await office.warning_on(f"{HOSPITAL}-12") is None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("first_name", "last_name", "born_on", "is_offered"),
     [
@@ -300,6 +304,7 @@ async def test_an_investigator_is_offered_no_stranger_s_animal(office):
     assert [person.last_name for person in answer.persons] == ["BRENAN"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("searched", ["Brennan", "Brenan"])
 async def test_a_patient_s_former_name_matches(office, searched):
     await office.fills("Nora", "Brennan", BORN_ON, filled_on=date(2026, 1, 5))

@@ -94,6 +94,7 @@ async def test_a_rebuild_loses_no_fill_of_a_chain_of_merges(office):
     assert numbers(await office.choose("ADA", listed, 1)) == of(*records)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("send", [send_singly, send_file, send_late])
 async def test_a_new_fill_is_found_under_a_birth_date_whose_other_fills_were_voided(office, send):
     own, other = await merged(office, ROBIN, UNLIKE)

@@ -32,6 +32,7 @@ def issues(answer):
     return build_parameters_response(answer, "https://pmp.example.org")["parameter"][-1]["resource"]["issue"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("question", QUESTIONS)
 async def test_the_answer_its_page_and_fhir_say_that_files_wait(office, question):
     outcome, person, fields = QUESTIONS[question]

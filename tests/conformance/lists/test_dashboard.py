@@ -149,6 +149,7 @@ async def test_a_new_complaint_comes_before_one_that_was_referred(bench):
     assert ["referred" in row.text for row in rows] == [False, True]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("contact", "remaining"), [("pharmacy@example.org", 0), ("ada@example.org", 1)])
 async def test_closing_an_account_ends_the_task_about_its_address_unless_a_pharmacy_uses_it(bench, contact, remaining):
     await register(bench, contact_email=contact)

@@ -50,6 +50,7 @@ async def robin_asks_sam(bench, state):
     await change(bench.store, f"UPDATE accounts SET state = '{state}' WHERE account_id = 'REG-1'")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("state", STANDINGS)
 async def test_a_listed_link_is_approved_confirmed_and_ended(bench, state):
     await robin_asks_sam(bench, state)
@@ -70,6 +71,7 @@ async def test_a_listed_link_is_approved_confirmed_and_ended(bench, state):
     assert [one.state for one in await listed(bench, name="ended_links")] == ["ended"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("state", STANDINGS)
 async def test_a_listed_request_is_refused(bench, state):
     await robin_asks_sam(bench, state)
@@ -94,6 +96,7 @@ async def test_a_delegate_ends_the_link_to_a_closed_supervisor(bench):
     assert [one.supervisor.id for one in await listed(bench, "REG-1")] == ["SAM"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("linked_id", "left"), [("OLD", ["NEW"]), ("NEW", ["OLD"]), (None, [])])
 async def test_two_links_with_one_address_are_told_apart_by_id(bench, linked_id, left):
     await bench.open_account("SAM", email=SAM, role="Dentist")

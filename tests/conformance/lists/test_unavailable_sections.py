@@ -16,7 +16,7 @@ from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN
 from workers.scheduler.scheduler import Scheduler
 
-pytestmark = pytest.mark.concurrent
+pytestmark = [pytest.mark.long, pytest.mark.concurrent]
 
 TITLE = "Prescriptions with unrecognized drug codes"
 QUERY = "store.dispensing.drugs.count_submitted"

@@ -141,6 +141,7 @@ async def test_what_lies_before_the_data_or_the_duty_is_unknown(office):
     assert format_date(day(50)) in figures.notes[-1]
 
 
+@pytest.mark.long
 async def test_the_command_hides_small_cells_and_is_audited(office, store_url, tmp_path, monkeypatch):
     monkeypatch.setenv("PMP_STORE", store_url)
     formula = {"dea": dea_number(100), "last_name": "BIRCH", "first_name": "=SUM(1)"}

@@ -188,6 +188,7 @@ async def test_values_that_could_identify_or_mislead_are_capped_or_left_out(expo
     }
 
 
+@pytest.mark.long
 async def test_rule_129_no_text_of_any_field_reaches_the_file(exporter, store):
     """An import accepts the most, so each field gets a marker there, both alone and after its usual value."""
     segments = get_segment_fields("5.0")
@@ -214,6 +215,7 @@ async def test_rule_129_no_text_of_any_field_reaches_the_file(exporter, store):
     assert [secret for secret in secrets if secret in text] == []
 
 
+@pytest.mark.long
 async def test_codes_depend_on_the_key_and_decide_the_order(exporter, store, key_file):
     await bring(store, *(fill(person, OXYCODONE, person + 1, 5, on) for person in range(20) for on in (50, 5)))
     first, second = await exporter.export(), await exporter.export()

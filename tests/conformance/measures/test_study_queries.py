@@ -116,6 +116,7 @@ def draw_fill(chance, person):
     return record | fields | pharmacy, (person, doctor, written)
 
 
+@pytest.mark.long
 async def test_rule_129_sql_reproduces_every_measure_of_the_middle_quarter(exporter, store, store_url, monkeypatch):
     monkeypatch.setattr(study, "_PAGE_RECORDS", 40)
     chance = Random(int(is_postgres(store_url)))  # another quarter for each engine

@@ -34,6 +34,7 @@ async def deliver(practice):
     return await practice.deliver(practice.bench.today + DAY)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_sent", [False, True])
 @pytest.mark.parametrize(("begin", "end"), [(csp(status="lapsed"), csp()), (suspension("DR-1"), REINSTATED)])
 async def test_the_user_and_the_delegate_get_both_emails_or_neither(practice, begin, end, is_sent):
@@ -65,6 +66,7 @@ async def test_the_reinstatement_of_a_closed_account_is_sent(practice):
     assert await states(practice, "account.reinstated") == ["sent"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("columns", "state"),
     [

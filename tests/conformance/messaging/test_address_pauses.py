@@ -50,6 +50,7 @@ async def test_an_address_that_gets_no_email_after_its_pause_stays_on_the_list(s
     assert await site.suppressed() == {KIM}
 
 
+@pytest.mark.long
 async def test_the_pause_of_a_dead_address_doubles_up_to_30_days_and_administrators_are_told_once(site):
     sent_on, emailed_tasks = [], 0
     for day in range(100):

@@ -118,6 +118,7 @@ async def test_a_true_reminder_that_the_server_keeps_rejecting_alerts_the_operat
     assert await practice.has_mail_held_alert()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_projected", [True, False])
 @pytest.mark.parametrize(
     ("reviewed", "subjects"), [(["ROBIN"], ["1 PMP review overdue since June 12"]), (["ROBIN", "KIM"], [])]
@@ -186,6 +187,7 @@ async def reset_password(bench):
     return await bench.send(message)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("set_new_password", [change_password, reset_password])
 @pytest.mark.parametrize(("expires_on", "notice"), [(MONDAY, PASSWORD_WARNING), (FRIDAY, "account.password_expired")])
 async def test_no_expiry_email_is_sent_after_the_password_has_changed(practice, set_new_password, expires_on, notice):

@@ -66,6 +66,7 @@ async def office(store):
         yield office
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("message", "advice"),
     [
@@ -110,6 +111,7 @@ async def test_a_resent_file_undoes_no_later_void(office, created_at, voided_at)
     assert await rows(office.store, OPEN_ERRORS) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("failed", "later"),
     [

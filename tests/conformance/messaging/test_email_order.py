@@ -74,6 +74,7 @@ def site(store):
     return LabeledEmailRelay(store)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", [ORDINARY, SCHEDULED, URGENT])
 @pytest.mark.parametrize("failure", [DEFERRED, Temporary(None, "no connection"), Refused(552, "5.2.2 Mailbox full")])
 async def test_an_email_that_failed_is_retried_before_a_new_one(site, failure, name):
@@ -180,6 +181,7 @@ async def test_two_relays_that_lease_at_the_same_moment_do_not_split_an_address(
     assert (len(first.result()), second) == (1, [])
 
 
+@pytest.mark.long
 async def test_three_relays_and_random_delays_keep_every_order_and_send_each_email_once(site):
     chance = random.Random(5)
     relays = [site.relay(name) for name in "abc"]

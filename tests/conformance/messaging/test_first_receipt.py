@@ -11,6 +11,8 @@ from tests.helpers.databases import rows
 from tests.helpers.help_desk import opened, ticket_acts
 from tests.helpers.late_messages import START, LateMessageOffice
 
+pytestmark = pytest.mark.long
+
 DELAY = timedelta(days=40)
 FIRST_DAY, REPLAY_DAY = str(START.date()), str((START + DELAY).date())
 TICKET = ticket_acts()

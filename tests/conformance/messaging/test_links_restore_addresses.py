@@ -46,6 +46,7 @@ async def register(bench):
     return bench.email_verified()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("request_link", [request_reset, request_entry, request_address, register])
 @pytest.mark.parametrize(("failed_after", "suppressed_count"), [(-MINUTE, 0), (MINUTE, 1)], ids=["newer", "older"])
 async def test_only_a_link_that_is_newer_than_the_failure_restores(store, request_link, failed_after, suppressed_count):

@@ -19,6 +19,7 @@ def site(store):
     return MailSite(store)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["bounce", "rejection"])
 @pytest.mark.parametrize(("size", "reply"), [(1, "554 5.7.1 Relay access denied"), (4, "550 relay not permitted")])
 async def test_a_closed_practice_is_a_task_and_never_an_alert(site, way, size, reply):
@@ -43,6 +44,7 @@ async def test_practices_that_closed_at_different_times_are_no_block(site):
         site.now += 3 * DAY
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("days_between_emails", [1, 7])
 async def test_a_provider_blocks_a_tenth_of_the_recipients_for_30_days(site, days_between_emails):
     reached, alert_days = set(), []

@@ -35,6 +35,7 @@ async def wait(site, duration):
     await site.send()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["rejection", "bounce"])
 async def test_no_outage_costs_an_address_or_an_email_even_on_a_busy_day(site, way):
     for _ in range(2):
@@ -62,6 +63,7 @@ async def test_an_outage_is_recognized_across_days_and_statuses(site):
     assert (await site.suppressed(), await site.alerts() & ALERT) == (set(), ALERT)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["rejection", "bounce"])
 @pytest.mark.parametrize("reply", [UNKNOWN, "554 5.7.1 Relay access denied"])
 async def test_four_addresses_are_no_outage_even_at_a_tiny_site(site, way, reply):
@@ -99,6 +101,7 @@ async def test_dead_addresses_at_the_start_of_a_mailing_are_no_outage(site):
     assert (await site.suppressed(), await site.alerts()) == (set(CLOSED), set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("emails_between", "is_outage"), [(3, True), (5, False)])
 async def test_a_large_share_of_one_hour_is_an_outage_on_a_busy_day(site, emails_between, is_outage):
     await site.record_sent(people(1000))
@@ -112,6 +115,7 @@ async def test_a_large_share_of_one_hour_is_an_outage_on_a_busy_day(site, emails
     assert (await site.suppressed(), await site.alerts()) == ((set(), ALERT) if is_outage else (set(PHARMACIES), set()))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", ["5.4.310", "5.1.351", "4.4.7"])
 async def test_mondays_reminders_to_closed_practices_bounce_on_saturdays_until_administrators_are_told(site, status):
     tasks = []
@@ -125,6 +129,7 @@ async def test_mondays_reminders_to_closed_practices_bounce_on_saturdays_until_a
     assert tasks == [0, 0, 0, 0, 7]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["rejection", "bounce"])
 async def test_dead_domains_that_accumulate_are_no_outage_even_if_only_they_get_email(site, way):
     for count in (4, 7, 7, 7, 7):
@@ -174,6 +179,7 @@ async def test_an_email_that_the_server_defers_until_its_deadline_needs_no_opera
     assert ((await site.states())["refused"], await site.alerts()) == (1, set())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("status", "others_are_sent", "alerts"),
     [

@@ -18,6 +18,8 @@ from tests.helpers.databases import rows
 from tests.helpers.people import example_renderer
 from workers.relay.mail import MailSender
 
+pytestmark = pytest.mark.long
+
 RESET, REPLY, INVITATION = "account.password_reset", "ticket.opened", "account.invited"
 WARNING, REVIEW, ROSTER = "account.password_expiring", "review.due_digest", "delegate.roster_due"
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)

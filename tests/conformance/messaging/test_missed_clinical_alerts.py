@@ -75,6 +75,7 @@ async def fill_mailbox(practice, *, until):
     return days
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("full_until", "days", "is_suppressed"),
     [(0, [1], False), (5, [1, 8], False), (10, [1, 8, 15], False), (99, [1, 8, 15, 22, 29], True)],

@@ -57,6 +57,7 @@ async def _drained(processor: Processor) -> None:
         idle = 0 if await relay.run_once() else idle + 1
 
 
+@pytest.mark.long
 async def test_waiting_messages_run_in_order_with_many_workers(
     store: Store, open_store: OpenStore, store_url: str, threads: ThreadPoolExecutor
 ) -> None:

@@ -78,6 +78,7 @@ async def get_number(office, kind):
     return await office.store.read(lambda tx: credentials.get_number(tx, "doctor", kind))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("change", "kind"),
     [(correct, "license"), (correct, "csp"), (correct, "dea"), (request_role, "license"), (request_role, "csp")],
@@ -102,6 +103,7 @@ async def test_a_reported_number_takes_effect_if_no_other_was_approved(office, c
     assert (reply.status, await get_number(office, "license")) == ("accepted", NEW["license"])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("corrected", "code"), [("csp", "superseded"), ("license", None)])
 @pytest.mark.parametrize("message", [report("csp", None), report("csp", None, "lapsed"), RENEWAL])
 async def test_a_status_without_a_number_is_not_applied_to_a_later_number(office, message, corrected, code):
@@ -109,6 +111,7 @@ async def test_a_status_without_a_number_is_not_applied_to_a_later_number(office
     assert (await replay_after_decision(office, message)).code == code
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("main_status", "code"), [("lapsed", "superseded"), ("active", None)])
 @pytest.mark.parametrize(
     "change",
@@ -125,6 +128,7 @@ async def test_a_lapse_is_not_applied_to_an_added_dea_number(office, change, mai
     assert (reply.code, state) == (code, "active" if code else "suspended")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("number", [OLD["license"], None])
 @pytest.mark.parametrize(
     ("corrected", "decision", "code"),
@@ -163,6 +167,7 @@ async def test_a_replay_does_not_restore_a_removed_dea_number(office):
     assert (reply.code, await get_number(office, "dea")) == ("superseded", NEW["dea"])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "after", "code"),
     [
@@ -203,6 +208,7 @@ async def test_a_replayed_ticket_follows_an_approved_address(office, decision, a
     assert (requester, recipient) == (address, address)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("decision", "code"), [("approve", "superseded"), ("reject", None)])
 @pytest.mark.parametrize("is_upgraded", [False, True])
 async def test_an_approved_address_ends_an_earlier_request_for_another(office, decision, code, is_upgraded):

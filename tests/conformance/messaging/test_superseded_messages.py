@@ -292,16 +292,19 @@ async def test_a_replay_undoes_no_later_decision(office, story):
     await check(office, story, await play(office, story), "refused", "superseded")
 
 
+@pytest.mark.long
 @cases(APPLIED, APPLIED_SINCE_UPGRADE)
 async def test_a_replay_takes_effect_if_nobody_has_decided_otherwise(office, story):
     await check(office, story, await play(office, story), "accepted", None)
 
 
+@pytest.mark.long
 @cases(PARTLY_APPLIED)
 async def test_only_the_superseded_part_is_left_out(office, story):
     await check(office, story, await play(office, story), "partly_accepted", "superseded")
 
 
+@pytest.mark.long
 @cases(SUPERSEDED)
 async def test_decisions_from_before_the_upgrade_count(office, story):
     message_id = await play(office, story)
@@ -316,6 +319,7 @@ async def test_a_number_from_before_the_upgrade_stays(office):
     await check(office, story, message_id, "partly_accepted", "superseded")
 
 
+@pytest.mark.long
 @cases(APPLIED)
 async def test_the_upgrade_does_not_stop_an_unrelated_replay(office, story):
     message_id = await play(office, story)
@@ -375,6 +379,7 @@ async def test_a_woken_message_undoes_no_decision_that_has_overtaken_it(office):
     assert await read(office, SUBMITTERS) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_upgraded", [False, True])
 @pytest.mark.parametrize("is_reset", [False, True])
 async def test_an_old_password_does_not_return(office, is_reset, is_upgraded):
@@ -559,6 +564,7 @@ async def test_a_ticket_from_a_mailboxs_next_owner_does_not_go_to_the_former_one
     assert await read(office, "SELECT requester_email FROM tickets") == ["Doctor@example.org"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("by", ["supervisor", "delegate"])
 @pytest.mark.parametrize("mover", ["doctor", "nurse"])
 async def test_a_link_ends_although_an_address_has_changed_since(office, mover, by):

@@ -100,6 +100,7 @@ async def test_an_address_that_an_account_has_replaced_is_no_task(site):
     assert await site.count_tasks(addresses_marked, in_portal=True) == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("reply", [UNKNOWN, MICROSOFT])
 async def test_a_server_that_rejects_everybody_costs_no_email_and_no_address(site, reply):
     async with MailSink() as sink, SmtpTransport(SmtpSettings(sink.host, sink.port)) as site.server:
@@ -133,6 +134,7 @@ async def test_a_wave_takes_more_than_five_unknown_mailboxes_and_two_percent_of_
     assert await site.alerts() == ({"bounces_for_site"} if is_wave else set())
 
 
+@pytest.mark.long
 async def test_a_wave_of_outdated_addresses_ends_by_itself(site):
     outdated = people(6, "closed.example")
     site.server.replies = dict.fromkeys(outdated, UNKNOWN)

@@ -73,6 +73,7 @@ async def test_only_a_failure_of_the_address_itself_suppresses_it(site, final, s
     assert await site.suppressed() == suppressed
 
 
+@pytest.mark.long
 async def test_a_group_with_a_dead_member_gets_every_email_and_is_one_task_that_stays_done(site):
     await register(bench_of(site))
     emailed_tasks = []
@@ -136,6 +137,7 @@ async def test_a_suppressed_address_is_not_also_listed_as_still_getting_emails(s
     assert [task.task for task in await list_tasks(site)] == ["ADA"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("notice", "sent"),
     [("administrators.test_message", 30), ("administrators.digest", 30), ("account.locked", 31), ("ticket.opened", 0)],
@@ -157,6 +159,7 @@ async def test_five_minutes_of_greylisting_delay_seven_emails_by_less_than_half_
     assert len(site.server.recipients) == 7
 
 
+@pytest.mark.long
 async def test_a_delivery_to_another_provider_does_not_end_the_alert_about_a_block(site):
     blocked, stray = people(15, "provider.example"), "stray@other.example"
     block = dict.fromkeys(blocked, "5.7.1")
@@ -186,6 +189,7 @@ async def find_unread_alert(site, limit=300):
     }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("final", [GROUP, "left@example.org"])
 async def test_weeks_of_emails_without_a_bounce_are_an_alert_until_one_is_read(site, final):
     await send_for_days(site, 13, daily=30)
@@ -224,6 +228,7 @@ async def send_weekly(site, weeks, dead, *, status=None):
         site.now += 7 * DAY
 
 
+@pytest.mark.long
 async def test_a_small_site_whose_dead_addresses_all_fall_silent_has_an_alert_until_a_bounce_is_read(site):
     dead = people(4, "closed.example")
     for _ in range(3):
@@ -239,12 +244,14 @@ async def test_a_small_site_whose_dead_addresses_all_fall_silent_has_an_alert_un
     assert await site.alerts() == set()
 
 
+@pytest.mark.long
 async def test_the_long_pauses_of_dead_addresses_are_no_alert(site):
     for _ in range(15):
         await send_weekly(site, 1, people(4, "closed.example"), status="5.1.1")
         assert await site.alerts() == set()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("count", "weeks", "status"), [(2, 3, "5.1.1"), (4, 1, "5.1.1"), (4, 7, "5.2.2")])
 async def test_a_few_new_or_emptied_mailboxes_may_really_work_again(site, count, weeks, status):
     addresses = people(count, "clinic.example")
@@ -263,6 +270,7 @@ async def test_mailboxes_that_somebody_has_restored_need_not_bounce(site):
     assert await site.alerts() == set()
 
 
+@pytest.mark.long
 async def test_mailboxes_that_the_server_no_longer_rejects_need_not_bounce(site):
     addresses = people(4, "clinic.example")
     site.server.replies = dict.fromkeys(addresses, UNKNOWN)

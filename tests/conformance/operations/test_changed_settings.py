@@ -95,6 +95,7 @@ async def test_a_short_password_works_after_the_minimum_length_is_raised(bench):
     assert await can_sign_in(bench)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "settings",
     [
@@ -132,6 +133,7 @@ async def age_registration(bench, days):
     return state
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("wrong_days", [3, 300])
 async def test_a_registration_period_that_was_wrong_for_a_day_changes_no_date(bench, wrong_days):
     await bench.register()
@@ -144,6 +146,7 @@ async def test_a_registration_period_that_was_wrong_for_a_day_changes_no_date(be
     assert await age_registration(bench, 1) == "expired"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("new_days", "expiry_days"), [(15, 30), (60, 60)])
 async def test_a_registration_follows_only_a_longer_period(bench, new_days, expiry_days):
     await bench.register()
@@ -163,6 +166,7 @@ async def recount(practice, day, **settings):
     return due_dates, await rows(practice.store, "SELECT * FROM missed_reviews")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "settings",
     [
@@ -207,6 +211,7 @@ async def test_alerts_that_were_off_for_a_day_are_emailed_again(practice):
     assert await count_emails(date(2026, 6, 8), alert_daily_mme=50) == 1
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("settings", [{"begins_on": date(2027, 6, 1)}, {"closing_days": [june(3)]}])
 async def test_a_missing_day_returns_after_a_wrong_calendar(store, settings):
     month = await ReportingMonth.begin(store)

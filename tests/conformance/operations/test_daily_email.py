@@ -71,6 +71,7 @@ def read_attachment(mail):
     return [row for attached in files for row in csv.DictReader(attached.get_content().splitlines())]
 
 
+@pytest.mark.long
 async def test_a_task_is_shown_when_it_is_new_and_when_it_becomes_late_and_is_otherwise_one_line(site):
     await complete_registration(site)
     mails = [await read_next_email(site, days=days) for days in (1, 1, 13, 1)]
@@ -86,6 +87,7 @@ async def test_a_task_is_shown_when_it_is_new_and_when_it_becomes_late_and_is_ot
     )
 
 
+@pytest.mark.long
 async def test_an_urgent_ticket_is_shown_every_day(site):
     await site.do(opened(category="high"))
     for _ in range(3):
@@ -93,6 +95,7 @@ async def test_an_urgent_ticket_is_shown_every_day(site):
         assert (mail.subject.startswith("Tasks: 1 urgent –"), list_tickets(mail.text)) == (True, [1])
 
 
+@pytest.mark.long
 async def test_old_tickets_push_a_new_one_out_of_no_list(site):
     for number in range(50):
         acts = ticket_acts(f"T-{number}")
@@ -109,6 +112,7 @@ async def test_old_tickets_push_a_new_one_out_of_no_list(site):
     assert list_tickets(" ".join(row.reference for row in card.rows)) == list_tickets(support_list.text)
 
 
+@pytest.mark.long
 async def test_a_new_ticket_comes_before_unanswered_older_ones_and_its_section_before_those_without_news(site):
     await site.do(opened("T-old", "low"))
     await site.next_morning(days=9)
@@ -120,6 +124,7 @@ async def test_a_new_ticket_comes_before_unanswered_older_ones_and_its_section_b
     assert list_tickets(" ".join(row.reference for row in cards[0].rows)) == [2, 1]
 
 
+@pytest.mark.long
 async def test_a_search_for_ones_own_record_comes_before_shared_last_names(site):
     users = [f"DR{letter}" for letter in "ABCDEFZ"]
     for user in users:
@@ -132,6 +137,7 @@ async def test_a_search_for_ones_own_record_comes_before_shared_last_names(site)
     assert re.findall(r"Account (DR\w)", (await read_next_email(site)).text) == ["DRF"]
 
 
+@pytest.mark.long
 async def test_unusual_searches_that_stay_open_have_an_age(site):
     await open_account(site.bench.store, "DRA")
     await search(site, "DRA", "Sam")
@@ -139,6 +145,7 @@ async def test_unusual_searches_that_stay_open_have_an_age(site):
     assert "Unusual search activity (1), oldest 2 days" in (await read_next_email(site, days=2)).text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("days_late", [0, 3])
 @pytest.mark.parametrize(
     ("address", "row", "path"),
@@ -159,6 +166,7 @@ async def test_a_dead_address_is_new_once_its_bounce_is_read_and_is_then_one_lin
     assert f"(1), oldest {days_late + 2} days" in second.text
 
 
+@pytest.mark.long
 async def test_mondays_emails_cover_the_weekend(site):
     await site.next_morning(days=11)  # Friday
     await site.do(opened(category="low"))
@@ -169,6 +177,7 @@ async def test_mondays_emails_cover_the_weekend(site):
     assert "1 new" not in (await read_next_email(site)).subject.replace("newly", "")
 
 
+@pytest.mark.long
 async def test_a_repeated_run_finds_the_same_items_new(site):
     await site.do(opened(category="low"))
     site.configure(administrators=("other@example.org",))
@@ -178,6 +187,7 @@ async def test_a_repeated_run_finds_the_same_items_new(site):
     assert mail.facts["new_count"] == 1
 
 
+@pytest.mark.long
 async def test_the_news_of_a_day_arrives_after_an_outage_of_the_mail_server(site):
     await complete_registration(site)
     site.practice.server.failure = UNREACHABLE
@@ -188,6 +198,7 @@ async def test_the_news_of_a_day_arrives_after_an_outage_of_the_mail_server(site
     assert "Tasks: 1 new – June 16" in [mail.subject for mail in daily_emails(site)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("count", "attached"), [(5, 0), (7, 7)])
 async def test_rows_that_are_only_counted_are_attached(site, count, attached):
     for number in range(count):
@@ -201,6 +212,7 @@ async def test_rows_that_are_only_counted_are_attached(site, count, attached):
     ]
 
 
+@pytest.mark.long
 def test_an_email_that_0_9_0_queued_shows_all_its_rows():
     rows = [f"REG-{number}, Dentist, pending for 13 days" for number in range(8)]
     section = {"title": "T (8)", "to_do": "D.", "page": "admin_registration", "rows": rows, "ids": [["", ""]] * 8}

@@ -77,6 +77,7 @@ async def receive_answer(bench, sent_at):
         await LateMessageOffice(bench.store, threads, now=bench.now).processor.process(Attempt([envelope], bench.now))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("answer_minutes", "is_overdue"), [(29, False), (31, True), (None, True)])
 async def test_a_ticket_is_overdue_only_if_no_timely_answer_was_waiting(bench, answer_minutes, is_overdue):
     await bench.send(opened(category="critical"))

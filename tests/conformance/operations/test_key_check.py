@@ -46,6 +46,7 @@ async def alert(check):
     return " ".join(failure.error for failure in found)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("written", "started", "said"),
     [

@@ -13,6 +13,8 @@ from tests.helpers.histories import SearchOffice
 from tests.helpers.inboxes import ADMINISTRATOR, OTHER_ADMINISTRATOR, Inboxes
 from tests.helpers.people import open_account
 
+pytestmark = pytest.mark.long
+
 SEARCHES, ALERTS, NAMES = "Unusual search activity", "Patient alerts to review", "Name changes to confirm"
 
 

@@ -198,6 +198,7 @@ async def running(scheduler):
         await task
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", [DIGEST, STATISTICS, "license_lists"])
 async def test_an_urgent_alert_is_emailed_while_another_job_does_not_end(site, monkeypatch, name):
     await site.begin(name)

@@ -158,6 +158,7 @@ async def test_the_others_are_warned_once_and_the_skipped_person_after_the_repai
     assert await list_failures(bench) == {}
 
 
+@pytest.mark.long
 async def test_a_failure_that_lasts_for_days_repeats_no_email_and_delays_no_other_suspension(bench, own_roles):
     await _let_anas_role_go_missing(bench)
 

@@ -62,6 +62,7 @@ def iter_random_changes(chance):
             yield f"UPDATE inbox SET message_id = '{free_id}' WHERE seq = {seq}"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("batch_characters", [2_000, 10**6])
 async def test_the_rows_equal_the_lost_ones_wherever_a_batch_ends(store, monkeypatch, batch_characters):
     lines, lost_rows = await capture_and_lose(store, iter_random_changes(Random(batch_characters)))

@@ -24,6 +24,8 @@ from workers.settings import load_settings
 from workers.web.console.app import ROUTES, console_app
 from workers.web.role import create_sign_in_link
 
+pytestmark = pytest.mark.long
+
 LARGE = (
     "inbox|outbox|audit|dispensations|origins|treatments|clinical_alerts|submissions|open_errors|dispensers|accounts|"
     "registrations"

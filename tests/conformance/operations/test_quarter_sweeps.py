@@ -102,6 +102,7 @@ async def computed_on(store):
     return {quarter["quarter"]: quarter["computed_at"][5:10] for quarter in stored}
 
 
+@pytest.mark.long
 async def test_each_run_computes_one_quarter_and_late_reports_reach_it(store):
     async def patients(quarter):
         return (await store.read(lambda tx: figures.load_quarter(tx, quarter))).all["opioid_patients"]

@@ -144,6 +144,7 @@ def test_a_commit_ignores_the_cursor_when_the_database_has_gone_back(server, not
     assert ChangeCursor("a", note_no=5, taken_to=70).position_on(server, note_no) == position
 
 
+@pytest.mark.long
 async def test_a_process_with_a_low_priority_publishes_only_what_no_other_process_takes(store):
     worker, scheduler = PublishingStore(store), PublishingStore(store)
     await worker.writer.flush()

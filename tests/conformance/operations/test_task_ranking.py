@@ -78,6 +78,7 @@ async def add_two_accounts(site):
     )
 
 
+@pytest.mark.long
 async def test_a_barred_persons_access_is_urgent_every_morning_until_it_is_settled(site, any_size):
     await add_two_accounts(site)
     await send(site, REVOKED)
@@ -105,6 +106,7 @@ async def test_a_large_sites_dashboard_says_as_of_when_nothing_is_urgent(site, m
     assert (card.checked_on, card.counts.urgent) == (None, 1)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("is_done", "expected_age"), [(False, 11), (True, 1)])
 async def test_a_repeated_sanction_keeps_the_age_of_a_task_that_is_still_open(site, any_size, is_done, expected_age):
     await add_two_accounts(site)
@@ -127,6 +129,7 @@ async def test_a_barred_persons_access_precedes_an_urgent_ticket(site):
     assert list(await read_cards(site))[:2] == [ACCESS, TICKETS]
 
 
+@pytest.mark.long
 async def test_a_match_by_digits_alone_is_not_urgent_and_hides_no_certain_ban(site, any_size):
     await add_two_accounts(site)
     await add_accounts(site.bench, account("LEE", "Pharmacist", license_number="555"))
@@ -137,6 +140,7 @@ async def test_a_match_by_digits_alone_is_not_urgent_and_hides_no_certain_ban(si
     assert ranks == [("NEW", "urgent"), ("LEE", "new"), ("NEW", "new")]
 
 
+@pytest.mark.long
 async def test_a_task_that_is_marked_as_done_is_no_longer_urgent(site, any_size):
     await add_two_accounts(site)
     await send(site, REVOKED)
@@ -164,6 +168,7 @@ async def test_rows_that_0_10_0_stored_without_a_rank_are_urgent_after_the_upgra
     assert [row.rank for row in (await read_cards(site))[ACCESS].rows] == ["urgent"]
 
 
+@pytest.mark.long
 async def test_a_backlog_that_is_urgent_or_becomes_late_leaves_room_for_new_rows(site):
     await send(site, *(opened(f"T-high-{number}", "high") for number in range(12)))
     await send(site, *(opened(f"T-old-{number}", "medium") for number in range(6)))
@@ -182,6 +187,7 @@ async def list_ranks(site, key):
     return [row.rank for card in await site.read_dashboard() if card.key == key for row in card.rows]
 
 
+@pytest.mark.long
 async def test_a_month_of_high_tickets_that_are_answered_on_time_has_nothing_urgent(site):
     for number in range(6):
         acts = ticket_acts(f"T-{number}")
@@ -192,6 +198,7 @@ async def test_a_month_of_high_tickets_that_are_answered_on_time_has_nothing_urg
     assert set(await list_ranks(site, TICKETS)) == {"late", "newly late"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("category", "expected"), [("critical", [True, True]), ("high", [True, False]), ("medium", [False, False])]
 )
@@ -203,6 +210,7 @@ async def test_a_late_first_response_ends_the_urgency_of_a_high_ticket_only(site
     assert [rank == "urgent" for rank in ranks + await list_ranks(site, TICKETS)] == expected
 
 
+@pytest.mark.long
 async def test_a_dropped_users_access_is_urgent_every_morning_until_it_is_settled(site, any_size):
     key = "users-no-longer-on-their-agencys-roster"
     await add_accounts(
@@ -219,6 +227,7 @@ async def test_a_dropped_users_access_is_urgent_every_morning_until_it_is_settle
     assert await list_ranks(site, key) == ["open"]
 
 
+@pytest.mark.long
 async def test_an_overdue_ticket_stays_late_after_a_reply(site):
     acts = ticket_acts("T-1")
     await send(site, opened("T-1", "medium"), acts["answered"])
@@ -293,6 +302,7 @@ async def cause_news(site):
     await site.do(opened("T-1", "low"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("happens_on", "days_between_emails"),
     [

@@ -43,6 +43,7 @@ async def apply_again(bench, **given):
     return await bench.store.read(find)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("role", ["Pharmacist", "Local"])
 @pytest.mark.parametrize(
     ("history", "word"),
@@ -132,6 +133,7 @@ def named(name):
     return {"first_name": first_name, "last_name": last_name}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "new_name", "is_shown"),
     [
@@ -166,6 +168,7 @@ NEW_PHONE = {"phone": "203-555-0111"}
 NEW_POST = {"role": "Local", "agency_name": "Town Police", "badge_number": "12"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("form", "changed", "is_shown"),
     [

@@ -81,6 +81,7 @@ async def _supervisors(bench: HandlerBench) -> None:
 MESSAGES = [arrives for arrives in STEP_VERDICTS if arrives != "time_is_up"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("state", STATES)
 async def test_every_step_in_every_state(store: Store, state: str) -> None:
     """A step that the table does not allow changes nothing. Its refusal has the code in the table."""
@@ -108,6 +109,7 @@ def _expect(arrives: str, state: str, outcome: Outcome) -> None:
         assert outcome.code == verdict, arrives
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("state", STATES)
 async def test_thirty_days_in_every_state(store: Store, state: str) -> None:
     """Only registrations that wait for the applicant expire."""
@@ -127,6 +129,7 @@ async def test_every_step_waits_for_its_registration(store: Store) -> None:
             assert isinstance(await bench.send(arrival(bench, "REG-1", arrives)), Defer), arrives
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 async def test_messages_can_arrive_in_any_order(store: Store, seed: int) -> None:
     """Refused messages are sent again. In the end the registration is approved, and no email was sent twice."""

@@ -5,6 +5,7 @@ from datetime import date
 from itertools import product
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -62,6 +63,7 @@ async def store_random_people(store):
     return bench, people
 
 
+@pytest.mark.long
 async def test_the_search_agrees_with_comparing_everybody(store):
     bench, people = await store_random_people(store)
     kinds_of_pairs = set()

@@ -116,6 +116,7 @@ async def forget_waits(days):
 applicant_states = pytest.mark.parametrize("state", ["email_verification", "documents", "information", "agency_list"])
 
 
+@pytest.mark.long
 @applicant_states
 async def test_an_applicant_who_acts_is_not_reminded(days, state):
     next_step = await reach(days, state)
@@ -125,6 +126,7 @@ async def test_an_applicant_who_acts_is_not_reminded(days, state):
     assert len(await days.tasks("Registrations overdue for review")) == 1
 
 
+@pytest.mark.long
 @applicant_states
 async def test_an_applicant_who_has_left_is_reminded_twice_with_the_date(days, state):
     await reach(days, state)
@@ -132,6 +134,7 @@ async def test_an_applicant_who_has_left_is_reminded_twice_with_the_date(days, s
     assert days.emails[0].subject == f"Complete your registration before {DAY_30}"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("state", ["documents", "information", "agency_list"])
 async def test_an_applicants_reminders_end_with_the_wait(days, state):
     next_step = await reach(days, state)
@@ -165,6 +168,7 @@ async def test_a_supervisor_who_overlooks_an_applicant_is_reminded(days):
     assert DAY_30 in to_supervisor.text
 
 
+@pytest.mark.long
 async def test_a_supervisors_reminders_do_not_begin_again_with_each_state(days):
     await days.bench.register(role=DELEGATE, supervisors=(SAM,))
     await days.accept(days.bench.email_verified())
@@ -181,6 +185,7 @@ async def test_no_supervisor_is_reminded_of_a_withdrawn_registration(days):
     assert await days.until(8) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_approved", [False, True])
 @pytest.mark.parametrize("loss", [leaves("SAM"), suspension("SAM")], ids=["left", "suspended"])
 async def test_an_applicant_learns_that_the_only_supervisor_cannot_approve(days, has_approved, loss):
@@ -227,6 +232,7 @@ async def suspend_for(days, account_id, periods):
     return emails
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("wait", ["registration", "link", "role"])
 async def test_repeated_suspensions_cause_at_most_three_reminders_for_each_person(days, wait):
     if wait == "registration":
@@ -249,6 +255,7 @@ async def test_the_loss_of_a_supervisor_is_not_repeated_the_next_day(days):
     assert emails == [(6, REMINDER, ROBIN), (14, REMINDER, ROBIN)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("schedule", "periods"), [((7, 14), [(2, 4)]), ((7, 8, 14), [])])
 async def test_a_late_loss_of_the_supervisor_is_still_emailed(days, schedule, periods):
     days.set_policy(registration_reminder_days=schedule)
@@ -280,6 +287,7 @@ async def test_a_supervisor_who_has_left_is_not_asked_along_with_the_next_one(da
     assert days.bench.mails[1].facts["supervisors"] == ["Alex Example"]
 
 
+@pytest.mark.long
 async def test_a_late_supervisor_gets_the_full_time(days):
     await apply_as_delegate(days)
     await days.until(27)
@@ -297,6 +305,7 @@ async def test_an_applicant_with_an_open_question_is_not_told_that_nothing_is_ne
     assert b"No action" not in days.bench.written[-1].content
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("role", ["Pharmacist", "Admin"])
 @pytest.mark.parametrize("has_left", [False, True])
 async def test_a_registration_is_the_administrators_task_until_it_ends(days, role, has_left):
@@ -383,6 +392,7 @@ async def request_role(days, missing):
 role_requirements = pytest.mark.parametrize("missing", ["documents", "supervisor", "agency_list"])
 
 
+@pytest.mark.long
 @role_requirements
 async def test_a_completed_role_change_is_the_administrators_task_and_does_not_expire(days, missing):
     await days.accept(await request_role(days, missing))
@@ -390,6 +400,7 @@ async def test_a_completed_role_change_is_the_administrators_task_and_does_not_e
     assert len(await days.tasks(CHANGES)) == 1
 
 
+@pytest.mark.long
 @role_requirements
 async def test_an_incomplete_role_change_has_two_reminders_and_expires(days, missing):
     await request_role(days, missing)
@@ -403,6 +414,7 @@ async def test_an_incomplete_role_change_has_two_reminders_and_expires(days, mis
     assert await rows(days.bench.store, "SELECT no FROM delegate_links WHERE state = 'asked'") == []
 
 
+@pytest.mark.long
 @role_requirements
 async def test_a_role_change_reminder_mentions_uploading_only_if_a_document_is_missing(days, missing):
     await request_role(days, missing)
@@ -417,6 +429,7 @@ async def test_a_role_change_ends_with_its_account(days):
     assert await days.until(8) == []
 
 
+@pytest.mark.long
 async def test_a_role_change_pauses_while_its_user_is_suspended(days):
     await request_role(days, "supervisor")
     await days.accept(suspension())
@@ -425,6 +438,7 @@ async def test_a_role_change_pauses_while_its_user_is_suspended(days):
     assert await days.until(42) == [(36, LINK_ASKED, SAM), (42, INCOMPLETE, ROBIN)]
 
 
+@pytest.mark.long
 async def test_the_time_with_the_administrators_does_not_count_against_a_role_change(days):
     await days.accept(await request_role(days, "supervisor"))
     await days.until(40)
@@ -494,6 +508,7 @@ async def test_a_suspended_officer_is_not_promised_full_access(days):
     assert days.bench.sent == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("new_days", [3, 30])
 async def test_the_announced_date_holds_after_the_period_is_shortened(days, new_days):
     days.set_policy(registration_expiry_days=60)
@@ -518,6 +533,7 @@ async def test_a_period_that_was_wrong_for_a_day_ends_nothing(asked):
     assert (await asked.until(31))[-1] == (30, LINK_DECIDED, ROBIN)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("wait", ["registration", "link", "role"])
 async def test_what_is_overdue_at_the_upgrade_gets_the_date_first(days, wait):
     if wait == "registration":
@@ -541,6 +557,7 @@ async def test_the_upgrade_repeats_a_reminder_only_if_it_moves_the_date(days, up
     assert [(day, name) for day, name, _ in await days.until(36)] == expected
 
 
+@pytest.mark.long
 async def test_old_requests_are_spread_over_several_days(days):
     for number in range(60):
         await people.open_account(days.bench.store, f"D{number}", people.DELEGATE)
@@ -574,6 +591,7 @@ async def test_expiration_waits_until_the_workers_have_caught_up(days):
     assert await scheduler.run_due(only=[sweeps()[days.job]]) == [days.job]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("is_replayed", "later_emails"), [(False, [(37, EXPIRED, ROBIN)]), (True, [])])
 async def test_a_dead_letter_postpones_only_its_own_registration_for_a_week(days, is_replayed, later_emails):
     bench = days.bench
@@ -591,6 +609,7 @@ async def test_a_dead_letter_postpones_only_its_own_registration_for_a_week(days
     assert await days.until(38) == later_emails
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("has_ended", "last_state"), [(False, "sent"), (True, "discarded")])
 @pytest.mark.parametrize("name", [ASKED, LINK_ASKED, INCOMPLETE])
 async def test_after_a_mail_outage_only_the_newest_reminder_of_an_open_wait_is_sent(days, name, has_ended, last_state):

@@ -106,6 +106,7 @@ async def test_a_registered_dea_number_takes_precedence(office, kind, is_registe
     assert await load_treatments(office) == [(colleague_dea if kind == "additional" else number, 1)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("wrong_npi", [OTHER_NPI, None])
 @pytest.mark.parametrize("is_first", [False, True])
 async def test_one_mistyped_or_missing_npi_does_not_split_a_treatment(office, wrong_npi, is_first):
@@ -219,6 +220,7 @@ async def test_a_fill_under_a_hospital_number_shows_that_the_prescriber_treats_t
     assert bool(await office.store.read(find_treated)) is is_treating
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("number", "prescribers", "expected"),
     [

@@ -49,6 +49,7 @@ async def history(store, monkeypatch):
     return store
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("steps_before", [1, 4, 17])
 async def test_a_new_fill_gets_its_alert_in_the_next_step_and_restarts_lose_nothing(history, steps_before):
     for _ in range(steps_before):
@@ -73,6 +74,7 @@ async def test_a_queued_patient_with_a_new_fill_goes_first(history):
     assert (await history.read(catch_up.count_remaining)).patients == PATIENTS - 1
 
 
+@pytest.mark.long
 async def test_the_history_finishes_although_every_step_has_a_new_message(history, monkeypatch):
     monkeypatch.setattr(module, "_PATIENTS_FLAGGED_AT_ONCE", 100)
     monkeypatch.setattr(module, "_PATIENTS_CAUGHT_UP_AT_ONCE", 10)
@@ -123,6 +125,7 @@ async def upgrade(office):
     await repeat_migration(office, "0550", skipped_statements=1)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("cause", ["upgrade", "rebuild"])
 async def test_new_duplicates_are_merged_while_the_history_is_searched_again(history, cause):
     office = SearchOffice(history, now=NOW)

@@ -84,6 +84,7 @@ async def history(store, monkeypatch):
     return store
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("text", "expected"), UPDATES.values(), ids=UPDATES)
 async def test_only_the_patients_of_a_changed_drug_are_recomputed(history, monkeypatch, text, expected):
     recount, recounted = module.recount_patients, set()
@@ -100,6 +101,7 @@ async def test_only_the_patients_of_a_changed_drug_are_recomputed(history, monke
     await check_against_full_recomputation(history)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(6))
 async def test_quick_updates_new_fills_and_restarts_end_like_a_full_recomputation(history, seed):
     chance = Random(seed)

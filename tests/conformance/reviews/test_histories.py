@@ -11,6 +11,8 @@ from handlers.reviews import projection
 from store.contract import Store
 from tests.conformance.histories import compare
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("seed", [1, 2])
 async def test_a_random_history_equals_a_full_recount(store: Store, seed: int) -> None:

@@ -14,6 +14,8 @@ from tests.helpers.records import NOW, bring, envelope, handle, know_drugs, rece
 from workers.scheduler import projection as projection_module
 from workers.scheduler.projection import TreatmentsProjection
 
+pytestmark = pytest.mark.long
+
 LATER = NOW + timedelta(hours=1)
 ORDINARY = {"last_name": "EXAMPLE"}
 UNUSUAL = {"last_name": "de la  Peña"}

@@ -19,6 +19,8 @@ from tests.helpers.records import NOW, know_drugs
 from tests.helpers.vendor import account
 from tests.unit.handlers.bench import HandlerBench
 
+pytestmark = pytest.mark.long
+
 __all__ = ["office"]
 
 TODAY = NOW.date()

@@ -83,6 +83,7 @@ async def test_a_search_that_lists_a_stranger_is_no_missed_review(office):
     assert (LINDEN_DEA, to_date(-12)) in await rows(office.store, "SELECT prescriber, reviewed_on FROM treatments")
 
 
+@pytest.mark.long
 async def test_fills_under_a_second_dea_number_bring_reminders_and_the_search_counts(office):
     _, reminder_days = await play(office, "second-dea-number")
     treatments = await rows(office.store, "SELECT prescriber, records, reviewed_on, due_on FROM treatments")

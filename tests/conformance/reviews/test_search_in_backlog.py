@@ -42,6 +42,7 @@ async def test_slow_work_keeps_the_lease(store: Store) -> None:
     assert not await projection(store, "two", seconds=16).run_once()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_older_version", [False, True])
 async def test_records_count_once_after_a_crash(store: Store, is_older_version: bool) -> None:
     """PostgreSQL would log a duplicate key, so the next attempt must cause none. An older version does not note what it began."""

@@ -137,6 +137,7 @@ async def test_two_decisions_at_once_see_each_other(store: Store, open_store: Op
     assert await merging == {ROBIN: True}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(6))
 async def test_any_order_ends_as_the_model_says_and_as_a_rebuild(store: Store, seed: int) -> None:
     """Records, revisions, voids, reviews, mergings and tellings apart in any order, projected now and then."""

@@ -15,6 +15,8 @@ from tests.helpers.people import DELEGATE, link, open_account
 from tests.helpers.records import NOW, know_drugs
 from workers.scheduler.projection import TreatmentsProjection
 
+pytestmark = pytest.mark.long
+
 TODAY = NOW.date()
 DAY = timedelta(days=1)
 BORN_ON = "1943-08-19"

@@ -38,6 +38,7 @@ async def read_due_dates(office):
     return [due_on for (due_on,) in await rows(office.store, "SELECT due_on FROM treatments ORDER BY due_on")]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("dates", "missed"),
     [

@@ -53,6 +53,7 @@ async def count_list_rows(office, reader, **fields):
     return counts
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("role", "count"), [(PRESCRIBER, 1), (RESIDENT, 1), ("Veterinarian", 0)])
 async def test_only_those_who_prescribe_for_people_must_review(office, role, count):
     await treat(office, "sam", role, tablets=180)

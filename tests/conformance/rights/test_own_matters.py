@@ -142,6 +142,7 @@ async def test_rule_10_the_manager_needs_no_account_but_must_not_have_lost_one(o
         assert (await office.send(message_of("approval.admin_authorised", "programme_manager", sort))).code == code
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("sort", "may_report"), [("stranger", True), ("suspended", False), ("revoked", False)])
 async def test_rule_121_a_link_does_not_bring_back_a_pharmacys_reports(office, sort, may_report):
     programme = replace(PROGRAMME, submitters={"gateway": address(sort)})

@@ -87,6 +87,7 @@ async def test_rule_112_an_old_request_in_a_new_message_is_a_release(portal):
     ]
 
 
+@pytest.mark.long
 async def test_a_repeated_message_brings_nothing_after_the_right_has_ended(portal):
     def later(kind, sort, **given):
         return message_of(kind, "requester", sort, **given)
@@ -125,6 +126,7 @@ async def test_a_repeated_message_brings_nothing_after_the_right_has_ended(porta
     assert "sealed" in (await portal.send(tries[0][0], "m0"))["result"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("since", "code"),
     [

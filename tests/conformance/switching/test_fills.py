@@ -69,6 +69,7 @@ async def test_old_fills_of_an_unknown_pharmacy_are_stored_without_duties(switch
     assert await switch.imports(body) == (0, 3, [])
 
 
+@pytest.mark.long
 async def test_a_report_says_what_an_imported_fill_lacks(on_sqlite):
     await open_account(on_sqlite.store, "ADA", PRESCRIBER, dea="AS1234563")
     await on_sqlite.imports(asap(fill(DSP03="", DSP10="")))
@@ -89,6 +90,7 @@ async def history_of(switch, *fills):
     return (await switch.office.ask("ADA", "Robin", "Alder", "1980-02-14")).report
 
 
+@pytest.mark.long
 async def test_rule_93_a_fill_without_a_days_supply_has_no_end(on_sqlite):
     report = await history_of(on_sqlite, (OPIOID, "", 20), (OPIOID, "15", 20))
     assert [(one.days_early, one.starts_on) for one in report.fills] == [(None, one.sold_on) for one in report.fills]
@@ -99,6 +101,7 @@ async def test_rule_93_a_fill_without_a_days_supply_has_no_end(on_sqlite):
     assert not says(report, r"\bearly\b|ended (on )?[a-z]+.\d|\b0 today")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("opioid_ago", "result"), [(10, "cannot_tell"), (100, "not_reached"), (42, "reached")])
 async def test_rule_93_a_benzodiazepine_without_a_days_supply_may_meet_a_later_opioid(on_sqlite, opioid_ago, result):
     report = await history_of(on_sqlite, (BENZODIAZEPINE, "", 40), (OPIOID, "5", opioid_ago))
@@ -106,6 +109,7 @@ async def test_rule_93_a_benzodiazepine_without_a_days_supply_may_meet_a_later_o
     assert says(report, "No days with both an opioid and a benzodiazepine") == (result == "not_reached")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("begins_in", "closed", "reported_to", "is_cautioned"),
     [(1, False, None, True), (0, False, -1, False), (-9, False, -10, False), (-9, True, None, False)],
@@ -322,6 +326,7 @@ def expected_of(said):
     return days, not own
 
 
+@pytest.mark.long
 async def test_the_pharmacy_wins_and_then_the_later_extract_in_any_order(switch):
     """Each of 150 fills is new, revised or void in some of eight transactions, which come in another order for each fifty."""
     chance, said = random.Random(49), {}
@@ -411,6 +416,7 @@ async def histories(switch):
     return found
 
 
+@pytest.mark.long
 async def test_an_export_gives_the_same_histories_in_an_empty_store(switch, tmp_path):
     ingredients = [
         asap_files.INGREDIENT | {"CDI05": "01"},

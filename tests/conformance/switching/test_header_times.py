@@ -5,6 +5,7 @@ import pytest
 from tests.helpers.pharmacy_files import dispensing, file_with_header
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("new_header", "void_header"),
     [("20260612*160000Z", "20260612*010000Z"), ("20260613*010000Z", "20260613*160000Z")],

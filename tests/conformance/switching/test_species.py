@@ -82,6 +82,7 @@ async def upgrade(office, old_release):
     await office.read_all()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_read", [False, True])
 async def test_an_upgrade_moves_imported_fills_to_their_patients(switch, old_release, is_read):
     office = switch.office
@@ -114,6 +115,7 @@ async def test_returned_fills_are_a_treatment_without_a_missed_review_or_an_aler
     assert {fill.marks for fill in (await office.ask(*EXAMPLE)).report.fills} <= {(), ("late",)}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_read", [False, True])
 @pytest.mark.parametrize(
     ("revision", "records"),

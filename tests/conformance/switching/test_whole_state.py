@@ -27,6 +27,8 @@ from workers.scheduler import projection as scheduling
 from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import load_settings
 
+pytestmark = pytest.mark.long
+
 TODAY = records.NOW.date()
 OLD_SYSTEM = OldSystem(
     fills=300,

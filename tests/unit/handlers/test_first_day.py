@@ -78,6 +78,7 @@ async def test_a_zero_report_of_the_first_day_leaves_no_gap(state):
     assert await overdue_notices(state, 25, 26) == [("2026-06-24", "2026-06-25")]
 
 
+@pytest.mark.long
 async def test_sweeps_write_only_to_staff_before_the_first_day(state):
     state.now = on(15) - 85 * DAY  # The password expires on June 20.
     await state.open_account()

@@ -57,6 +57,7 @@ async def _life(bench: HandlerBench, set_at: datetime, expiration: date) -> Life
     return sent, bench.written[opened:]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("set_at", "expiration"), LIVES)
 async def test_rule_33_emails_and_their_days_are_equal_in_every_zone(
     tmp_path: Path, machine_zone: pytest.MonkeyPatch, set_at: datetime, expiration: date

@@ -219,6 +219,7 @@ def test_a_file_is_not_changed() -> None:
     assert encode(message) == (body, ASAP)
 
 
+@pytest.mark.long
 @given(
     kind=st.sampled_from([*kinds(), "no.such"]),
     body=st.binary(max_size=60) | st.recursive(
@@ -242,6 +243,7 @@ def _records(items: bytes) -> bytes:
     return b'{"records":[' + items + b"]}"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "body"),
     [

@@ -61,6 +61,7 @@ def in_any_archive(content, name, chance):
     return chance.choice([content, gzip.compress(content), zipped({name: content}), zipped(of_macos)])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("save", "name", "seeds"), [(as_text, "a.CSV", 300), (as_workbook, "a.xlsx", 20)])
 def test_a_table_is_the_same_in_every_form(save, name, seeds):
     for seed in range(seeds):

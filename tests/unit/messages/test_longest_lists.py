@@ -14,6 +14,7 @@ SAMPLES = Path(__file__).parents[3] / "messages" / "samples"
 RECORDS = "dispensation.records_submitted"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "field"),
     [(RECORDS, "records"), ("card.roster_received", "cards"), ("credential.roster_received", "holders")],

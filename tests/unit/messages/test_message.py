@@ -56,6 +56,7 @@ def test_an_address_is_one_mailbox(email: str, is_taken: bool) -> None:
     assert _takes(Email, email) is is_taken
 
 
+@pytest.mark.long
 @given(st.emails())
 def test_an_accepted_address_is_safe_in_a_header(email: str) -> None:
     if _takes(Email, email):

@@ -84,6 +84,7 @@ PAST_A_LIMIT = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("case", PAST_A_LIMIT)
 def test_a_workbook_is_refused_before_its_first_row_and_in_little_memory(case):
     cause, make = PAST_A_LIMIT[case]

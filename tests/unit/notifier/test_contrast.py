@@ -66,6 +66,7 @@ def _unreadable(html: str) -> Iterator[str]:
             yield f"{text!r}: {colour} on {behind} is {contrast:.1f}:1"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_every_text_and_button_has_enough_contrast(renderer: Renderer, scheme: str) -> None:
     """For dark mode, the dark rules are moved out of their media query. So they compete with all others."""

@@ -75,6 +75,7 @@ def test_the_joiners_of_persian_and_indic_names_stay() -> None:
     assert one_line("\u0646\u200c\u06cc") == "\u0646\u200c\u06cc"
 
 
+@pytest.mark.long
 @given(
     st.sampled_from(sorted(SHAPES)),
     st.recursive(st.none() | st.booleans() | st.integers() | st.text(), st.lists),

@@ -34,6 +34,7 @@ def test_the_layout_can_be_replaced(sender: Sender, tmp_path: Path) -> None:
     assert b"OWN FRAME" in Renderer(sender, folder).preview("ticket.answered").content
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("file", "text", "line", "expected"),
     [
@@ -83,6 +84,7 @@ def test_the_error_names_file_line_and_reason(
     assert f"{tmp_path / file}, line {line}: {expected}" in str(caught.value)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("file", "text", "expected"),
     [
@@ -99,6 +101,7 @@ def test_a_useless_file_is_an_error(sender: Sender, tmp_path: Path, file: str, t
     assert expected in str(caught.value)
 
 
+@pytest.mark.long
 def test_all_mistakes_are_reported_together(sender: Sender, tmp_path: Path) -> None:
     """Each is reported once. A mistake in the layout is not reported for every notice."""
     names = "details", "points", "tel", "call_us", "numbers", "periods"
@@ -128,6 +131,7 @@ def test_a_folder_that_does_not_exist_is_refused(sender: Sender, tmp_path: Path)
         Renderer(sender, tmp_path / "nowhere")
 
 
+@pytest.mark.long
 def test_every_notice_of_the_package_passes_the_check(sender: Sender, tmp_path: Path) -> None:
     shutil.copytree(TEMPLATES, tmp_path, ignore=shutil.ignore_patterns("notice.toml"), dirs_exist_ok=True)
     Renderer(sender, tmp_path).check()

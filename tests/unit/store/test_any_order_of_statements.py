@@ -21,6 +21,8 @@ from store.dispensing.dispensations import Content, Counts
 from store.engines.sqlite import SqliteTransaction
 from store.statements import migrations, split_script
 
+pytestmark = pytest.mark.long
+
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 
 

@@ -20,6 +20,7 @@ RULES = RecipientRules(LIMIT)
 PEOPLE = ["bo@example.org", "ana@example.org", "robin@example.org"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 async def test_many_emails_are_delayed_and_none_is_lost(tmp_path: Path, seed: int) -> None:
     """Three people get many emails in six hours. A relay runs every five minutes."""

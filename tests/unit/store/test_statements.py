@@ -88,6 +88,7 @@ def test_a_script_is_split_into_its_statements() -> None:
     assert split_script(script) == ("CREATE TABLE a (b TEXT)", "CREATE INDEX c ON a (b)")
 
 
+@pytest.mark.long
 def test_every_statement_is_used() -> None:
     code = "".join(
         file.read_text("utf-8") for package in ("store", "handlers", "workers") for file in _python_files(package)

@@ -4,12 +4,16 @@ import gc
 import sys
 from datetime import UTC, datetime
 
+import pytest
+
 from handlers.secrets import Vault
 from handlers.secrets.stored_bodies import seal_body
 from messages.envelope import JSON, Envelope
 from notifier.transport import Temporary
 from store.messaging.outbox import LeasedMessage
 from workers.relay.refusals import Refusals
+
+pytestmark = pytest.mark.long
 
 
 def count_retained_objects(handle):

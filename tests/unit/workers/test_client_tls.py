@@ -63,6 +63,7 @@ async def directory(place):
     await asyncio.to_thread(download, f"https://{place}/ndctext.zip", BytesIO(), exempt=(), quiet=True)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("client", [postgres, broker, management, mail, token, directory])
 async def test_a_client_trusts_what_psql_trusts_and_names_the_cause(client, folder, monkeypatch):
     context, handshakes = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), asyncio.Queue()

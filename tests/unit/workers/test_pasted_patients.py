@@ -265,6 +265,7 @@ def test_a_last_name_of_several_words_is_not_taken_for_a_full_name(text, last_na
     assert read(text)[-1] == (last_name, "Ana", "1971-03-09")
 
 
+@pytest.mark.long
 def test_a_hundred_patients_are_the_limit():
     rows = ["Name,DOB", *(f"Ana Rivera,3/9/{1920 + number}" for number in range(101))]
     assert len(read("\n".join(rows[:-1]))) == 100

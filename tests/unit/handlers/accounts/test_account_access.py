@@ -36,6 +36,7 @@ def _code(outcome: Outcome) -> str:
     return outcome.code
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("act", get_args(Decision))
 @pytest.mark.parametrize("state", get_args(State))
 async def test_rule_20_the_table_decides_which_changes_are_possible(
@@ -59,6 +60,7 @@ async def test_rule_20_the_table_decides_which_changes_are_possible(
     assert (await account(bench)).state == (becomes or state)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("act", get_args(Decision))
 async def test_rule_20_only_administrators_decide(bench: HandlerBench, act: Decision) -> None:
     await bench.open_account()
@@ -175,6 +177,7 @@ async def test_rule_2_an_account_whose_address_is_used_again_cannot_be_reinstate
     assert _code(await bench.send(_act("reinstated"))) == "address_in_use"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "meanwhile", "expected"),
     [
@@ -202,6 +205,7 @@ async def test_rule_23_a_reinstated_delegate_hears_what_she_missed(bench, before
     assert [notice for notice, _ in bench.sent] == ["account.reinstated", *expected]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("act", ["suspended", "revoked", "deactivated"])
 async def test_rule_23_delegates_get_an_email_when_their_supervisor_loses_access(
     bench: HandlerBench, act: Decision

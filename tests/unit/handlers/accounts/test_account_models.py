@@ -16,6 +16,8 @@ from store.accounts.credentials import Kind
 from tests.helpers.account_life import ROBIN, account, causes, log_in, open_as, suspension
 from tests.unit.handlers.bench import NOW, PASSWORD, HandlerBench
 
+pytestmark = pytest.mark.long
+
 NUMBERS: dict[Kind, str] = {"csp": "CSP.1", "dea": "AB1234563", "license": "D.1"}
 STEPS = ("suspend", "until", "reinstate", "revoke", "deactivate", "lapse", "renew", "ends_soon", "day", "day", "day")
 

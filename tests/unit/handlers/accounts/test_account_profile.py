@@ -44,6 +44,7 @@ async def test_rule_22_a_report_changes_only_the_given_fields(bench: HandlerBenc
     assert await listed(bench, ELIGIBILITY) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("change", "why"),
     [

@@ -207,6 +207,7 @@ async def _work_of(
     return found
 
 
+@pytest.mark.long
 async def test_rule_36_known_and_unknown_addresses_cause_the_same_work(bench: HandlerBench, recorded: Work) -> None:
     """The answers, statements, changed tables and hashes are equal, also at the limits."""
     await bench.open_account()

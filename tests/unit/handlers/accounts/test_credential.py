@@ -41,6 +41,7 @@ def _roster(*holders: CspHolder, as_of: datetime = NOW) -> CredentialRosterRecei
     return CredentialRosterReceived(as_of=as_of, holders=holders)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", ["lapsed", "suspended", "surrendered", "revoked"])
 async def test_rule_21_an_account_is_suspended_until_its_credential_is_renewed(
     bench: HandlerBench, status: str
@@ -103,6 +104,7 @@ async def test_rule_21_four_warnings_come_before_the_suspension(bench: HandlerBe
     assert await bench.send(csp(expires_on=date(2028, 11, 3))) == Done({"accounts_changed": 1})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("ran", "runs", "warnings"), [(31, 27, [27]), (31, 6, [6]), (30, 16, []), (8, 1, [1]), (2, 0, [])]
 )

@@ -57,6 +57,7 @@ async def test_rule_23_a_supervisor_approves_the_request_of_a_delegate(bench: Ha
     assert await _may_act(bench)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_asked", [False, True])
 async def test_rule_23_a_supervisor_adds_a_delegate(bench: HandlerBench, is_asked: bool) -> None:
     """The link is approved at once."""
@@ -79,6 +80,7 @@ async def test_rule_23_a_refused_link_needs_a_new_request(bench: HandlerBench) -
     assert await _may_act(bench)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("by", "emails"), [("supervisor", [("delegate.link_decided", ROBIN)]), ("delegate", [])])
 async def test_rule_23_an_ended_link_gives_no_access(
     bench: HandlerBench, by: By, emails: list[tuple[str, str]]
@@ -92,6 +94,7 @@ async def test_rule_23_an_ended_link_gives_no_access(
     assert _code(await bench.send(unlinked(by))) == "not_linked"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("who", ["SAM", "ROBIN"])
 async def test_rule_23_a_link_gives_no_access_while_one_of_the_two_is_suspended(bench: HandlerBench, who: str) -> None:
     await bench.change(f"UPDATE accounts SET state = 'suspended' WHERE account_id = '{who}'")
@@ -100,6 +103,7 @@ async def test_rule_23_a_link_gives_no_access_while_one_of_the_two_is_suspended(
     assert await _may_act(bench, "SAM")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("delegate", "supervisor", "code", "field"),
     [
@@ -121,6 +125,7 @@ async def test_rule_23_a_link_of_an_unknown_address_cannot_be_ended(bench: Handl
     assert _code(await bench.send(message)) == "account_unknown"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("given", "faults"),
     [
@@ -139,6 +144,7 @@ async def test_rule_23_a_supervisor_confirms_the_present_list(
     assert await bench.send(DelegateConfirmed(supervisor=SAM, delegates=(ROBIN.upper(),))) == DONE
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("confirmed", "may_act"), [((), False), ((ROBIN,), True)])
 async def test_rule_23_a_confirmation_counts_while_the_delegates_account_is_closed(bench, confirmed, may_act):
     decision = {"account_id": "ROBIN", "administrator": "a@example.org"}
@@ -165,6 +171,7 @@ async def test_rule_23_a_supervisor_must_confirm_the_list_every_180_days(bench: 
     assert await bench.sweep(bench.today + timedelta(days=180), "delegate_roster")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("statement", ["UPDATE accounts SET state = 'suspended' WHERE account_id = 'SAM'", None])
 async def test_rule_23_only_active_supervisors_with_delegates_get_the_request(
     bench: HandlerBench, statement: str | None

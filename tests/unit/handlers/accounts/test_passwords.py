@@ -65,6 +65,7 @@ def test_rule_30_the_programme_can_ask_for_a_longer_password() -> None:
     assert list_unmet_requirements("Abcdef1!", Policy(password_length_min=12)) == ("at least 12 characters",)
 
 
+@pytest.mark.long
 @given(st.text(max_size=40))
 def test_rule_30_a_password_with_all_requirements_is_accepted(password: str) -> None:
     assert list_unmet_requirements(password + "Aa-" + "x" * 8, POLICY) == ()

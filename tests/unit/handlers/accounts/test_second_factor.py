@@ -58,6 +58,7 @@ async def test_a_new_user_can_sign_in_to_enroll_and_has_no_rights_before(bench):
     assert (await sign_in(bench, "two", code=generate_code(SEED, bench.now))).code == "code_wrong"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("given", "field"),
     [

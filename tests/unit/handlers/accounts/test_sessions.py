@@ -45,6 +45,7 @@ async def link_for(bench, address):
     return secret_link(bench)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("role", "rights"),
     [
@@ -82,6 +83,7 @@ async def test_rule_120_a_session_ends_after_15_idle_minutes_or_12_hours(bench):
     assert await bench.count("sessions") == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "change",
     [

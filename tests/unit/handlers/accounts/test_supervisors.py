@@ -130,6 +130,7 @@ async def test_rule_7_a_supervisor_decides_once_for_each_request(bench: HandlerB
     assert await bench.send(supervisor_decides(SAM)) == DONE
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("supervisor", "code"),
     [
@@ -142,6 +143,7 @@ async def test_rule_7_only_a_named_supervisor_decides(bench: HandlerBench, super
     assert _code(await bench.send(supervisor_decides(supervisor))) == code
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("supervisors", "faults"),
     [
@@ -165,6 +167,7 @@ async def test_rule_7_the_role_decides_whether_a_form_needs_supervisors(bench: H
     assert _code(await bench.send(other)) == "not_a_supervisor"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("state", ["suspended", "revoked", "deactivated"])
 async def test_rule_7_an_approval_counts_while_the_supervisor_is_active(bench: HandlerBench, state: str) -> None:
     await _register(bench, SAM)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -17,6 +18,7 @@ DAMAGE = st.tuples(
 )
 
 
+@pytest.mark.long
 @given(st.lists(DAMAGE, min_size=1, max_size=3))
 @example([("swap", 300, 22, 0, b"~"), ("swap", 233, 45, 0, b"~")])  # a name in the place of a code
 @example([("flip", GOOD.index(b"T1*"), 1, 0, b"")])

@@ -18,6 +18,7 @@ ROW = "~".join(one for one in segments(BODY) if one.startswith(("PHA", "PAT", "D
 BATCH = ImportFills(version=VERSION, separator="*", terminator="~", rows=(ROW,))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("read", "given"), [(read_file, BODY), (read_fills, BATCH)], ids=["file", "import"])
 def test_reading_leaves_no_cycles(read, given):
     assert read(given, NOW, Policy()).runs

@@ -40,6 +40,8 @@ from tests.helpers.pharmacy_files import (
 from tests.helpers.pharmacy_files import kept as columns
 from tests.unit.handlers.bench import NOW, HandlerBench
 
+pytestmark = pytest.mark.long
+
 POLICY = Policy()
 MADE_AT = NOW - timedelta(hours=1)
 FIELDS = {

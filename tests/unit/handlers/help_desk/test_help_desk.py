@@ -40,6 +40,7 @@ def _counted(start: datetime, end: datetime, policy: Policy) -> timedelta:
     return sum(help_desk_is_open(start + number * MINUTE, policy) for number in range(minutes)) * MINUTE
 
 
+@pytest.mark.long
 @given(_policies, _moments, st.integers(1, 1200))
 @example(CONNECTICUT, datetime(2026, 3, 6, 20, 0, tzinfo=UTC), 600)
 @example(CONNECTICUT, datetime(2026, 10, 30, 20, 0, tzinfo=UTC), 600)

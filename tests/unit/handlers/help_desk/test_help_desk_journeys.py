@@ -24,6 +24,7 @@ async def _ticket(bench: HandlerBench) -> Ticket:
     return found
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 async def test_rule_75_any_sequence_of_steps_is_consistent(bench: HandlerBench, seed: int) -> None:
     """Each step is stored once. Targets run only while the ticket is open. Each missed one causes one email."""

@@ -47,6 +47,7 @@ async def test_rule_74_near_and_missed_targets_cause_one_mail_each(bench: Handle
     ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("category", ["medium", "low"])
 async def test_rule_74_an_overdue_medium_or_low_ticket_is_only_in_the_daily_email(
     bench: HandlerBench, category: str
@@ -75,6 +76,7 @@ async def test_rule_74_every_administrator_gets_the_mail(bench: HandlerBench) ->
     }  # fmt: skip
 
 
+@pytest.mark.long
 async def test_rule_71_an_answer_ends_the_response_target_and_a_solution_both(bench: HandlerBench) -> None:
     """There is no email about them."""
     await bench.send(opened())
@@ -109,6 +111,7 @@ async def test_rule_74_a_late_answer_does_not_hide_a_missed_target(bench: Handle
     ]
 
 
+@pytest.mark.long
 async def test_rule_71_another_category_begins_its_own_targets(bench: HandlerBench) -> None:
     """They begin with the change. An earlier answer still counts, and the old targets end."""
     await bench.send(opened(category="low"))
@@ -133,6 +136,7 @@ async def test_rule_71_another_category_before_an_answer_has_a_response_target(b
     assert second[-1][0] == "+155"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("act", ["reopened", "reply_received"])
 async def test_rule_75_a_reopened_ticket_has_its_targets_again(bench: HandlerBench, act: str) -> None:
     """Both begin when it is reopened."""

@@ -6,6 +6,8 @@ from dataclasses import replace
 from datetime import date, timedelta
 from pathlib import Path
 
+import pytest
+
 from handlers.digest import DigestContext
 from handlers.history.digest import duplicates_found, mixes_reported, requests_waiting, unusual_use
 from handlers.program.roles import load_roles
@@ -34,6 +36,7 @@ def digest(office: SearchOffice, tx: Transaction, today: date = TOMORROW) -> Dig
     return DigestContext(tx=tx, programme=office.programme, now=office.programme.policy.day_begins(today))
 
 
+@pytest.mark.long
 async def test_rule_115_unusual_use_is_listed_by_user_and_pattern(bench: HandlerBench) -> None:
     """Looking for oneself, for one's family, for one person with many others, and trying many names."""
     office = SearchOffice(bench.store)
@@ -101,6 +104,7 @@ async def test_rule_115_of_an_administrators_work_only_searches_for_the_own_name
     assert await rows(office) == ("AL1: own record (3 searches)",)
 
 
+@pytest.mark.long
 async def test_rule_115_a_user_who_treats_few_of_the_patients_is_listed(bench: HandlerBench) -> None:
     """Others of the role treat theirs. A pharmacist treats the patients of the pharmacy on the form."""
     office = SearchOffice(bench.store)

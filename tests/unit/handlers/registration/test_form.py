@@ -128,6 +128,7 @@ async def test_of_two_pending_forms_with_one_number_only_one_is_approved(bench):
     assert (refused.code, refused.field) == ("number_in_use", "applicant.npi")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("form", [
     lambda suffix: {"role": RESIDENT, "institution_dea_number": DEA, "institution_dea_suffix": suffix},
     lambda suffix: {"role": "Veterinarian", "dea_number": DEA, "institution_dea_suffix": suffix},

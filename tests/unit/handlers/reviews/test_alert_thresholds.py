@@ -141,6 +141,7 @@ def test_rule_29_factors_follow_the_guideline() -> None:
         assert daily_mme(supply(0, drug)) is None
 
 
+@pytest.mark.long
 def test_many_records_under_one_name_take_little_time() -> None:
     """Somebody may report thousands of them. The projection holds the store's lock while it counts."""
     filled = [date(2024, 1, 1) + timedelta(days=number % 700) for number in range(5000)]

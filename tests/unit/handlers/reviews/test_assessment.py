@@ -83,6 +83,7 @@ def test_an_unknown_strength_may_hide_that_a_refill_waits_into_an_overlap():
         assert assess("opioid_with_benzodiazepine", supplies, Span(FIRST, on(99)), POLICY).result == result
 
 
+@pytest.mark.long
 def test_rule_93_less_knowledge_never_turns_reached_into_not_reached():
     """With all knowledge, the alerts are what the assessment calls reached."""
     chance, span, seen = random.Random(27), Span(FIRST, on(400)), set()

@@ -129,6 +129,7 @@ def test_a_fill_says_how_early_it_was_and_what_is_saved_up():
     ]
 
 
+@pytest.mark.long
 def test_ordinary_years_count_the_newest_dose_or_the_one_before_on_every_day():
     """Fills come on day 28 to 30, one in ten from a colleague, and the dose changes now and then."""
     chance = random.Random(93)
@@ -153,6 +154,7 @@ def by_days(placed):
     return counted
 
 
+@pytest.mark.long
 def test_any_story_agrees_with_a_count_by_days():
     chance = random.Random(29)
     for _ in range(300):

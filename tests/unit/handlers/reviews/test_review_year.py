@@ -28,6 +28,7 @@ async def _live(story: Story, folder: Path) -> None:
         await store.close()
 
 
+@pytest.mark.long
 @settings(max_examples=2)
 @given(st.integers(2, 12), st.integers(2, 4), st.integers(0, 10_000))
 def test_rule_55_any_year_is_the_models(patients: int, prescribers: int, seed: int) -> None:

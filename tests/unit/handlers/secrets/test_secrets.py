@@ -138,6 +138,7 @@ def test_the_public_key_can_seal_but_not_open() -> None:
         Vault({"new": handed.public_key}).open(sealed, LOGIN)
 
 
+@pytest.mark.long
 def test_a_hash_belongs_to_one_password() -> None:
     """Two hashes of one password differ."""
     vault = example_programme().vault

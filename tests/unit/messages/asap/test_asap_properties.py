@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from datetime import timedelta
 from unittest.mock import patch
 
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -94,6 +95,7 @@ def writable(values: Mapping[str, str], style: Style) -> dict[str, str]:
     return {name: text.translate(marks).strip() for name, text in values.items()}
 
 
+@pytest.mark.long
 @given(
     version=st.sampled_from(VERSIONS),
     blocks=BLOCKS,

@@ -3,12 +3,15 @@
 import sqlite3
 from contextlib import closing
 
+import pytest
+
 from store.engines.checkpoint import checkpoint_if_due, take_over_checkpoints
 from store.engines.sqlite import open_sqlite
 
 MIB = 1024 * 1024
 
 
+@pytest.mark.long
 async def test_the_log_stays_small_while_two_processes_write(tmp_path):
     file, sizes = tmp_path / "a site's #1?.db", []
     stores = [await open_sqlite(file) for _ in range(2)]

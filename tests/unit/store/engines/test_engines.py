@@ -25,6 +25,7 @@ async def _count(tx: Transaction) -> int:
     return sum(row["number"] for row in await tx.rows("inbox.counts"))
 
 
+@pytest.mark.long
 async def test_a_transaction_may_await_only_the_store(tmp_path: Path) -> None:
     """SQLite runs a transaction without a pause. Any other await is a bug, and nothing is written."""
     store = await open_sqlite(tmp_path / "pmp.db")
@@ -53,6 +54,7 @@ async def test_a_commit_is_on_the_disk(tmp_path: Path) -> None:
         await store.close()
 
 
+@pytest.mark.long
 async def test_only_the_owner_can_read_new_files(tmp_path: Path) -> None:
     """The files contain patient data. An existing file keeps its permissions."""
     former = os.umask(0)
@@ -82,6 +84,7 @@ async def test_nobody_can_put_a_file_of_theirs_in_the_place_of_a_backup(
     assert not (tmp_path / "copy.db").exists()
 
 
+@pytest.mark.long
 async def test_a_locked_file_causes_store_away(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The store works again after the lock has ended."""
     path = tmp_path / "pmp.db"
@@ -118,6 +121,7 @@ async def test_a_damaged_file_causes_store_unusable(tmp_path: Path) -> None:
             await store.read(_count)
 
 
+@pytest.mark.long
 async def test_a_bug_does_not_cause_store_away(empty_store_url: str) -> None:
     """Examples are a missing table and a number that is too large. Waiting does not help."""
     url = empty_store_url
@@ -145,6 +149,7 @@ async def test_a_folder_cannot_be_opened_as_a_database(tmp_path: Path) -> None:
         await open_sqlite(tmp_path)
 
 
+@pytest.mark.long
 async def test_a_full_disk_causes_store_away(tmp_path: Path) -> None:
     """The transaction changes nothing. It works again when there is space."""
     path = tmp_path / "pmp.db"

@@ -42,6 +42,7 @@ LOSSES = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_during_transaction", [False, True])
 @pytest.mark.parametrize("loss", LOSSES)
 async def test_a_write_into_a_lost_file_fails(tmp_path, loss, is_during_transaction):
@@ -61,6 +62,7 @@ async def test_a_write_into_a_lost_file_fails(tmp_path, loss, is_during_transact
             await store.write(insert_and_lose if is_during_transaction else insert)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("path", ["data/pmp.db", "linked-folder/pmp.db", "linked.db"])
 async def test_links_backups_and_maintenance_are_no_loss(tmp_path, monkeypatch, path):
     monkeypatch.chdir(tmp_path)

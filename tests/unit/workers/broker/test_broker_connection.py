@@ -14,6 +14,8 @@ import pytest
 from messages.errors import BrokerAway
 from workers.broker.connection import open_connection, translate_connection_errors
 
+pytestmark = pytest.mark.long
+
 
 def free_port() -> int:
     """A port at which nobody answers."""

@@ -40,6 +40,7 @@ def check_kinds(allowed, known):
     return extra
 
 
+@pytest.mark.long
 def test_any_list_of_types_fits():
     chance = random.Random(1)
     for size in range(len(KINDS) + 1):
@@ -82,6 +83,7 @@ def test_no_number_of_longer_names_opens_their_queues(user, count, is_exact):
     assert len(warnings) == (0 if is_exact else 1)
 
 
+@pytest.mark.long
 def test_any_user_names_fit():
     chance = random.Random(3)
     for _ in range(40):

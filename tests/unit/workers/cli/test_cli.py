@@ -121,6 +121,7 @@ def test_help_tells_defaults_that_say_something(pmp: Pmp, argv: list[str]) -> No
     )
 
 
+@pytest.mark.long
 def test_a_reader_that_has_seen_enough_is_no_fault(store: Path) -> None:
     """``pmp status | head`` ends as a shell expects of any program, without a traceback."""
     reads, writes = os.pipe()
@@ -130,6 +131,7 @@ def test_a_reader_that_has_seen_enough_is_no_fault(store: Path) -> None:
     assert (done.returncode, "Traceback" in done.stderr, "Exception" in done.stderr) == (141, False, False)
 
 
+@pytest.mark.long
 def test_a_pipe_that_breaks_elsewhere_is_not_taken_for_a_reader_gone() -> None:
     """Somebody still reads the output: nothing is passed over in silence."""
     script = (
@@ -276,6 +278,7 @@ def test_a_broker_away_is_69(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPat
     assert (code, "pa55" in err, "Traceback" in err) == (69, False, False)
 
 
+@pytest.mark.long
 def test_the_doctor_names_the_cure_once(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
     """However many things it mends; not at all where it mends none."""
     missing = [finding("queue.missing", queue.name) for queue in plan_topology(("ticket", "mail")).queues]

@@ -91,6 +91,7 @@ def test_retry_ends_the_pause_between_attempts(store: Path, pmp: Pmp) -> None:
     assert rows(store, "SELECT act, why FROM operator_acts ORDER BY no")[-1] == ("outbox hurried", "it works again")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("state", ["held", "unknown", "refused"])
 def test_release_sends_again(store: Path, pmp: Pmp, state: str) -> None:
     """What did not arrive is due again as if it were new, and who let it is written down with the reason."""
@@ -107,6 +108,7 @@ def test_release_sends_again(store: Path, pmp: Pmp, state: str) -> None:
     assert "released   Operator: grace. Reason: asked the recipient" in pmp("trace", "good")[1]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("state", ["due", "held", "unknown", "refused"])
 def test_discard_never_sends(store: Path, pmp: Pmp, state: str) -> None:
     """It stays where it is, with the reason, and nothing can release it any more."""
@@ -119,6 +121,7 @@ def test_discard_never_sends(store: Path, pmp: Pmp, state: str) -> None:
     assert pmp("reconcile")[0] == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("state", ["sent", "claimed", "handed_over"])
 @pytest.mark.parametrize("act", ["release", "discard"])
 def test_what_has_left_or_is_leaving_is_left_alone(store: Path, pmp: Pmp, state: str, act: str) -> None:
@@ -149,6 +152,7 @@ async def one_mail_in_each_state(tx: Transaction) -> None:
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("argv", "numbers"),
     [
@@ -206,6 +210,7 @@ def at_a_terminal(argv: list[str]) -> tuple[bytes, bytes]:
     return done.stdout, shown
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("form", [[], ["--json"]])
 def test_a_bar_is_only_for_a_terminal(site: Path, form: list[str]) -> None:
     """On a terminal standard error shows how far it is, save with --json; standard output never holds a trace of it."""
@@ -215,6 +220,7 @@ def test_a_bar_is_only_for_a_terminal(site: Path, form: list[str]) -> None:
     assert out.startswith(b"{" if form else b"Discarded: 30.")
 
 
+@pytest.mark.long
 def test_a_person_is_told_how_to_follow_a_replay(store: Path, pmp: Pmp) -> None:
     """The command that tells the message's story, on a terminal alone; not after a dry run, which changed nothing."""
     call = ["dead-letters", "replay", "1", "--why", "mended"]

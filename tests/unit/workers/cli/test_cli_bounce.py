@@ -93,6 +93,7 @@ def test_an_mbox_is_read_to_its_end_and_stays_the_same_file(pmp, published, tmp_
     assert list(mbox.parent.iterdir()) == [mbox]
 
 
+@pytest.mark.long
 def test_an_mbox_keeps_what_was_not_understood(pmp, published, mbox):
     damaged, large = changed("Status: 5.1.1", "Status: ?"), REPLY + b"line\n" * (EMAIL_BYTES_READ_MAX // 2)
     mbox.write_bytes(mbox_of(ADA, large, damaged, BO, REPLY))

@@ -19,6 +19,8 @@ from tests.helpers.drug_files import oxycodone, powder
 from workers.cli import main
 from workers.settings import Settings
 
+pytestmark = pytest.mark.long
+
 SAMPLES = Path(__file__).parents[3] / "samples" / "drugs"
 Pmp = Callable[..., tuple[int, str, str]]
 

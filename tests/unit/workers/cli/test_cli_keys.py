@@ -19,6 +19,8 @@ from workers.operator_tools.key_check import KeyCheck
 from workers.settings import load_settings
 from workers.startup.process import open_process
 
+pytestmark = pytest.mark.long
+
 SETTINGS = json.loads((HERE / "settings.json").read_text())
 OTHER = base64.b64encode(b"2" * 32).decode()
 

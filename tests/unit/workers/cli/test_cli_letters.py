@@ -23,6 +23,7 @@ from tests.helpers.site import SEALING_KEY
 from tests.unit.workers.cli.filled_store import BODY, NOW, SAMPLES, SECRET, Pmp, change, in_store, message, rows
 
 
+@pytest.mark.long
 def test_dead_letters_are_listed_by_filter(store: Path, pmp: Pmp) -> None:
     """Open ones by default; filters narrow; a body is never part of it."""
     code, out, _ = pmp("dead-letters", "list", "--json")
@@ -59,6 +60,7 @@ def test_replay_and_discard(store: Path, pmp: Pmp) -> None:
     assert (code, json.loads(out)["not_open"]) == (1, [1, 99])
 
 
+@pytest.mark.long
 def test_a_sweep_by_hand_runs_once(store: Path, pmp: Pmp) -> None:
     """A dry run claims nothing; the run is the date's only one, and status shows it."""
     call = ("sweep", "password_expiry", "--on", "2025-11-24", "--json")
@@ -102,6 +104,7 @@ def test_mail_folder(site: Path, pmp: Pmp) -> None:
     assert pmp("mail", "show", "zzz")[0] == 1
 
 
+@pytest.mark.long
 def test_emails_are_found_by_recipient_and_template(site: Path, pmp: Pmp) -> None:
     folder = site.parent / "mail"
     folder.mkdir()
@@ -156,6 +159,7 @@ def test_a_sealed_body_is_opened_by_the_key_of_the_site(store: Path, pmp: Pmp) -
     assert SECRET in pmp(*show, *reveal)[1]
 
 
+@pytest.mark.long
 def test_a_cause_is_rehearsed_and_discarded_up_to_a_number(store: Path, pmp: Pmp) -> None:
     """The rehearsal changes nothing. A later failure needs its own decision."""
     (row,) = json.loads(pmp("dead-letters", "list", "--json")[1])

@@ -240,6 +240,7 @@ def test_reconcile_is_clean(store: Path, pmp: Pmp) -> None:
     assert (code, out.splitlines()[-1]) == (0, "OK in the database. The queues were not checked.")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("damage", "rule"),
     [

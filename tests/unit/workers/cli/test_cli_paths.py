@@ -11,6 +11,8 @@ from workers.cli.app import _app
 from workers.client import Publisher
 from workers.command_support.files import check_writable
 
+pytestmark = pytest.mark.long
+
 PATIENT = "--last Example --first Robin --born 1980-01-31 --as doctor"
 COPY = f"history copy {PATIENT} --document-kind passport"
 TABLES = ("dispensers", "licenses", "accounts", "delegates", "fills", "reviews")

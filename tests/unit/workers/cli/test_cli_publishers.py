@@ -59,6 +59,7 @@ def add(pmp, name, *numbers):
     return pmp("publishers", "add", name, "--dispenser", *numbers, "--why", "test", "--json")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "number", "code"),
     [("pmp", "AB1234563", 2), ("gateway", "AB1234563", 2), ("gateway.east", "AB1234563", 2), ("new", "BB1234563", 1)],

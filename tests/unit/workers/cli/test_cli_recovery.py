@@ -17,6 +17,8 @@ from tests.helpers.pharmacy_files import CREATED, dispensing, file
 from tests.unit.workers.cli.filled_store import Pmp, change, in_store, rows
 from workers.broker.queue_depths import Depth
 
+pytestmark = pytest.mark.long
+
 
 def test_a_proof_finds_faults_and_a_trail_that_was_cut_off(site: Path, pmp: Pmp) -> None:
     """The second proof still expects the end that the first one saw."""

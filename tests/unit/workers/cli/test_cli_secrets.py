@@ -75,6 +75,7 @@ def test_a_body_whose_secret_may_not_be_found_is_not_published(pmp, published, t
     assert json.loads(out)["answer"]["status"] == "refused"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("source", ["shown", "shipped", "compact"])
 def test_each_sample_with_a_secret_is_published_so_that_the_workers_can_read_it(pmp, published, source):
     for kind, model in kinds().items():

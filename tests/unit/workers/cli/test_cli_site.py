@@ -223,6 +223,7 @@ def sealing_key(public: dict[str, Any]) -> SealingKey:
     return SealingKey(public["key_id"], base64.b64decode(public["public_key"]))
 
 
+@pytest.mark.long
 def test_every_notice_is_listed(site: Path, pmp: Pmp) -> None:
     """When, to whom, by which rule, and what happens when nobody knows whether it arrived."""
     listed = json.loads(pmp("mail", "templates", "--json")[1])
@@ -233,6 +234,7 @@ def test_every_notice_is_listed(site: Path, pmp: Pmp) -> None:
     assert "account.password_expiring" in pmp("mail", "templates")[1]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("argv", [("relay",), ("run",), ("doctor",), ("mail", "templates")])
 def test_a_wrong_template_of_the_site_is_told_before_anything_begins(
     site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch, argv: tuple[str, ...]
@@ -253,6 +255,7 @@ def test_a_wrong_template_of_the_site_is_told_before_anything_begins(
     assert "own/account/suspended/body.txt, line 1: the template has a syntax error" in err
 
 
+@pytest.mark.long
 def test_a_notice_is_looked_at(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
     """As text, as JSON, as its HTML, as a page with both, in this site's name; one that there is not is 1."""
     monkeypatch.setenv("PMP_CONTACT_EMAIL", "help@example.org")

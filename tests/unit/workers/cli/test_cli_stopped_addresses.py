@@ -7,6 +7,8 @@ import pytest
 from tests.helpers.stopped_addresses import STOPPED, stop_addresses
 from tests.unit.workers.cli.filled_store import in_store
 
+pytestmark = pytest.mark.long
+
 ADA, BO, CY, DI = STOPPED
 
 

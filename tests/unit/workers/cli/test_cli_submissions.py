@@ -83,6 +83,7 @@ def test_f14_the_counts_of_a_test_file_add_up(pmp: Pmp) -> None:
     assert (counts["total"], counts["valid"], counts["with_errors"], counts["stored"]) == (2, 1, 1, 0)
 
 
+@pytest.mark.long
 def test_the_verdict_narrows_the_list(pmp):
     """A file with some wrong records counts as accepted."""
     for verdict, numbers in {"accepted": [1], "failed": [2], "test": [3], "void": [], "any": [3, 2, 1]}.items():

@@ -80,6 +80,7 @@ def test_one_at_an_interval_runs_whenever_it_is_asked_to(store: Path, pmp: Pmp) 
         assert connection.execute("SELECT count(*) FROM outbox").fetchall() == [(1,)]
 
 
+@pytest.mark.long
 def test_a_chore_prints_how_many_rows_it_checked(pmp: Pmp, capsys: pytest.CaptureFixture[str]) -> None:
     """It runs once for a date. Messages that it deleted still count as received."""
     assert "would queue 0 notifications" in pmp("sweep", "retention", "--dry-run")
@@ -101,6 +102,7 @@ def test_a_date_to_come_is_only_looked_at(store: Path, pmp: Pmp) -> None:
         assert connection.execute("SELECT count(*) FROM sweep_runs").fetchall() == [(0,)]
 
 
+@pytest.mark.long
 def test_show_prints_the_same_email_before_and_after_the_run(pmp):
     (before,) = json.loads(pmp("sweep", "ticket_targets", "--dry-run", "--show", "--json"))["emails"]
     pmp("sweep", "ticket_targets")
@@ -109,6 +111,7 @@ def test_show_prints_the_same_email_before_and_after_the_run(pmp):
     assert before["subject"] in output
 
 
+@pytest.mark.long
 def test_a_mistyped_recipient_does_not_look_like_a_day_without_emails(pmp):
     show = ("sweep", "ticket_targets", "--dry-run", "--show")
     (email,) = json.loads(pmp(*show, "--json"))["emails"]

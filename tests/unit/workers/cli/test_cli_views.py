@@ -46,6 +46,7 @@ async def prepare(empty_office):
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("command", "view"), [("patients show 1", "match"), ("alerts show A-1", "alert")])
 def test_a_view_from_the_database_is_in_both_audits_the_copy_and_the_export(site, pmp, command, view):
     in_office(prepare)

@@ -3,6 +3,8 @@
 import re
 from datetime import UTC, datetime
 
+import pytest
+
 from store.operations import flow
 from store.operations.flow import Process
 from tests.helpers.console import every_page, site_of
@@ -14,6 +16,7 @@ from workers.settings import load_settings
 from workers.web.health import health_app
 
 
+@pytest.mark.long
 async def test_past_attempts_are_not_shown_as_messages_that_wait_or_need_an_operator(tmp_path, monkeypatch, capsys):
     now = datetime.now(UTC)
     monkeypatch.chdir(tmp_path)

@@ -88,6 +88,7 @@ async def handed_in(path: Path, body: bytes) -> None:
             await Processor(store, programme, lambda: NOW, threads, Limits()).process(Attempt([envelope], NOW))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("body", "status", "code", "text"), CASES.values(), ids=CASES)
 def test_every_channel_tells_the_same_status(
     site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch, body: bytes, status: str, code: str | None, text: str

@@ -40,6 +40,7 @@ async def dry_run(sheet, file, folder):
     return job
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("sheet", "valid_row"), VALID_ROWS, ids=[sheet.name for sheet, _ in VALID_ROWS])
 async def test_an_unusable_column_is_reported(tmp_path, sheet, valid_row):
     assert not (await dry_run(sheet, spreadsheet(tmp_path / "table.csv", [valid_row] * 2), tmp_path)).stops

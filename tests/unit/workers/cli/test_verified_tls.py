@@ -24,6 +24,7 @@ OTHER_MACHINE = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("name", "value", "remedy"), OTHER_MACHINE)
 def test_rule_63_an_unverified_connection_to_another_machine_is_refused(
     site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch, name: str, value: str, remedy: str
@@ -40,6 +41,7 @@ def test_rule_63_an_unverified_connection_to_another_machine_is_refused(
     assert pmp("settings")[0] == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "value"),
     [

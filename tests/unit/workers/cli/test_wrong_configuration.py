@@ -42,6 +42,7 @@ def examine(pmp, monkeypatch):
     return run
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("settings", "roles", "wrong", "advice"),
     [
@@ -136,6 +137,7 @@ async def _open_account_of_school_nurse(path):
         await change(store, "UPDATE accounts SET role = 'School Nurse'")
 
 
+@pytest.mark.long
 def test_a_missing_role_stops_the_start_but_not_the_doctor_or_a_backup(site, pmp, examine):
     asyncio.run(_open_account_of_school_nurse(site))
     write_files(roles='[role]\n"Nurse" = "pharmacist"')

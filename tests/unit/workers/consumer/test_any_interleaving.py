@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -113,6 +114,7 @@ def expected(published: Sequence[Published]) -> tuple[set[str], set[tuple[str, s
     return {ticket for ticket in first.values() if ticket is not None}, refused
 
 
+@pytest.mark.long
 @settings(max_examples=25)
 @given(
     st.lists(PUBLISHED, min_size=1, max_size=12),

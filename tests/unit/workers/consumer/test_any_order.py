@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -146,6 +147,7 @@ def _result(path: Path) -> tuple[list[tuple[object, ...]], ...]:
     )
 
 
+@pytest.mark.long
 @settings(max_examples=25)
 @given(
     stories(),

@@ -25,6 +25,7 @@ from tests.unit.workers.processing import ProcessorBench, bench, enveloped, regi
 __all__ = ["bench", "threads"]  # fixtures
 
 
+@pytest.mark.long
 async def test_a_batch_is_done_whole(bench: ProcessorBench) -> None:
     """Every message of a batch has its effect, its mails and its answer, in one transaction."""
     await bench.process(*(ticket(f"t{n:03}") for n in range(500)))
@@ -35,6 +36,7 @@ async def test_a_batch_is_done_whole(bench: ProcessorBench) -> None:
     assert bench.counted.number("SELECT count(DISTINCT received_at) FROM inbox") == 1
 
 
+@pytest.mark.long
 async def test_one_bad_message_among_100_waits_alone(bench: ProcessorBench) -> None:
     """The batch fails whole, then each alone: 99 are done and the bad one waits for its next try."""
     bench.refuse_tickets_like("bad")
@@ -173,6 +175,7 @@ async def test_what_a_neighbour_changed_is_prepared_anew(bench: ProcessorBench) 
     assert bench.counted.states() == {"done": 3}
 
 
+@pytest.mark.long
 async def test_a_small_file_of_much_content_does_not_hold_the_loop(
     bench: ProcessorBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -18,6 +18,7 @@ from workers.consumer.deferred import DeferredProcessor
 __all__ = ["bench", "threads"]  # fixtures
 
 
+@pytest.mark.long
 async def test_a_full_disk_is_waited_for(bench: ProcessorBench) -> None:
     """While the store cannot grow nothing is committed and nothing is dead; with room again everything is done once."""
     batch = [ticket(f"t{number}", f"m{number}") for number in range(300)]

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -120,6 +121,7 @@ def expected(filed: Sequence[Filed]) -> dict[str, int | None]:
     return stored
 
 
+@pytest.mark.long
 @settings(max_examples=15)
 @given(FILES, st.randoms(use_true_random=False), st.tuples(st.integers(1, 3), st.integers(1, 3)))
 def test_rule_49_any_interleaving_ends_in_the_state_of_the_model(

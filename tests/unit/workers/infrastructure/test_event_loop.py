@@ -39,6 +39,7 @@ def test_a_process_runs_without_the_quick_loop_too(monkeypatch: pytest.MonkeyPat
     assert find_loop_factory() is None
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("collector")
 def test_the_collector_leaves_alone_what_start_up_made() -> None:
     tune_interpreter()

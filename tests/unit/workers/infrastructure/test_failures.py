@@ -86,6 +86,7 @@ async def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator
         yield site
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["password_expiry", "ticket_targets", "retention"])
 async def test_a_sweep_that_raises_holds_up_no_other(site: FailingSite, name: str) -> None:
     """It is told of without a value, runs again when its pause is over, and as soon as it goes well nothing stands of it."""
@@ -119,6 +120,7 @@ async def test_a_sweep_that_raises_holds_up_no_other(site: FailingSite, name: st
     assert [one.failures for one in await site.open_failures()] == [2]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["password_expiry", "ticket_targets", "retention"])
 async def test_a_slow_sweep_holds_up_no_other(site: FailingSite, name: str) -> None:
     site.broken, site.error = {name}, StoreTooSlow
@@ -165,6 +167,7 @@ async def test_a_restart_repeats_a_cleanup_that_has_failed(site: FailingSite) ->
     assert await restarted.run_due() == []
 
 
+@pytest.mark.long
 async def test_one_that_keeps_failing_is_counted_and_stands_in_the_digest(site: FailingSite) -> None:
     """Since when it was, and how often, is not forgotten; the pauses end at five minutes."""
     site.broken = {"password_expiry"}

@@ -20,6 +20,7 @@ with Watchdog(0.05, look_seconds=0.01) as watchdog, watchdog.limit():
 """
 
 
+@pytest.mark.long
 def test_an_endless_loop_ends_the_process() -> None:
     """The loop itself is stuck, so a thread ends the process; a supervisor sees the exit code."""
     ended = subprocess.run([sys.executable, "-c", STUCK], check=False, timeout=30, capture_output=True)
@@ -35,6 +36,7 @@ def test_what_ends_in_time_is_left_alone() -> None:
     assert not watchdog._thread.is_alive()
 
 
+@pytest.mark.long
 def test_a_handler_that_waits_forever_ends_the_process():
     blocked = STUCK.replace("pass", "__import__('threading').Event().wait()")
     assert (
@@ -82,6 +84,7 @@ for rival in rivals:
 """
 
 
+@pytest.mark.long
 def test_the_real_clocks_show_that_others_had_the_core():
     """The process ends when it has waited longer than it has run."""
     assert subprocess.run([sys.executable, "-c", STARVED], check=False, timeout=120).returncode == 0

@@ -98,6 +98,7 @@ async def any_site(store_url, backup_url, bench):  # noqa: F811
         await one.close()
 
 
+@pytest.mark.long
 async def test_notes_restore_a_backlog_in_the_middle_of_a_turn_also_if_a_number_was_used_again(any_site):
     site = any_site
     turns = SenderBatches(Quarantine(site.processor), "q", messages_max=1)
@@ -132,6 +133,7 @@ async def test_a_deleted_row_of_unread_patients_is_restored_from_its_key_alone(a
     assert await rows(site.backup, "SELECT persons FROM unread_persons ORDER BY persons") == [("Birch",), ("Cedar",)]
 
 
+@pytest.mark.long
 async def test_notes_restore_every_row(any_site, bench):  # noqa: F811
     site = any_site
     await site.process(registration(bench, "r1"), ticket("a"), withdrawal("unknown"), replace(ticket("b"), body=b"\0{"))
@@ -161,6 +163,7 @@ async def test_a_message_and_its_note_share_one_commit(any_site, monkeypatch):
     assert (len(commits), len(site.journal)) == (1, 2)
 
 
+@pytest.mark.long
 async def test_messages_that_commit_at_the_same_time_are_all_in_the_chain(any_site):
     site = any_site
     await asyncio.gather(*(site.process(ticket(name), replace(ticket(name * 2), body=b"{")) for name in "abcd"))
@@ -179,6 +182,7 @@ async def test_after_a_failover_has_lost_notes_the_next_ones_are_published(site)
     assert len(site.journal) == 4
 
 
+@pytest.mark.long
 async def test_rows_that_fill_several_notes_are_restored_together(site):
     await change(site.store, f"INSERT INTO alarms VALUES ('{chance.randbytes(1_500_000).hex()}', '')")
     await site.writer.flush()
@@ -189,6 +193,7 @@ async def test_rows_that_fill_several_notes_are_restored_together(site):
     assert await contents(site.backup) == await contents(site.store)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("is_touched", "findings"), [(False, []), (True, ["backup_changed"])])
 async def test_a_backup_can_have_changes_that_are_in_a_later_note(site, tmp_path, is_touched, findings):
     await replace(site.processor, notes=None).process(Attempt([ticket("a")], BEGIN))
@@ -201,6 +206,7 @@ async def test_a_backup_can_have_changes_that_are_in_a_later_note(site, tmp_path
         assert await contents(site.backup) == await contents(site.store)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kept", "keys", "findings", "tickets"),
     [
@@ -255,6 +261,7 @@ async def restore_branch(site, backup, through=""):
     return name, {finding.code: finding.text for finding in findings}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("first", ["idle", "message", "backlog", "audit"])
 @pytest.mark.parametrize("last", ["idle", "message", "backlog", "audit"])
 async def test_the_last_branch_is_restored_unless_only_the_other_has_work(site, tmp_path, first, last):
@@ -267,6 +274,7 @@ async def test_the_last_branch_is_restored_unless_only_the_other_has_work(site, 
             assert list(findings) == ([] if is_clear else ["other_branch"])
 
 
+@pytest.mark.long
 async def test_each_other_branch_with_work_is_offered(site, tmp_path):
     await fork(site, tmp_path, a="message", b="audit", c="backlog", d="idle")
     name, findings = await restore_branch(site, site.backup)
@@ -278,6 +286,7 @@ async def test_each_other_branch_with_work_is_offered(site, tmp_path):
     assert (name, findings["other_branch"].count("--branch")) == ("a", 2)
 
 
+@pytest.mark.long
 async def test_a_repeated_recovery_ignores_an_idle_branch_but_not_its_later_work(site, tmp_path):
     await fork(site, tmp_path, real="message", forgotten="idle")
     for _ in range(2):

@@ -75,6 +75,7 @@ async def test_a_failing_template_stops_only_its_own_mail(bench: RelayBench, tmp
     assert reply == f"not sent: {subject}, line 1: the template could not be rendered: ZeroDivisionError"
 
 
+@pytest.mark.long
 async def test_a_mail_is_given_up_after_its_deadline(bench: RelayBench) -> None:
     await bench.stage()
     bench.server.results = [Temporary(450, "busy")] * 100

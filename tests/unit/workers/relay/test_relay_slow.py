@@ -88,6 +88,7 @@ class SlowMailServer(MailServer):
             return await MailServer.send(self, mail, before_final)
 
 
+@pytest.mark.long
 async def test_sending_may_take_longer_than_a_lease(store: SqliteStore, clock: Clock) -> None:
     """A second relay finds nothing to send."""
     await stage(store, 20)

@@ -54,6 +54,7 @@ def results(bench):
     return {row[:2] for row in bench.rows()}
 
 
+@pytest.mark.long
 async def test_a_limit_of_connections_costs_no_attempt(bench, sink, monkeypatch):
     async def work_until_overloaded():
         if sink.mails:  # The relay sends its first email alone.
@@ -68,6 +69,7 @@ async def test_a_limit_of_connections_costs_no_attempt(bench, sink, monkeypatch)
     assert sink.throttled
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("reply", [TOO_FAST, "450 4.7.0 Slow down"])
 async def test_a_limit_of_the_rate_costs_no_attempt(bench, sink, reply):
     sink.rate, sink.too_fast = (14, 1), reply
@@ -91,6 +93,7 @@ def test_rests_end_soon_after_the_server_takes_mail_again_and_get_fewer():
     assert rests[1] < 10 < rests[0]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("step", "reply"),
     [
@@ -132,6 +135,7 @@ async def test_the_first_mails_of_a_row_are_due_again(bench):
     assert results(bench) == {("due", 0)}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("reply", "bad"), [("550 5.1.1 User unknown", 5), ("550 No such user", 5), ("554 5.7.1 No", 1)]
 )
@@ -170,6 +174,7 @@ async def test_retries_are_spread_and_an_operator_can_hurry_them(bench):
     assert bench.states() == ["sent"] * 10 + ["due"]
 
 
+@pytest.mark.long
 async def test_a_reset_link_overtakes_600_mails(bench, sink):
     sink.rate = (10, 60)
     await bench.stage(600)

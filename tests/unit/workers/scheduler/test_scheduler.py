@@ -37,6 +37,7 @@ def at(day: int, hour: int, minute: int = 0, *, month: int = 11) -> datetime:
     return datetime(2026, month, day, hour, minute, tzinfo=UTC)
 
 
+@pytest.mark.long
 async def test_two_at_once_run_it_once(store: SqliteStore, tmp_path: Path) -> None:
     """Two machines with stores of their own on one file: one runs the sweep, the other finds it done."""
     async with sqlite_store(store.path) as other:
@@ -64,6 +65,7 @@ async def test_after_a_late_start_sweeps_run_in_the_order_of_their_hours(store: 
     assert hours == sorted(hours)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "due"),
     [

@@ -70,6 +70,7 @@ def test_a_slot_begins_where_it_does_on_every_machine() -> None:
     assert replace(sweep, every=timedelta(hours=1)).slot(moment) == datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 
 
+@pytest.mark.long
 async def test_it_runs_once_a_minute(store: SqliteStore) -> None:
     """A look within the same minute finds it done, one in the next runs it."""
     ran = [NAME in await scheduler(store, minutes).run_due() for minutes in (0, 0.5, 0.99, 1, 1.5, 3, 3)]
@@ -77,6 +78,7 @@ async def test_it_runs_once_a_minute(store: SqliteStore) -> None:
     assert len(Counted(store.path).rows("SELECT * FROM interval_runs WHERE sweep = ?", NAME)) == 1
 
 
+@pytest.mark.long
 async def test_machines_at_once_tell_it_once(store: SqliteStore) -> None:
     """Each minute one of them runs it; each notice is written once for each administrator."""
     await open_ticket(store)
@@ -98,6 +100,7 @@ async def test_a_clock_that_lags_runs_nothing_twice(store: SqliteStore) -> None:
     assert NAME not in await scheduler(store, 8, "behind").run_due()
 
 
+@pytest.mark.long
 async def test_a_clock_that_was_far_ahead_holds_up_nobody(store: SqliteStore) -> None:
     """Its slot is not believed: the others go on each minute, not only when that time has come."""
     assert NAME in await scheduler(store, 24 * 60, "ahead").run_due()

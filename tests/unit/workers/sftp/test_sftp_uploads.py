@@ -41,6 +41,7 @@ async def test_a_write_past_the_limit_fails_and_closing_sends_nothing(tmp_path, 
     assert (broker.sent, list(tmp_path.glob("*.data"))) == ([], [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "login", [{"password": "old"}, {"password": None, "client_keys": [CLIENT_KEY]}], ids=["password", "key"]
 )
@@ -134,6 +135,7 @@ async def test_each_upload_is_one_message_also_after_a_crash(tmp_path):
     assert after_upgrade == derive_message_id("a.dat", b"TH*") != again
 
 
+@pytest.mark.long
 async def test_a_client_with_the_algorithms_of_jsch_connects_and_a_failure_is_logged(tmp_path):
     offer = {
         "server_host_key_algs": ["ssh-rsa", "ssh-dss", "ecdsa-sha2-nistp256"], "kex_algs": ["ecdh-sha2-nistp256"],

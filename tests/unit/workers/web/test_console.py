@@ -109,6 +109,7 @@ async def test_exactly_the_shown_failures_are_replayed(desk: Desk) -> None:
     assert found == [("open", 3, 13), ("replayed", 12, 1)]
 
 
+@pytest.mark.long
 async def test_a_bug_is_on_the_first_page_before_the_first_message_is_given_up(bench: ProcessorBench) -> None:
     """30 messages meet the same bug. The page names the file and the line at once."""
     bench.refuse_tickets_like("bad%")

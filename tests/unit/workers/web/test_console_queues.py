@@ -106,6 +106,7 @@ async def test_a_queue_is_paused_and_resumed_from_its_page_with_the_permission_t
     assert (await viewer.post("/pause", form)).status == 403
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("seconds", "shown"), [(121, "3 min"), (3601, "1 h 1 min"), (26 * 3600, "1 day 2 h"), (48 * 3600 - 1, "2 days")]
 )

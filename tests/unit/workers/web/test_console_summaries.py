@@ -19,6 +19,8 @@ from tests.unit.workers.processing import bench, threads, ticket
 from workers.broker.queue_depths import Depth
 from workers.settings import load_settings
 
+pytestmark = pytest.mark.long
+
 __all__ = ["bench", "threads"]  # fixtures
 
 

@@ -67,6 +67,7 @@ def issues(answer: dict[str, Any]) -> list[tuple[str, str]]:
     return [(one["severity"], one["code"]) for one in found]
 
 
+@pytest.mark.long
 def test_a_history_has_the_resources_that_the_guide_names() -> None:
     """Refills share a prescription. Every reference leads to a resource of the bundle."""
     danger = Indicator(rule="daily_mme", day=TODAY, last_day=TODAY, value=95, threshold=90, fills=(1, 2))
@@ -170,6 +171,7 @@ def test_an_animal_is_its_own_patient():
     )
 
 
+@pytest.mark.long
 def test_values_that_nobody_reported_are_marked_as_absent():
     made = report(fill(1, 5, **OXYCODONE, marks=("written_on_unknown", "days_supply_unknown")))
     solo = changed(made.patient, identities=(changed(made.patient.identities[0], first_name=""),))
@@ -231,6 +233,7 @@ def variants(part, path=""):
         yield from ((inner, changed(part, **{name: other})) for inner, other in found)
 
 
+@pytest.mark.long
 def test_each_field_of_a_report_is_translated_or_left_out_by_name():
     """Another value gives another answer, for a person, for an animal, or in the report of an earlier release."""
     whole = fill(

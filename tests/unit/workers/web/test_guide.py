@@ -25,6 +25,7 @@ def browser() -> Browser:
     return Browser(Starlette(routes=list(guide_routes())))
 
 
+@pytest.mark.long
 async def test_each_kind_has_a_page_with_its_required_fields(browser: Browser) -> None:
     first = (await browser.get("/")).text
     for kind, model in kinds().items():
@@ -49,6 +50,7 @@ async def test_the_page_of_a_code_names_a_kind_that_has_it(browser, code):
     assert (page.status, 'href="/kinds/' in page.text) == (200, True)
 
 
+@pytest.mark.long
 async def test_programs_can_read_the_descriptions(browser: Browser) -> None:
     assert "/messages/ticket.opened" in json.loads((await browser.get("/openapi.json")).text)["paths"]
     assert "ticket.opened" in json.loads((await browser.get("/asyncapi.json")).text)["channels"]
@@ -111,6 +113,7 @@ def test_a_file_name_is_read_from_the_beginning_of_its_header() -> None:
     assert not parse_file_name(f'a;"{";" * 2000}"; filename="june 1.dat"')
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("build", [specifications.openapi, specifications.asyncapi])
 def test_the_specifications_describe_every_field_as_the_guide_does(build):
     schemas = build()["components"]["schemas"]
