@@ -1,11 +1,15 @@
 """One action accepts a registration's documents, approves it, and opens the next one."""
 
+from hashlib import sha256
+
 import pytest
 
 from messages.approval import ApprovalAdministratorDecided, ApprovalDocumentJudged
 from messages.credential import CredentialRosterReceived
+from messages.registration import RegistrationDocumentReceived
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE
 from tests.portal.registrations import complete_applicant, png, upload
+from workers.portal.documents import store_document
 
 pytestmark = pytest.mark.long
 
@@ -163,3 +167,34 @@ async def test_an_applicant_with_an_active_accounts_npi_cannot_be_approved(porta
     person = await complete_applicant(portal)
     await portal.person(last_name=person.form["last_name"], npi=person.form["npi"])
     assert not is_offered(await review(admin, person))
+
+
+@pytest.mark.parametrize("location", ["https://old.example.org/<b>7</b>", "portal:7"])
+async def test_another_portals_document_shows_its_location_and_is_previewed_once_it_is_copied(portal, admin, location):
+    person, content = await portal.applicant(), png("elsewhere")
+    await portal.does(
+        RegistrationDocumentReceived, registration_id=person.id, document_id="D-1", document="photo_id",
+        media_type="image/png", size_bytes=len(content), sha256=sha256(content).hexdigest(), location=location,
+        received_at=portal.clock(),
+    )  # fmt: skip
+    path = f"/admin/registrations/{person.id}"
+    assert location in (await admin.open(path)).text
+    assert admin.main.all("img", "object") == []
+    assert not [link for link in admin.main.all("a") if location in link.get("href")]
+    assert location in (await admin.follow("Download Photo ID")).text
+    own_page = await (await portal.browser(person)).open(f"/registrations/{person.id}/documents/D-1")
+    assert (own_page.title, location in own_page.text) == ("Document unavailable", False)
+
+    store_document(portal.site.settings.documents, content)
+    assert len((await admin.open(path)).main.all("img")) == 1
+    assert (await admin.follow("Download Photo ID")).response.content == content
+    await upload(portal, person, "photo_id", png("replacement"))
+    assert location in (await admin.open(path)).text
+
+
+async def test_a_damaged_document_has_a_warning_instead_of_a_preview(portal, admin):
+    path = f"/admin/registrations/{(await complete_applicant(portal)).id}"
+    assert "missing or damaged" not in (await admin.open(path)).text
+    next(file for file in portal.site.settings.documents.iterdir() if file.is_file()).write_bytes(png("other"))
+    assert "missing or damaged" in (await admin.open(path)).text
+    assert (len(admin.main.all("img")), "Another system" in admin.text) == (1, False)

@@ -84,6 +84,14 @@ def check_folder(folder: Path) -> FolderHealth:
     return FolderHealth(can_keep=False, disk_fault=f"The disk for {description} is full: {folder}")
 
 
+def detect_stored_type(folder: Path, sha256: str) -> str | None:
+    """Return the media type of a stored document, or None if there is no intact copy that a browser could show."""
+    try:
+        return detect_media_type(load_document(folder, sha256) or b"")
+    except OSError:
+        return None
+
+
 def load_document(folder: Path, sha256: str) -> bytes | None:
     """Return the document with this hash. None if it is missing or has changed."""
     try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable
 from typing import Any, Final
 
@@ -98,6 +99,7 @@ async def decide_registration(context: RequestContext) -> Response:
         approval=approval,
         unreviewed=unreviewed,
         unopened_ids=await registration_approval.list_unopened_ids(context, unreviewed),
+        preview_types=await _detect_preview_types(context, registration),
         upload=upload,
         anchors=anchors,
         parts=parts,
@@ -105,6 +107,15 @@ async def decide_registration(context: RequestContext) -> Response:
     )
     response.headers.update(EMBEDDING)  # These headers let the page show the documents' previews.
     return response
+
+
+async def _detect_preview_types(context: RequestContext, registration: ListedRegistration) -> dict[str, str | None]:
+    """Return the media type of each current document's stored copy, by its ID. Another portal's document may have none."""
+    folder = context.site.settings.documents
+    return {
+        uploaded.document_id: await asyncio.to_thread(documents.detect_stored_type, folder, uploaded.sha256)
+        for uploaded in parts.current_documents(registration)
+    }
 
 
 def _build_decision_actions(context: RequestContext) -> list[FormAction]:

@@ -237,6 +237,12 @@ async def process_upload(context: RequestContext, form: Form | None, registratio
     return answer is not None
 
 
+def describe_location(document: ListedDocument) -> str:
+    """Tell staff where another system keeps a document. Return an empty string if this portal received it."""
+    is_ours = document.location == f"portal:{document.sha256}"
+    return "" if is_ours else f"Another system received this document, and keeps it at: {document.location}"
+
+
 async def download(context: RequestContext, registration: ListedRegistration) -> Response:
     """Return the document that the URL names. The caller has loaded the registration with this user's permissions."""
     document = next(
@@ -252,6 +258,10 @@ async def download(context: RequestContext, registration: ListedRegistration) ->
             "The document was submitted through another system, or the stored copy is missing or damaged. Please "
             "contact the program office."
         )
+        if context.is_staff:
+            text = describe_location(document) or (
+                "The stored copy is missing or damaged. Please ask your system administrator to restore it from a backup."
+            )
         return context.render("message.html", "Document unavailable", paragraphs=[text])
     media_type = documents.detect_media_type(content) or "application/octet-stream"
     name = f"{document.document.replace('_', '-')}.{documents.EXTENSIONS.get(media_type, 'bin')}"
