@@ -10,6 +10,7 @@ from unittest.mock import Mock
 import httpx2
 import pytest
 from starlette.responses import JSONResponse, RedirectResponse, Response, StreamingResponse
+from structlog.testing import capture_logs
 
 from messages.account import AccountSuspended, AccountTermsPublished
 from messages.delegate import DelegateLinked, DelegateUnlinked
@@ -407,6 +408,17 @@ async def test_a_flood_of_launches_stops_before_the_ehr_and_leaves_the_sign_in_o
 async def test_launches_that_succeed_do_not_count_against_a_hospital(tmp_path):
     async with clinic_in(tmp_path, portal_forms_per_minute=1) as clinic:
         assert [fill_count(await clinic.launch()) for _ in range(15)] == [2] * 15
+
+
+async def test_the_audit_entries_of_a_launch_lead_to_its_address(clinic):
+    last = clinic.portal.counted.number("SELECT max(no) FROM audit")
+    with capture_logs() as lines:
+        await clinic.launch()
+    entries = clinic.portal.counted.rows("SELECT act, message_id FROM audit WHERE no > ?", last)
+    addresses = {line["message_id"]: line["where"] for line in lines if line["event"] == "portal_request"}
+    found = {act: addresses[message_id] for act, message_id in entries}
+    assert found == dict.fromkeys(("session.launched", "history.requested"), "127.0.0.1")
+    assert [line["account"] for line in lines if line["event"] == "portal_sign_in"] == [clinic.doctor.id]
 
 
 async def test_without_an_ehr_there_is_no_launch(portal):

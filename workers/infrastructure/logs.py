@@ -13,7 +13,7 @@ import structlog
 
 ALLOWED = frozenset(
     "event level timestamp logger kind outcome messages message_id queue error where reason waiting relay sweep on notices "
-    "outbox state role event_loop finding sender code location statement next_step".split()
+    "outbox state role event_loop finding sender code location statement next_step account".split()
 )
 _FRAMES_MAX = 8
 _MESSAGE_ID = re.compile(r"[A-Za-z0-9_.:#+/={}-]{1,255}")

@@ -11,6 +11,8 @@ belong to the portal.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Final
 from urllib.parse import quote, urlencode
@@ -36,6 +38,7 @@ from workers.portal.routing import Page, all_pages
 from workers.portal.sending import Refused
 from workers.portal.site import Site
 from workers.server_common.broker_logins import RateLimit
+from workers.server_common.client_address import get_client_address
 from workers.server_common.guard import Guard
 from workers.server_common.styles import stylesheet_route
 
@@ -179,20 +182,26 @@ async def _handle_post(context: RequestContext, page: Page, rate_limit: RateLimi
             return redirect
         raise HTTPException(400 if is_admitted else 403)
     if is_admitted:
-        _limit_public_forms(context, page, rate_limit)
-        may_take_effect = context.is_form_current or page.takes_stale_forms
-        if may_take_effect and not _is_autosave(context):
-            return await page.handler(context)
+        with _limit_public_forms(context, page, rate_limit):
+            may_take_effect = context.is_form_current or page.takes_stale_forms
+            if may_take_effect and not _is_autosave(context):
+                return await page.handler(context)
     return await _save_unsent_form(context, page)
 
 
-def _limit_public_forms(context: RequestContext, page: Page, rate_limit: RateLimit) -> None:
-    """Limit public forms per IP address, because they can send email to any address."""
-    if context.visitor is None or "anyone" in page.audience:
-        ip_address = context.request.client.host if context.request.client else ""
-        if rate_limit.wait_seconds(ip_address):
-            raise HTTPException(429)
-        rate_limit.count(ip_address)
+@contextmanager
+def _limit_public_forms(context: RequestContext, page: Page, rate_limit: RateLimit) -> Iterator[None]:
+    """Limit public forms per IP address, because they can guess passwords and send email to any address.
+
+    A sign-in counts until it has succeeded, so that parallel guesses are limited too.
+    """
+    address = get_client_address(context.request)
+    is_counted = page.is_limited and "anyone" in page.audience
+    if is_counted and rate_limit.admit_address(address, "public forms"):
+        raise HTTPException(429)
+    yield
+    if is_counted and context.is_valid_sign_in:
+        rate_limit.refund(address)
 
 
 def _is_autosave(context: RequestContext) -> bool:

@@ -17,6 +17,7 @@ from functools import cached_property
 from typing import Any, Protocol, TypeVar
 from urllib.parse import urlencode
 
+import structlog
 from pydantic import BaseModel
 from pydantic_core import to_json
 from starlette.exceptions import HTTPException
@@ -45,6 +46,9 @@ from workers.portal.navigation import get_home_path, list_menu_links
 from workers.portal.rendering import templates
 from workers.portal.sending import Refused, Sender, Waiting, new_form_id
 from workers.portal.site import Site
+from workers.server_common.client_address import get_client_address
+
+log = structlog.get_logger("pmp.portal")
 
 Parsed = TypeVar("Parsed", bound=BaseModel)
 _LOCAL_PATH = re.compile(r"/(?!/)[!-\[\]-~]{0,500}")
@@ -86,6 +90,8 @@ class RequestContext:
     """A name under which other pages can link to the cached response to this request."""
     signed_out_identity: str = ""
     """The ``identity`` that this request has signed out, if any."""
+    is_valid_sign_in: bool = field(default=False, init=False)
+    """Whether the posted form was a successful step of a sign-in, which does not count against the address's limit."""
 
     def __post_init__(self) -> None:
         # ``of`` creates a new anonymous secret if the cookie is missing or malformed.
@@ -108,6 +114,15 @@ class RequestContext:
     def path(self) -> Mapping[str, str]:
         """Return the path parameters of the URL."""
         return self.request.path_params
+
+    @property
+    def origin(self) -> dict[str, str]:
+        """Return the log fields with the client's address and the signed-in user's account."""
+        return self._describe_origin(self.visitor)
+
+    def _describe_origin(self, user: SignedIn | None) -> dict[str, str]:
+        account = {"account": user.id} if user and user.id else {}  # The user of a one-time link has no ID.
+        return {"where": get_client_address(self.request)} | account
 
     @property
     def today(self) -> date:
@@ -198,6 +213,11 @@ class RequestContext:
         """Give the browser the secret of ``new_session``."""
         self._next_secret = self.secret.for_sign_in(self._sender.form_id)
 
+    def record_sign_in(self, user: SignedIn) -> None:
+        """Log who has signed in from the client's address."""
+        log.info("portal_sign_in", **self._describe_origin(user))
+        self.is_valid_sign_in = user.holder != "applicant"  # Anybody can become an applicant.
+
     def forget_session(self) -> None:
         """Sign the browser out by giving it a new anonymous secret."""
         self._next_secret = BrowserSecret.of()
@@ -256,7 +276,8 @@ class RequestContext:
         is_public_list = model is ListRequested and fields["list"] in PUBLIC_LISTS
         if self.is_staff or not is_public_list:
             fields = add_acting_user(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
-        answer = await Sender(self.site, self.secret).send(model, fields)
+        origin = {} if is_public_list else self.origin  # Anonymous page views stay out of the log.
+        answer = await Sender(self.site, self.secret, origin=origin).send(model, fields)
         return parse_result(answer, returns)
 
     async def read_list(self, name: str, /, **fields: Any) -> ListPage:
@@ -317,7 +338,7 @@ class RequestContext:
 
     @cached_property
     def _sender(self) -> Sender:
-        return Sender(self.site, self.secret, form_id=self.posted.get("_id"))
+        return Sender(self.site, self.secret, form_id=self.posted.get("_id"), origin=self.origin)
 
     def _cookie(self, name: str) -> str:
         return self.request.cookies.get(cookie_name(name, self.site.settings), "")

@@ -38,6 +38,8 @@ class Page:
     """Whether the user must first set up any required MFA and accept the terms of use."""
     takes_stale_forms: bool = False
     """Whether a form takes effect even though another tab has signed in or out since it was shown."""
+    is_limited: bool = True
+    """Whether the form of a public page counts against its address's limit."""
 
     @property
     def is_for_staff(self) -> bool:
@@ -63,17 +65,18 @@ def page(
     file_bytes_max: Callable[[PortalSettings], int] = lambda _: 0,
     is_gated: bool = True,
     takes_stale_forms: bool = False,
+    is_limited: bool = True,
 ) -> Callable[[Handler], Handler]:
     """Register a page for users with any of these permissions.
 
     A gated page opens only after the user has set up any required MFA and accepted the terms of use. Public pages are
     never gated. A form is stale if another tab has signed in or out since it was shown. Only pages that sign in or out
-    should accept stale forms.
+    should accept stale forms. A public page may be unlimited only if its form sends nothing for an anonymous visitor.
     """
 
     def register(handler: Handler) -> Handler:
         has_gate = is_gated and "anyone" not in audience
-        _registered.append(Page(path, audience, handler, file_bytes_max, has_gate, takes_stale_forms))
+        _registered.append(Page(path, audience, handler, file_bytes_max, has_gate, takes_stale_forms, is_limited))
         return handler
 
     return register

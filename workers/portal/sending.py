@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
+import structlog
 from cryptography.hazmat.primitives.asymmetric import ec
 from joserfc.jwk import ECKey
 from pydantic_core import from_json, to_json
@@ -29,8 +30,11 @@ from messages.codec import Limits, decode
 from messages.envelope import JSON, Envelope
 from messages.errors import Unanswered
 from messages.message import Message, is_worth_waiting_for, sealed_fields
+from messages.session import SessionChecked
 from workers.portal.cookies import BrowserSecret
 from workers.portal.site import Site
+
+log = structlog.get_logger("pmp.portal")
 
 _REPLY_TIMEOUT_SECONDS = 15.0
 """The workers answer within a second. After this time a person gives up."""
@@ -66,6 +70,11 @@ class Sender:
     """The Unix time at which the form was shown, a hyphen, and a random part."""
     _sent: Counter[str] = field(default_factory=Counter)
     """How many messages of each type have been sent, so that each gets an ID of its own."""
+    origin: Mapping[str, str] = field(default_factory=dict)
+    """If it is set, each message's ID is logged with these fields, so that its audit entry leads to the client.
+
+    They are not part of the message, because a double click must send the same bytes even from another network.
+    """
 
     def __post_init__(self) -> None:
         if not _FORM_ID.fullmatch(self.form_id):
@@ -115,6 +124,8 @@ class Sender:
         else:  # The body is a raw file in ASAP, the pharmacy reporting format. Uploads to the portal are sent as JSON instead.
             message = model.model_validate(body)
 
+        if self.origin and model is not SessionChecked:  # A session check has no audit entry.
+            log.info("portal_request", kind=model.kind, message_id=message_id, **self.origin)
         answer = await self._ask(message, message_id, file_name)
         if answer.status not in ("accepted", "partly_accepted"):
             raise Refused(answer)

@@ -15,11 +15,14 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from ipaddress import ip_network
 
+import structlog
 from yarl import URL
 
 from handlers.secrets import SealingKey
 from messages.errors import BrokerAway, Misconfigured, NotAuthorised, Permanent
 from workers.client import Publisher
+
+log = structlog.get_logger("pmp.web")
 
 _LOGINS_MAX = 500
 _CONNECTION_SECONDS = 45.0
@@ -37,6 +40,8 @@ _FAILED_LOGINS_PER_SECOND = 10 / 60
 _FAILED_LOGINS_BURST = 10
 _OPENING_MAX = _FAILED_LOGINS_BURST
 """How many logins RabbitMQ checks at a time. Others wait instead of failing, so many clients of one address can start at once."""
+_REFUSAL_LINES_PER_MINUTE = 60
+"""For each IP address. A malformed login is no guess and has no other limit, so it could crowd everything out of the log."""
 
 
 class TooMany(Permanent):
@@ -58,6 +63,7 @@ class RateLimit:
     clock: Callable[[], float] = time.monotonic
     _free_at: dict[str, float] = field(default_factory=dict)
     """For each key, the time at which its bucket is full again."""
+    _warnings: RateLimit | None = field(default=None, init=False)
 
     def wait_seconds(self, key: str) -> float:
         """Return how long this key must wait before its next event. 0 if it need not wait."""
@@ -72,6 +78,20 @@ class RateLimit:
             self._free_at = {other_key: full_at for other_key, full_at in self._free_at.items() if full_at > now}
         self._free_at[key] = max(now, self._free_at.get(key, 0.0)) + 1 / self.per_second
 
+    def admit_address(self, address: str, what: str) -> float:
+        """Count an event and return 0, or return how long the address must wait.
+
+        The log gets a warning about each limited address once a minute. ``what`` names the events, such as "public forms".
+        """
+        if not (wait := self.wait_seconds(address)):
+            self.count(address)
+            return 0.0
+        self._warnings = self._warnings or RateLimit(per_second=1 / 60, burst=1, clock=self.clock)
+        if not self._warnings.wait_seconds(address):
+            self._warnings.count(address)
+            log.warning("address_limited", where=address, reason=f"too many {what}")
+        return wait
+
     def refund(self, key: str) -> None:
         """Forget one event that was counted."""
         self._free_at[key] = self._free_at.get(key, 0.0) - 1 / self.per_second
@@ -83,6 +103,7 @@ class _Connection:
 
     publisher: Publisher
     opened_at: float
+    logged_addresses: set[str] = field(default_factory=set)
 
 
 class BrokerLogins:
@@ -110,6 +131,7 @@ class BrokerLogins:
         """Connections that no new request uses, each with the time when its last request must have ended."""
         self._message_limit = RateLimit(_MESSAGES_PER_SECOND, _MESSAGES_BURST, clock)
         self._failed_login_limit = RateLimit(_FAILED_LOGINS_PER_SECOND, _FAILED_LOGINS_BURST, clock)
+        self._refusal_line_limit = RateLimit(_REFUSAL_LINES_PER_MINUTE / 60, _REFUSAL_LINES_PER_MINUTE, clock)
         self._login_slots = asyncio.Semaphore(_OPENING_MAX)
 
     async def publisher(self, authorization: str, address: str) -> Publisher:
@@ -124,7 +146,7 @@ class BrokerLogins:
             TooMany: this address gave too many wrong passwords, or this user sends too fast.
             BrokerAway: RabbitMQ is unavailable.
         """
-        publisher = await self._get_connection(_parse_basic_auth(authorization), address)
+        publisher = await self._log_in_over_http(authorization, address)
         if wait := self._message_limit.wait_seconds(publisher.user):
             raise TooMany("This user has sent too many messages. Please wait and try again.", wait_seconds=wait)
         self._message_limit.count(publisher.user)
@@ -132,7 +154,7 @@ class BrokerLogins:
 
     async def connection_of(self, user: str, password: str, address: str) -> Publisher:
         """Return the connection of a client that does not speak HTTP. Raises as ``publisher``, but counts no message."""
-        return await self._get_connection(_validate_login(user, password), address)
+        return (await self._get_connection(_validate_login(user, password), address)).publisher
 
     @asynccontextmanager
     async def sending(self, authorization: str, address: str) -> AsyncIterator[Publisher]:
@@ -140,15 +162,31 @@ class BrokerLogins:
 
         Raises the same errors, but does not count another message.
         """
-        login = _parse_basic_auth(authorization)
-        publisher = await self._get_connection(login, address)
+        publisher = await self._log_in_over_http(authorization, address)
         try:
             yield publisher
         except BrokerAway:  # RabbitMQ closes the connections of a user that is deleted
-            await self._reconnect(login)
+            await self._reconnect(_parse_basic_auth(authorization))
             raise
 
-    async def _get_connection(self, login: tuple[str, str], address: str) -> Publisher:
+    async def _log_in_over_http(self, authorization: str, address: str) -> Publisher:
+        """Log the address of each refused login, and that of an accepted login once for each of its connections."""
+        try:
+            connection = await self._get_connection(_parse_basic_auth(authorization), address)
+        except NotAuthorised as error:
+            # Many clients send their login only after a first request without one.
+            is_attempt = error.code != "login_missing"
+            network = _client_network(address)
+            if is_attempt and not self._refusal_line_limit.wait_seconds(network):
+                self._refusal_line_limit.count(network)
+                log.info("login_refused", where=address)  # The name may be a mistyped password.
+            raise
+        if address not in connection.logged_addresses:
+            connection.logged_addresses.add(address)
+            log.info("login_accepted", sender=connection.publisher.user, where=address)
+        return connection.publisher
+
+    async def _get_connection(self, login: tuple[str, str], address: str) -> _Connection:
         """Return an open connection whose login RabbitMQ has checked within the last minute."""
         await self._close_old()
         if not self._is_fresh(login):
@@ -165,19 +203,18 @@ class BrokerLogins:
         except Misconfigured:  # the connection was lost, and the password is no longer right
             self._retire(login)
             raise _login_refused() from None
-        return connection.publisher
+        return connection
 
     def _is_fresh(self, login: tuple[str, str]) -> bool:
         return login in self._connections and self._clock() - self._connections[login].opened_at < _CONNECTION_SECONDS
 
     async def _try_new_login(self, login: tuple[str, str], network: str) -> None:
         """Let RabbitMQ check a new login. It counts as failed until it succeeds, so that parallel guesses are limited too."""
-        if wait := self._failed_login_limit.wait_seconds(network):
+        if wait := self._failed_login_limit.admit_address(network, "failed logins"):
             raise TooMany(
                 "There have been too many failed sign-in attempts from this IP address. Please wait and try again.",
                 wait_seconds=wait,
             )
-        self._failed_login_limit.count(network)
         try:
             await self._reconnect(login)
         except BrokerAway:

@@ -92,7 +92,7 @@ class WebSettings(BaseSettings):
     portal_forms_per_minute: int = Field(
         30,
         ge=1,
-        description="How many public forms, such as sign-ins, one IP address may send to each portal process per "
+        description="How many public forms, such as failed sign-ins, one IP address may send to each portal process per "
         "minute. The limit for failed steps of EHR launches is ten times as high.",
     )
     portal_announcement: str = Field(

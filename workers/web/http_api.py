@@ -44,6 +44,7 @@ from workers.client import DIRECT_REPLY, Publisher
 from workers.consumer.answers import finalize_stored
 from workers.infrastructure.failure_log import FailureLog
 from workers.server_common.broker_logins import BrokerLogins, TooMany
+from workers.server_common.client_address import get_client_address
 from workers.web.guide.pages import guide_routes
 from workers.web.request_secrets import RequestSecrets
 
@@ -242,7 +243,7 @@ async def _load_interim_reply(tx: Transaction, seq: int, key: str) -> Answer | N
 
 def _authorization_and_ip(request: Request) -> tuple[str, str]:
     """Return the client's Authorization header and IP address."""
-    return request.headers.get("authorization", ""), request.client.host if request.client else ""
+    return request.headers.get("authorization", ""), get_client_address(request)
 
 
 async def _publish_and_wait(publisher: Publisher, envelope: Envelope, wait_seconds: float) -> Answer | None:

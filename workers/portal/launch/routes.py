@@ -43,6 +43,7 @@ from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.sending import Sender
 from workers.portal.site import Ehr, Site
 from workers.server_common.broker_logins import RateLimit
+from workers.server_common.client_address import get_client_address
 from workers.server_common.guard import HEADERS
 
 log = structlog.get_logger("pmp.portal")
@@ -63,10 +64,9 @@ def launch_routes(site: Site) -> list[Route]:
 
     async def run_rate_limited(step: _Step, client: EhrClient, request: Request) -> Response:
         """Run a step with which anybody can make us call the EHR. A launch that ends in a session does not count."""
-        ip_address = request.client.host if request.client else ""
-        if rate_limit.wait_seconds(ip_address):
+        ip_address = get_client_address(request)
+        if rate_limit.admit_address(ip_address, "failed EHR launches"):
             raise Failure("too_many_launches")
-        rate_limit.count(ip_address)
         response = await step(site, client, request)
         if step is _handle_callback:
             for _ in (_redirect_to_ehr, _handle_callback):  # Refund both steps of the successful launch.
@@ -125,6 +125,7 @@ async def _handle_callback(site: Site, client: EhrClient, request: Request) -> R
         context = LaunchContext(site, report_request, keys=keys)
         launched = await _begin_session(context, client.ehr, chart, question)
         context.visitor = launched.user
+        context.record_sign_in(launched.user)
         search = ChartSearch(
             on_behalf_of=launched.on_behalf_of,
             patient=question.patient,
@@ -166,7 +167,8 @@ async def _begin_session(context: LaunchContext, ehr: Ehr, chart: Chart, questio
         "last_names": [*dict.fromkeys(user.last_names)],
     }
     # Each callback gets a new message id. So a second one is refused, and does not pass as a duplicate.
-    return parse_result(await Sender(context.site, context.secret).send(SessionLaunched, fields), Launched)
+    answer = await Sender(context.site, context.secret, origin=context.origin).send(SessionLaunched, fields)
+    return parse_result(answer, Launched)
 
 
 async def _handle_report_page(site: Site, _: EhrClient, request: Request) -> Response:
@@ -230,7 +232,8 @@ def _show_reply(context: LaunchContext, answer: Answer) -> Response:
 
 
 def _render_failure(site: Site, request: Request, ehr: Ehr | None, failure: Failure) -> Response:
-    if failure.code != "session_over":  # That is how every page that is left open ends, so it is not worth logging.
+    # Every page that is left open ends with its session, and the limit logs its own warning once a minute.
+    if failure.code not in ("session_over", "too_many_launches"):
         log.warning("launch_failed", where=ehr.name if ehr else "", outcome=failure.code, reason=failure.detail)
     return RequestContext(site, request, status=failure.status).render(
         "launch/failure.html", failure.title, failure=failure

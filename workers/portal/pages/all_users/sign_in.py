@@ -61,6 +61,7 @@ async def sign_in(context: RequestContext) -> Response:
         return _redirect_after_sign_in(context, answer)
     if form.refusal is not None and form.refusal.code == "code_required":
         context.begin_session()  # The password was right. The session has no user until the MFA code is entered.
+        context.is_valid_sign_in = True
         return context.redirect(context.with_next("/sign-in/code"))
     explain_lockout(context, form)
     return context.render("sessions/sign_in.html", "Sign in", form=form, enter=_build_link_request_url(context))
@@ -118,6 +119,7 @@ async def enter_code(context: RequestContext) -> Response:
 def _redirect_after_sign_in(context: RequestContext, answer: Answer) -> Response:
     user = parse_result(answer, LoginResult).user
     assert user is not None
+    context.record_sign_in(user)
     has_few_codes = user.recovery_codes_left is not None and user.recovery_codes_left <= _LOW_RECOVERY_CODES
     warnings = [name for name, is_due in ((PASSWORD_WARNING, user.remind), (CODES_WARNING, has_few_codes)) if is_due]
     return context.redirect(context.next_page, " ".join(warnings))
@@ -141,11 +143,11 @@ def explain_lockout(context: RequestContext, form: Form) -> None:
     form.fail(f"There have been too many failed attempts. Please try again in {wait}, or reset your password.")
 
 
-@page("/sign-out", "anyone", takes_stale_forms=True)
+@page("/sign-out", "anyone", takes_stale_forms=True, is_limited=False)
 async def sign_out(context: RequestContext) -> Response:
-    """End the session."""
+    """End the session. If it is already over, only replace the browser's secret."""
     form = Form(context, button="Sign out")
-    if await form.send(SessionEnded, session=context.session):
+    if form.is_posted and (context.visitor is None or await form.send(SessionEnded, session=context.session)):
         context.forget_session()
         return context.redirect("/sign-in", "You have been signed out.")
     return context.render("form.html", "Sign out", form=form)
@@ -175,10 +177,10 @@ async def open_link(context: RequestContext) -> Response:
     form = Form(context, LinkSecret("token"), button="Continue")
     if answer := await form.send(SessionLinkOpened, link_id=context.path["id"], session=context.new_session):
         context.begin_session()
+        user = parse_result(answer, SignedIn)
+        context.record_sign_in(user)
         advice = "To get administrator access, sign out and create an account with the Admin role."
-        return context.redirect(
-            context.remembered_page, advice if parse_result(answer, SignedIn).needs_admin_account else ""
-        )
+        return context.redirect(context.remembered_page, advice if user.needs_admin_account else "")
     if form.refusal is not None and form.refusal.code == "link_not_valid":
         if context.visitor is not None and not context.is_form_current:  # Another tab has used it.
             return context.redirect("/")

@@ -15,8 +15,8 @@ from workers.portal.routing import page
 from workers.portal.sending import Refused
 
 
-@page("/terms", "anyone")
-@page("/terms/{version:path}", "anyone")
+@page("/terms", "anyone", is_limited=False)
+@page("/terms/{version:path}", "anyone", is_limited=False)
 async def terms_of_use(context: RequestContext) -> Response:
     """Show a version, by default the one in force. A user who has not accepted that one gets the form."""
     version = context.path.get("version")
