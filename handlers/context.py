@@ -73,6 +73,7 @@ class Context:
 
     tx: Transaction
     programme: Programme
+    """The site's settings for the business rules."""
     now: datetime
     seq: int | None = None
     """The inbox sequence number of the message being handled, or None in a sweep."""
@@ -153,6 +154,7 @@ class HandlerContext(Context, Generic[M, P]):
     prepared: P
     """The result of the handler's ``prepare`` function, which ran before the transaction."""
     envelope: Envelope
+    """The message as it arrived, with the RabbitMQ user who sent it (``sender``)."""
     seq: int
     received_at: datetime
     """When the message first arrived. If it waited, or an operator replayed it, that was long before ``now``."""

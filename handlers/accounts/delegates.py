@@ -2,7 +2,7 @@
 
 A link is a delegate's permission to look up patients on behalf of a supervisor. It starts in the state ``asked``, and
 the supervisor approves or refuses it. A supervisor's roster is the list of their approved delegates. Messages identify
-both people by email address.
+both people by email address. In a delegate's request for patient data, ``on_behalf_of`` names the supervisor.
 """
 
 from __future__ import annotations

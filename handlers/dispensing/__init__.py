@@ -17,7 +17,7 @@ Words with a special meaning:
 * A record's ``said_at`` is its submission's ``created_at``: the sender's time (``made_at``), but no later than the receipt.
 * A *transaction* is also ASAP's word for a submission, which its sender names by a ``control_number``. A submission's ``form`` is
   its type, such as ``records``, ``zero_report`` or ``void``.
-* A ``source`` is usually a ``PharmacyRegistration``, whose field ``known`` is the registered dispenser or None.
+* A ``dispenser`` is a pharmacy or its number. A ``source`` is usually a ``PharmacyRegistration``: its entry in the register.
 * A pharmacy is ``barred`` if nothing may be stored for it, as when it is unregistered, or *foreign* (another sender's).
 * A pharmacy is ``settled`` if an earlier attempt at the same submission has processed it, so that it is not stored again.
 * A ``Finding`` is a failed check. It becomes a *fault* (an error or a warning) unless the program has turned the check off.

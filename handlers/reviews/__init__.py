@@ -1,6 +1,7 @@
 """Derive treatments, due reviews and clinical alerts from the dispensation records, and email prescribers (rules 29, 51 to 56).
 
-These derived tables are the *projection*. ``workers.scheduler.projection`` updates them in the background.
+The *projection* is these derived tables, and an index of the fills by patient. ``workers.scheduler.projection`` updates it in
+the background.
 
 For example, a physician reviews a patient's report on March 1, and prescribes 30 days of alprazolam, which is filled that day.
 The fill begins a course of treatment, and her review was timely. Refills on March 30 and April 29 continue the course, so the

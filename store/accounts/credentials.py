@@ -26,8 +26,11 @@ from store.contract import (
 from store.fields import build_from_row, collect_parameters, full_name, run_with_attribute_parameters
 from store.paging import PageKey, SortColumn, paged
 
-# These are the state's controlled substance registration, the federal DEA registration, and the professional license.
 Kind = Literal["csp", "dea", "license"]
+"""The state's controlled substance registration, the federal DEA registration, and the professional license.
+
+The first two are credentials, and have nothing to do with an applicant's ``Registration``.
+"""
 Source = Literal["message", "list", "administrator"]
 """Who reported a status: the message ``credential.changed``, a license list, or an administrator who recorded a renewal."""
 UNDATED: Final = datetime(1970, 1, 1, tzinfo=UTC)

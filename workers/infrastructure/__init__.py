@@ -6,7 +6,8 @@ also stores the failure, so that it can become an operator alert.
 
 Words with a special meaning:
 
-* A *service* is a function that such a loop calls. It returns how much work it has found.
+* A *service* is a function, usually named "run_once", that such a loop calls until the event ``stopping`` is set. It returns how
+  much work it has found, and after 0 the loop pauses.
 * A *component*, or ``part``, is a service, consumer, scheduled job or health check whose failures are tracked.
 * ``machine`` is the name of a process, usually HOST:PID, and its *heartbeat* records in the database that it is running.
 * The ``Watchdog`` ends the process if a handler is stuck, so that RabbitMQ delivers its messages again.

@@ -12,7 +12,7 @@ Words with a special meaning:
 * ``local`` is the folder .local, which has the site's keys, and its *site file* tells clients how to connect.
 * The *store keys* are those of the audit trail and of stored reports. The *sealing key* decrypts the passwords in messages.
 * A broker's ``keeps`` says whether queued messages survive until the next run.
-* ``say`` is a function that prints one line for the user.
+* ``site`` holds the site's settings, and ``say`` is a function that prints one line for the user.
 
 Read the main modules in this order:
 

@@ -17,7 +17,7 @@ Words with a special meaning:
 * A *launch* opens one patient's report from a chart in an EHR, and a *schedule* is a pasted list of patients to search for.
 * ``context.visitor`` is the signed-in user or None, and ``context.posted`` is the submitted form. ``read_list`` returns a page of
   a list, and ``read_one`` one row of it. ``new_id`` makes the ID of a new record, which is the same for a double click.
-* A field ``is_sent`` if its value goes into the form's message.
+* ``context.site`` is the state that all requests share. A field ``is_sent`` if its value goes into the form's message.
 
 Read the main modules in this order:
 

@@ -124,6 +124,8 @@ async def test_a_sanction_follows_its_holder_to_a_new_account(bench):
     await add_pharmacist(bench)
     await bench.open_account("AGAIN", license_number=NUMBER, license_type="DDS")
     assert await suspended(bench) == {"AGAIN"}
+    approvals = await rows(bench.store, "SELECT facts FROM outbox WHERE name = 'registration.approved' ORDER BY no")
+    assert json.loads(approvals[-1][0])["is_suspended"]
     await bench.send(license_status("active", "AGAIN"))
     assert await suspended(bench) == set()
 
