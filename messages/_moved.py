@@ -111,6 +111,7 @@ MOVED = {
     "handlers.dispensing.failed_files:close_damaged_copies": "handlers._legacy",
     "handlers.dispensing.fill_cells:cells_of": "handlers.dispensing.fill_cells:build_cells",
     "handlers.dispensing.form_files:refuse_unless_whole": "handlers.dispensing.form_files:refuse_unless_all_apply",
+    "handlers.dispensing.former_numbers:locate_runs": "handlers.dispensing.former_numbers:resolve_former_numbers",
     "handlers.dispensing.forms": "handlers.drugs.forms",
     "handlers.dispensing.gaps:excuse_days": "handlers._legacy",
     "handlers.dispensing.ingredients": "handlers.drugs.ingredients",

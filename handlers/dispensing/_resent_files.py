@@ -13,7 +13,7 @@ from handlers.context import AnyContext
 from handlers.dispensing._comparison import Differences, compare_with_stored
 from handlers.dispensing._replacements import order_replacements
 from handlers.dispensing.apply_checks import CheckedSubmission, list_records
-from handlers.dispensing.former_numbers import locate_runs
+from handlers.dispensing.former_numbers import resolve_former_numbers
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import PharmacyRegistration, load_checks_and_registrations
 from handlers.dispensing.repeats import SettledPharmacies
@@ -45,7 +45,7 @@ class ResentFile:
         products = {product for run in runs for content in run.contents for product in content.products}
         register_checks, sources = await load_checks_and_registrations(context, read.pharmacies, products)
         checked = CheckedSubmission(replace(read, runs=runs), register_checks, sources)
-        checked.relocate(await locate_runs(context.tx, checked.runs, sources))
+        checked.relocate(await resolve_former_numbers(context.tx, checked.runs, sources))
         records = list_records(await order_replacements(context.tx, checked.runs))
         rejected_lines = {fault["line"] for fault in report["faults"] if fault["severity"] == "error"}
         accepted = (record for record in records if record.line not in rejected_lines)

@@ -12,7 +12,7 @@ from typing import Final
 
 from handlers.context import AnyContext
 from handlers.dispensing.apply_checks import CheckedSubmission
-from handlers.dispensing.former_numbers import locate_runs
+from handlers.dispensing.former_numbers import resolve_former_numbers
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import (
     OTHER_OWNER,
@@ -84,7 +84,7 @@ async def _note_conflicts(
     """Fail the file for each new record that is stored already, and for each revision or void of one that is not."""
     # A record's last version is active unless it was voided.
     located = {index: run.contents for index, run in enumerate(read.runs)} | {
-        **await locate_runs(tx, read.runs, sources)
+        **await resolve_former_numbers(tx, read.runs, sources)
     }
     keys = {content.identity for contents in located.values() for content in contents if content}
     versions = await dispensations.lock_last_versions(tx, keys)

@@ -13,7 +13,7 @@ from store.dispensing.dispensations import Content
 from store.dispensing.former_numbers import SentRecord, locate_records, may_be_stored_elsewhere
 
 
-async def locate_runs(
+async def resolve_former_numbers(
     tx: Transaction, runs: Sequence[Run | StoredRun], sources: Sequence[PharmacyRegistration]
 ) -> Mapping[int, Sequence[Content | None]]:
     """Return the result of ``locate_records`` for each run that needs it, by the run's index."""

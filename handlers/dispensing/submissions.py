@@ -1,17 +1,28 @@
 """Store the records and zero reports of a submission, and report the result (rules 42, 46 to 50).
 
-A pharmacy is "barred" if nothing may be stored for it, because it is not in the register of dispensers or the sender
-may not report for it.
+A *submission* is a file or a list of records, from one or more pharmacies. For example, a chain sends one file for pharmacies A
+and B, but B is not in the *register*, the program's list of dispensers. A's records are stored, and B's are rejected. Once B is
+registered, the chain sends the same file again. B's records are then stored, and A's count as duplicates.
 
-A submission's ``made_at`` is the creation time that its sender states. Its ``created_at`` is that time, but no later
-than the receipt, and decides the order in which versions of a record take effect.
+So nothing is stored for two kinds of pharmacy:
+
+* A *barred* pharmacy, like B at first, is not in the register, or is *foreign*: only other senders may report for it.
+* A *settled* pharmacy, like A the second time, was already processed when the same submission was sent before.
+
+A submission's ``report`` is its status report so far, whose ``form`` says what the submission is:
+
+* "records" come in *runs*, which are consecutive records (``contents``) with the same pharmacy and status: new, revise or void.
+* A "zero_report" says that a pharmacy dispensed nothing in a period, and a "void" cancels a whole earlier submission.
+* A "test" is only checked, and a "failed" submission is rejected as a whole.
+
+A *transaction* is the pharmacies' word for a submission, and docs/reference/errors.md lists the checks, such as F11.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
 from pydantic import JsonValue
 
@@ -23,9 +34,10 @@ from handlers.dispensing._file_voids import (
 )
 from handlers.dispensing._record_runs import store_records
 from handlers.dispensing._resent_files import ResentFile
+from handlers.dispensing._transaction_numbers import compare_with_earlier
 from handlers.dispensing.apply_checks import CheckedSubmission
 from handlers.dispensing.follow_up import update_deadlines, update_open_errors
-from handlers.dispensing.former_numbers import locate_runs
+from handlers.dispensing.former_numbers import resolve_former_numbers
 from handlers.dispensing.json_records import parse_record_list
 from handlers.dispensing.parsing import ParsedSubmission, read_file
 from handlers.dispensing.register_checks import (
@@ -34,12 +46,11 @@ from handlers.dispensing.register_checks import (
 )
 from handlers.dispensing.repeats import backdate_to_first_attempt
 from handlers.dispensing.reports import build_outcome, build_result, mail_reports
-from handlers.dispensing.salvage import SalvagedFile, SalvagedPharmacy
 from handlers.dispensing.treatment_programs import protect_records
 from handlers.outcomes import Defer, Done
 from handlers.registry import handles
 from messages.asap.report import FileReport
-from messages.asap.validation_errors import ErrorCollector, Finding
+from messages.asap.values import Pharmacy
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
 from store.dispensing import (
     registrants,
@@ -48,7 +59,6 @@ from store.dispensing import (
     unprojected_patients,
 )
 from store.dispensing.dispensations import Counts
-from store.dispensing.failed_files import AwaitedRecord
 from store.dispensing.order import MessageStamp
 from store.dispensing.registrants import read_registrant
 from store.dispensing.submissions import EarlierSubmission
@@ -85,10 +95,10 @@ async def store_submission(
 ) -> Done:
     """Store a parsed submission and return its status report. Sending it again has no further effect (rules 46 to 48).
 
-    A transaction number is used up once any part of its submission has taken effect. Different content under that number
-    fails as a whole (check F11). If nothing took effect, the submission can be corrected and sent again under its number.
-    Resending the same content stores the records of pharmacies that were barred before. If there is nothing to store,
-    the sender gets the earlier report, unless its warnings about the result have changed.
+    A transaction number (``control_number``) is used up once any part of its submission has taken effect. Different content under
+    that number fails as a whole (check F11). If nothing took effect, the submission can be corrected and sent again under its
+    number. Resending the same content stores the records of pharmacies that were barred before. If there is nothing to store, the
+    sender gets the earlier report, unless its warnings about the result have changed.
 
     Args:
         context: The message and its database transaction.
@@ -101,7 +111,7 @@ async def store_submission(
     earlier = await submissions.find_processed(context.tx, context.envelope.sender, submission.control_number, contact)
     if submission.report.form == "void":
         void_report = await load_finished_void_report(context, submission, earlier, contact)
-        if void_report is not None:
+        if void_report is not None:  # The same void was sent before, and has left nothing to do.
             return build_outcome(void_report)
 
     attempt = await _check(context, submission, earlier, file_name=file_name, body_bytes=body_bytes, contact=contact)
@@ -112,7 +122,7 @@ async def store_submission(
     await _store_report(attempt, result)
     await _follow_up(attempt, result)
     await _notify(attempt, result)
-    return build_outcome(result.report)
+    return build_outcome(result.reply)
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,22 +135,37 @@ class _Attempt:
     earlier: EarlierSubmission | None
     """The sender's earlier submission with the same transaction number."""
     resent: ResentFile
+    """What that earlier submission has settled. It is empty for a first attempt."""
     registrations: Sequence[PharmacyRegistration]
     """Each pharmacy's entry in the register, by its index. That of a settled pharmacy is blank."""
     checked: CheckedSubmission
+    """The records to store, and the errors and warnings so far. Only ``_apply`` adds to those."""
     file_name: str
     body_bytes: int
     contact: str
 
+    def pharmacies(self) -> Iterator[tuple[Pharmacy, PharmacyRegistration]]:
+        """Return each pharmacy as the submission describes it, with its entry in the register."""
+        return zip(self.submission.pharmacies, self.registrations, strict=True)
+
+    def is_barred(self, index: int) -> bool:
+        return index in self.checked.barred
+
+    def is_unauthorized(self, index: int) -> bool:
+        """Return whether a pharmacy is barred because only other senders may report for it."""
+        return self.is_barred(index) and self.registrations[index].is_foreign
+
 
 @dataclass(frozen=True, slots=True)
 class _Result:
-    """What became of an attempt."""
+    """What became of an attempt. The later steps only read it."""
 
-    report: dict[str, JsonValue]
-    """The status report, as the sender gets it."""
+    report: FileReport
+    """The final status, with the errors and warnings."""
     counts: Sequence[Counts]
-    """The counts of each pharmacy. The void of a whole transaction has only one entry."""
+    """How many records of each pharmacy were stored, voided and so on. The void of a whole transaction has only one entry."""
+    reply: dict[str, JsonValue]
+    """The report and the counts, as the sender gets them."""
     earlier_void: MessageStamp | None
     """The void of this whole transaction, if that arrived first."""
 
@@ -155,68 +180,21 @@ async def _check(
     contact: str,
 ) -> _Attempt:
     """Check a submission against earlier attempts, the register of dispensers and the drug table."""
-    submission, resent = await _compare_with_earlier(context, submission, earlier, body_bytes)
+    submission, resent = await compare_with_earlier(context, submission, earlier, body_bytes)
     if submission.report.form == "records":
-        # If the same content was sent before, it gets the ``created_at`` of that attempt, so that it undoes no correction made
-        # since.
+        # Submissions take effect in the order of their ``created_at``. A resent one must not undo a correction made since.
         submission = await backdate_to_first_attempt(context, submission, contact)
     products = _collect_products(submission)
     register_checks, registrations = await load_checks_and_registrations(context, submission.pharmacies, products)
-    registrations = resent.settled.sources(registrations)  # Settled pharmacies are not checked again.
+    # This blanks the entries of settled pharmacies, so that they are not checked again.
+    registrations = resent.settled.sources(registrations)
     checked = CheckedSubmission(submission, register_checks, registrations)
-    checked.note_differences(resent.differences)
+    checked.note_differences(resent.differences)  # This warns of settled records that were revised or voided since.
     return _Attempt(context, submission, earlier, resent, registrations, checked, file_name, body_bytes, contact)
 
 
-async def _compare_with_earlier(
-    context: AnyContext, submission: ParsedSubmission, earlier: EarlierSubmission | None, body_bytes: int
-) -> tuple[ParsedSubmission, ResentFile]:
-    """Return what remains to be processed if the transaction number is used up, and what became of the rest."""
-    if earlier is None or not earlier.is_used or submission.report.form not in ("records", "zero_report"):
-        return submission, ResentFile()
-    if not earlier.is_same(submission.content_digest, submission.created_at, body_bytes):
-        return _fail_for_used_number(submission), ResentFile()
-    resent = await ResentFile.compare(context, submission, earlier.seq, json.loads(earlier.report))
-    return resent.settled.drop_settled(submission), resent
-
-
-def _fail_for_used_number(submission: ParsedSubmission) -> ParsedSubmission:
-    """Return the submission as failed, because another one has its number (check F11)."""
-    ledger = ErrorCollector(submission.rules)
-    ledger.note(Finding("F11", "TH02"), line=1)
-    report = FileReport(
-        version=submission.report.version,
-        transaction=submission.report.transaction,
-        form="failed",
-        pharmacies=(),
-        faults=ledger.listed,
-        faults_total=ledger.total,
-    )
-    return replace(
-        submission,
-        report=report,
-        pharmacies=(),
-        zero_reports=(),
-        runs=(),
-        errors=(),
-        patients=(),
-        salvaged=_salvage(submission),
-    )
-
-
-def _salvage(submission: ParsedSubmission) -> SalvagedFile:
-    """Return the pharmacies and records of a readable submission that fails for its transaction number."""
-    pharmacies = [SalvagedPharmacy((pharmacy.dea, pharmacy.npi, pharmacy.ncpdp)) for pharmacy in submission.pharmacies]
-    for run in submission.runs:
-        for content in run.contents:
-            record = AwaitedRecord(content.prescription_number, content.filled_on, run.status, content.quantity)
-            pharmacies[run.pharmacy].records.append(record)
-            if run.status == "revise":
-                pharmacies[run.pharmacy].revision_texts[record] = content.original
-    return SalvagedFile(pharmacies=pharmacies, is_complete=not submission.errors)  # The runs lack the invalid records.
-
-
 def _collect_products(submission: ParsedSubmission) -> set[str]:
+    """Return the codes of the drugs to look up in the drug table."""
     return {
         product
         for run in submission.runs
@@ -230,7 +208,8 @@ def _is_mere_repetition(attempt: _Attempt) -> bool:
     """Return whether the submission was sent before, and all that remains of it belongs to barred pharmacies."""
     with_records = {run.pharmacy for run in attempt.submission.runs}
     with_zero_reports = {zero_report.pharmacy for zero_report in attempt.submission.zero_reports}
-    return bool(attempt.resent.earlier_seq) and (with_records | with_zero_reports) <= attempt.checked.barred
+    was_sent_before = bool(attempt.resent.earlier_seq)
+    return was_sent_before and all(attempt.is_barred(index) for index in with_records | with_zero_reports)
 
 
 async def _answer_again(attempt: _Attempt) -> Done:
@@ -253,7 +232,7 @@ def _defer_if_unregistered(attempt: _Attempt) -> None:
     """Defer the message if one of its pharmacies is not registered yet, and the program lets submissions wait for that."""
     if not attempt.context.policy.unknown_dispenser_holds:
         return
-    for pharmacy, registration in zip(attempt.submission.pharmacies, attempt.registrations, strict=True):
+    for pharmacy, registration in attempt.pharmacies():
         if registration.is_unknown:
             raise defer_until_registered(pharmacy.dea, pharmacy.npi, pharmacy.ncpdp)
 
@@ -265,30 +244,39 @@ def defer_until_registered(*numbers: str) -> Defer:
 
 
 async def _apply(attempt: _Attempt) -> _Result:
-    """Store the records and zero reports, or void the earlier transaction."""
+    """Store the records and zero reports, or void the earlier transaction. Storing can add errors and warnings."""
     context, submission, checked = attempt.context, attempt.submission, attempt.checked
-    # If the sender's time is later than the receipt, it is stored separately, because our own clock may be wrong.
+    # ``created_at`` is never later than the receipt. If the sender's own time is, keep that too, because our clock may be wrong.
     await receipts.store_header_time(context.tx, context.seq, submission.made_at, received_at=context.received_at)
-    checked.relocate(await locate_runs(context.tx, checked.runs, attempt.registrations))
+    # A pharmacy may have changed its DEA number. A correction must use the number under which its record is stored.
+    checked.relocate(await resolve_former_numbers(context.tx, checked.runs, attempt.registrations))
+
     counts = _start_counts(attempt)
     earlier_void = None
     if submission.report.form == "records":
+        # This also adds to ``counts``.
         earlier_void = await store_records(context, submission, checked, counts, attempt.contact)
-    await protect_records(context.tx, ((attempt.registrations[run.pharmacy], run.contents) for run in checked.runs))
-    # Searches can then find the patients at once, before the background projection has indexed their records.
+    await _protect_treatment_programs(attempt)
+    # A background job (the projection) indexes the records by patient. Until it has, searches find the patients in this list.
     await unprojected_patients.add(context.tx, submission.patients, seq=context.seq)
     if submission.report.form == "void":
         counts = [await _void_earlier(attempt)]
     await _store_zero_reports(attempt)
     await _update_pharmacy_details(attempt)
-    return _Result(build_result(checked.report, counts), counts, earlier_void)
+    return _Result(checked.report, counts, build_result(checked.report, counts), earlier_void)
+
+
+async def _protect_treatment_programs(attempt: _Attempt) -> None:
+    """Hide the records from law enforcement if they are those of an opioid treatment program (rule 98)."""
+    records_by_pharmacy = ((attempt.registrations[run.pharmacy], run.contents) for run in attempt.checked.runs)
+    await protect_records(attempt.context.tx, records_by_pharmacy)
 
 
 async def _void_earlier(attempt: _Attempt) -> Counts:
     """Void the earlier transaction, and add the findings and the number of voided records to the status report."""
     void = await void_transaction(attempt.context, attempt.submission, attempt.earlier, attempt.contact)
     attempt.checked.note_void(void.findings, voided=void.counts.voided)
-    attempt.checked.note_remaining(void.differences)
+    attempt.checked.note_remaining(void.differences)  # This warns of the fills that are still active.
     return void.counts
 
 
@@ -296,7 +284,8 @@ async def _store_zero_reports(attempt: _Attempt) -> None:
     context = attempt.context
     for zero_report in attempt.submission.zero_reports:
         index = zero_report.pharmacy
-        if index not in attempt.checked.barred:
+        if not attempt.is_barred(index):
+            # The register's entry (``known``) can be missing if the program accepts unregistered pharmacies.
             pharmacy = attempt.registrations[index].known or attempt.submission.pharmacies[index]
             await submissions.insert_zero_report(
                 context.tx,
@@ -309,11 +298,11 @@ async def _store_zero_reports(attempt: _Attempt) -> None:
 
 
 async def _update_pharmacy_details(attempt: _Attempt) -> None:
-    """Store the name, address and phone number from the PHA segment of each accepted pharmacy."""
+    """Store the name, address and phone number that the file gives for each accepted pharmacy, unless newer ones are stored."""
     details = [
         (read_registrant(pharmacy.fields), attempt.submission.created_at, attempt.context.seq)
         for pharmacy in attempt.submission.pharmacies
-        if pharmacy.fields and pharmacy.is_valid and pharmacy.index not in attempt.checked.barred
+        if pharmacy.fields and pharmacy.is_valid and not attempt.is_barred(pharmacy.index)
     ]
     await registrants.update_registrants(attempt.context.tx, details)
 
@@ -325,12 +314,12 @@ async def _store_report(attempt: _Attempt, result: _Result) -> None:
         context.tx,
         sender=context.envelope.sender,
         transaction_control=submission.control_number,
-        status=attempt.checked.report.status,
-        verdict=attempt.checked.report.verdict,
+        status=result.report.status,
+        verdict=result.report.verdict,
         version=submission.report.version or "",  # It is "JSON" for a list of records.
         file_name=attempt.file_name,
         body_bytes=attempt.body_bytes,
-        report=json.dumps(result.report),
+        report=json.dumps(result.reply),
         created_at=submission.created_at,
         content_digest=submission.content_digest,
         received_at=context.received_at,
@@ -344,10 +333,12 @@ async def _store_report(attempt: _Attempt, result: _Result) -> None:
 async def _link_pharmacies(attempt: _Attempt) -> None:
     """Store which registered pharmacies the submission reports on, each with the number that it has in the submission."""
     links = set()
-    for pharmacy, registration in zip(attempt.submission.pharmacies, attempt.registrations, strict=True):
-        is_unauthorized = registration.is_foreign and pharmacy.index in attempt.checked.barred
-        if registration.known is not None and (attempt.contact or not is_unauthorized):
-            links.add((registration.known.dispenser, pharmacy.dispenser))
+    for pharmacy, registration in attempt.pharmacies():
+        registered = registration.known
+        # A pharmacy is not shown a stranger's submission. A contact's pharmacies were verified before it got here.
+        is_from_stranger = attempt.is_unauthorized(pharmacy.index) and not attempt.contact
+        if registered is not None and not is_from_stranger:
+            links.add((registered.dispenser, pharmacy.dispenser))
     is_alone = len(attempt.registrations) == 1
     await submissions.link_pharmacies(attempt.context.tx, links, is_alone=is_alone, seq=attempt.context.seq)
 
@@ -367,25 +358,24 @@ async def _record_unauthorized(attempt: _Attempt) -> None:
     if attempt.submission.report.form == "test":
         return
     context = attempt.context
-    barred = [attempt.registrations[index] for index in attempt.checked.barred]
     rejections = [
         UnauthorizedSubmission(registration.known.dispenser, context.envelope.sender, context.today)
-        for registration in barred
-        if registration.known and registration.is_foreign
+        for pharmacy, registration in attempt.pharmacies()
+        if registration.known and attempt.is_unauthorized(pharmacy.index)
     ]
     await unauthorized_submissions.put_all(context.tx, rejections)
 
 
 async def _notify(attempt: _Attempt, result: _Result) -> None:
     """Email the status report, and publish it as an event without its list of validation errors."""
-    newly_warned = await attempt.resent.record_new_warnings(attempt.context, attempt.submission, attempt.checked.report)
+    newly_warned = await attempt.resent.record_new_warnings(attempt.context, attempt.submission, result.report)
     await _email_report(attempt, result.counts, newly_warned)
-    summary = {name: value for name, value in result.report.items() if name != "faults"}
+    summary = {name: value for name, value in result.reply.items() if name != "faults"}
     attempt.context.publish("submission.processed", summary)
 
 
 async def _email_report(attempt: _Attempt, counts: Sequence[Counts], newly_warned: set[int]) -> None:
-    """Email the status report. A settled pharmacy gets it only if its index is among the newly warned."""
+    """Email the status report. A settled pharmacy gets it again only if it has a new warning."""
     await mail_reports(
         attempt.context,
         attempt.submission,

@@ -32,5 +32,5 @@ Read the main modules in this order:
    ``read_ahead.py`` keeps today's records from waiting behind an import.
 3. ``supply.py`` computes a supply, and ``refills.py`` and ``repeats.py`` keep it from counting twice.
 4. ``clinical_alerts.py`` computes the levels. ``assessment.py`` judges them for a patient report, and ``alert_episodes.py`` and
-   ``threshold_crossings.py`` turn them into emailed alerts.
+   ``threshold_crossings.py`` turn them into alerts, which ``_clinical_alert_emails.py`` emails.
 """

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import calendar
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from datetime import date, timedelta
 
 from pydantic import JsonValue
 
+from handlers.context import Context
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.lookup import load_patient_lookup
 from handlers.program.dates import earliest_days
@@ -21,6 +22,7 @@ from store.accounts import accounts
 from store.contract import Transaction
 from store.patients import unread_alerts
 from store.reviews import reviews, treatments
+from store.reviews.reviews import Prescriber
 from store.reviews.treatments import ReviewCounts, Treatment
 
 _ROLE_CHANGED = Withhold("the recipient's role has changed")
@@ -68,6 +70,13 @@ def list_triggering_due_dates(days: Collection[date], policy: Policy) -> list[da
 def last_announced_due_date(today: date, policy: Policy) -> date:
     """Return the latest due date that today's reminder counts as due soon."""
     return today + timedelta(days=max(policy.review_reminder_days, default=0))
+
+
+async def page_prescribers(context: Context) -> AsyncIterator[list[Prescriber]]:
+    """Yield the active prescribers, a page at a time, except those whose role cannot open the pages that the emails link to."""
+    roles = context.programme.roles
+    async for page in reviews.prescribers(context.tx):
+        yield [prescriber for prescriber in page if not is_exempt_role(roles, prescriber.role)]
 
 
 async def has_lost_review_duty(tx: Transaction, account_id: str, roles: Roles) -> bool:
