@@ -7,10 +7,12 @@ date sold, which a pharmacy's software may update before it sends a record again
 from __future__ import annotations
 
 import unicodedata
+from collections import Counter, defaultdict
 from typing import Final
 
-from handlers.patients.originals import read_original
+from handlers.patients.originals import read_ingredients, read_original
 from messages.asap.fields import ANIMAL
+from messages.asap.values import canonical_quantity
 from store.dispensing.dispensations import Content
 
 MINOR_FIELDS: Final = frozenset({"DSP03", "DSP16"})
@@ -29,6 +31,41 @@ def list_differing_fields(one: Content, other: Content) -> list[str]:
     }
     fields = [field for field, (first, second) in values.items() if first and second and first != second]
     return list_differing_patient_fields(one, other) + fields
+
+
+def list_ignored_fields(sent: Content, stored: Content) -> list[str]:
+    """Return the fields that a duplicate fails to correct, with the minor ones last.
+
+    The unit and the ingredients' amounts count only here. They cannot say which record a void means, because a void may
+    already have the corrected ones.
+    """
+    fields = list_differing_fields(sent, stored) + _list_differing_amounts(sent, stored)
+    return sorted(fields, key=MINOR_FIELDS.__contains__)
+
+
+def _list_differing_amounts(one: Content, other: Content) -> list[str]:
+    if one.original == other.original:
+        return []
+    amounts, other_amounts = _read_amounts(one), _read_amounts(other)
+    shared = [place for place in amounts if place in other_amounts]
+    return [field for field, product in shared if _contradict(amounts[field, product], other_amounts[field, product])]
+
+
+def _read_amounts(content: Content) -> dict[tuple[str, str], Counter[str]]:
+    """Return the units and the ingredients' quantities, by field and product. A compound may list one product twice."""
+    amounts: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
+    amounts["DSP11", ""][read_original(content.original)("DSP11")] += 1
+    for product, read_field in zip(content.ingredients.split(), read_ingredients(content.original), strict=False):
+        amounts["CDI04", product][canonical_quantity(read_field("CDI04"))] += 1
+        amounts["CDI05", product][read_field("CDI05")] += 1
+    return amounts
+
+
+def _contradict(values: Counter[str], other_values: Counter[str]) -> bool:
+    """Return whether a value is left over when equal ones are paired. An empty value matches any other."""
+    unpaired = (values - other_values) + (other_values - values)
+    empty_count = unpaired.pop("", 0)
+    return unpaired.total() > empty_count
 
 
 def list_differing_patient_fields(one: Content, other: Content) -> list[str]:

@@ -7,7 +7,7 @@ import pytest
 from messages.asap.severities import CHECKS
 from messages.dispensation import DispensationFileUploaded
 from notifier.render import build_preview
-from tests.helpers.asap_writer import write_transaction, write_void
+from tests.helpers.asap_writer import Dispensing, write_transaction, write_void
 from tests.helpers.databases import rows
 from tests.helpers.pharmacy_files import CREATED, OPIOID, PHARMACY, dispensing, file, hand_in, json_record, register
 from tests.unit.handlers.bench import HandlerBench, example_programme
@@ -85,6 +85,8 @@ def email(bench):
         ([[new()], [revise(**AVERY)], [void(**AVERY)], *[[new(), void(**AVERY)]] * 2], ["R33.order"], []),
         ([[new()], [new(), new(**AVERY), revise()], [new(**AVERY), revise(), void()]], [], []),
         ([[new()], [new(**AVERY)], [void()], [new(), void(**AVERY)]], ["R29.void"], [ORIGINAL]),
+        ([[new(DSP11="02")], [void(), new()]], [], [ORIGINAL]),
+        ([[new(DSP11="02")], [new(**AVERY), void()]], [], [CORRECTED]),
         ([[new(), void()]], [], []),
         ([[new()], [new(), void()]], [], []),
         ([[new(), revise(DSP10="5"), void()]], [], []),
@@ -116,6 +118,8 @@ async def test_a_new_record_before_a_void_wins_only_if_the_void_means_the_stored
         ([[new()], [new(DSP16="01")]], ["R34"]),
         ([[new()], [new(**AVERY)], [new(**AVERY)]], ["R34"]),
         ([[new()], [revise(DSP10="5")], [new()]], ["R34.revised"]),
+        ([[new(DSP11="02")], [revise()], [new(DSP11="02")]], ["R34.revised"]),
+        ([[new(DSP11="02")], [new(DSP11="02"), revise()]], []),
         ([[new()], [revise(**SOLD)], [new()]], []),
         ([[new()], [new(PAT12="2 OTHER ST", PAT16="06105")]], []),
         ([[new()], [revise(DSP05="20260611")]], ["R29", "R32.active"]),
@@ -305,6 +309,49 @@ async def test_only_the_affected_pharmacy_is_emailed_and_only_while_its_sender_m
     assert bench.sent == [("submission.status_report", "pharmacy@example.org")]
     await register(bench)
     assert warnings(await hand_in(bench, body, sender="chain")) == []
+
+
+def compound(*ingredients):
+    """Return a new record. Each ingredient has the last digits of its NDC, its quantity and its unit."""
+    segments = [
+        {"CDI01": str(place), "CDI02": "01", "CDI03": f"999010001{package}", "CDI04": quantity, "CDI05": unit}
+        for place, (package, quantity, unit) in enumerate((text.split("/") for text in ingredients), start=1)
+    ]
+    return Dispensing(new(DSP07="06", DSP08="99999000001").values, segments)
+
+
+@pytest.mark.parametrize(
+    ("stored", "sent", "field"),
+    [
+        (new(DSP11="02"), new(), "DSP11"),
+        (new(DSP11="02"), new(DSP16="01"), "DSP11"),
+        (new(DSP11=""), new(), None),
+        (new(), new(DSP11=""), None),
+        (new(), new(DSP11="1"), None),
+        (compound("01/24/01", "02/5/02"), compound("01/240/01", "02/5/02"), "CDI04"),
+        (compound("01/24/01", "02/5/02"), compound("01/5/01", "02/24/02"), "CDI04"),
+        (compound("01/24/01", "01/24/01"), compound("01/24/01"), "CDI04"),
+        (compound("01/24/02", "02/5/02"), compound("02/5/02", "01/24/01"), "CDI05"),
+        (compound("01/24/01", "02/5/02"), compound("02/5.0/02", "01/024/01"), None),
+        (compound("01/24/01", "02/5/"), compound("01/24/", "02/5/02"), None),
+        (compound("01/24/01", "01/5/01"), compound("01/5/", "01/24/01"), None),
+    ],
+)
+async def test_a_duplicate_that_corrects_a_unit_or_an_ingredient_gets_a_warning(bench, stored, sent, field):
+    await submit(bench, [stored])
+    originals = await rows(bench.store, "SELECT original FROM dispensations")
+    report = await hand_in(bench, file("AGAIN", sent, created_at=at(60)))
+    assert [(fault["check"], fault["field"]) for fault in report["faults"]] == ([("R34", field)] if field else [])
+    assert (report["status"], await rows(bench.store, "SELECT original FROM dispensations")) == ("accepted", originals)
+
+
+async def test_a_json_record_is_compared_with_the_ingredients_of_a_file(bench):
+    await submit(bench, [compound("01/24/01")])
+    for quantity, expected in (("24", ["R09"]), ("240", ["R09", "R34"])):
+        ingredient = {"number": 1, "product_qualifier": "01", "product_id": "99901-0001-01", "quantity": quantity}
+        record = json_record("7001", product_qualifier="06", product_id="99999000001", ingredients=[ingredient])
+        result = (await hand_in_one(bench, record)).result
+        assert sorted(warning["check"] for warning in result["warnings"]) == expected  # R09 is about the hyphens.
 
 
 @pytest.mark.parametrize("way", ["single", "list"])
