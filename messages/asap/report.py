@@ -23,8 +23,8 @@ Verdict = Literal["accepted", "partly_accepted", "refused", "failed", "zero_repo
 
 RESULT_CHECKS = frozenset({"R32", "R33", "R34"})
 """The warnings that an accepted fill is missing from patient reports, different there, or there more often than intended."""
-_REVIEW_CHECKS = RESULT_CHECKS | {"R35"}
-"""A questionable fill (R35) is in effect as it was sent, but its dose stays uncertain until the pharmacy acts."""
+_REVIEW_CHECKS = RESULT_CHECKS | {"R12", "R35"}
+"""A questionable fill (R12, R35) is in effect as it was sent, but its dose stays uncertain until the pharmacy acts."""
 REVIEW_TEXT = "Patient reports may not show every fill as you intended, so please review the warnings."
 _CONTROL_NUMBER_REUSED = "F11"
 """The check that fails if a different file already had this transaction control number."""
@@ -122,8 +122,9 @@ class FileReport:
     @property
     def needs_review(self) -> bool:
         """Return whether a warning, listed or not, says that a fill is not in effect as it was sent, or is questionable."""
-        listed = {fault.check for fault in self.faults if fault.severity == "warning"}
-        checks = listed.union(*(own.counts for own in self.unlisted.values()))
+        checks = {fault.check for fault in self.faults if fault.severity == "warning"}
+        for own in self.unlisted.values():  # The counts include errors.
+            checks |= own.counts.keys() - {fault.check for fault in own.kept if fault.severity != "warning"}
         return not _REVIEW_CHECKS.isdisjoint(checks)
 
     @property

@@ -110,6 +110,7 @@ CASES = [
         [REFILL, OTHER_DRUG | SHORTER],
     ),
     ("R29.file", [write_void("4.2B", "FRIST", at(2))], "control number", write_void("4.2B", "FIRST", at(3)), []),
+    ("R12.year", [[revise(DSP10="999")]], "send a revision", [revise()], [{}]),
     ("R35.days", [[revise(DSP10="300")]], "send a revision", [revise()], [{}]),
 ]
 
@@ -216,6 +217,21 @@ async def test_a_subject_that_asks_for_a_review_has_room_for_the_control_number(
     await hand_in(bench, file("20260615-093000", new(DSP10="300")))
     assert subject(bench).startswith("Review needed")
     assert build_preview(bench.written[-1]).subject.endswith("file 20260615-093000")
+
+
+async def test_a_days_supply_of_over_a_year_needs_review_until_it_is_voided(bench):
+    (_,) = await submit(bench, [new(DSP10="999")])
+    assert subject(bench).startswith("Review needed")
+    assert await submit(bench, [void(DSP10="999")]) == []
+    assert not subject(bench).startswith("Review needed")
+
+
+@pytest.mark.parametrize(("days_supply", "needs_review"), [("0", False), ("999", True)], ids=["error", "warning"])
+async def test_an_unlisted_days_supply_asks_for_a_review_only_as_a_warning(bench, days_supply, needs_review):
+    rejected = [dispensing(str(number), DSP09="0") for number in range(100)]
+    report = await hand_in(bench, file("FIRST", *rejected, new(DSP10=days_supply)))
+    assert {fault["check"] for fault in report["faults"]} == {"R11"}
+    assert ("review" in report["text"]) == needs_review
 
 
 @pytest.mark.parametrize("severity", ["off", "warning", "error"])
