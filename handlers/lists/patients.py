@@ -25,7 +25,7 @@ _FILLS_MAX: Final = 500
 
 @oldest_first(owners.prescriber, page=25, states=("open",), counted_column="patient_id")
 async def reviews_due(context: AnyContext, rows: Sequence[Row]) -> Sequence[DueReview]:
-    """Reviews that are due soon or overdue. A review is not overdue if the last supply ended before its due date."""
+    """Reviews that are due soon or overdue (rule 55)."""
     items = []
     for row in rows:
         filled_on = date.fromisoformat(row["last_filled_on"])

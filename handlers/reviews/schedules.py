@@ -6,9 +6,10 @@ its strictest schedule counts.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from handlers.drugs.derived_fields import complete_drug, is_narcotic
+from handlers.drugs.plausibility import is_supply_too_long
 from handlers.patients.originals import read_original
 from handlers.reviews.attribution import attribute_records
 from handlers.reviews.supply import read_reported_schedules
@@ -22,13 +23,15 @@ ScheduledFill = tuple[str, PatientRecord, str]
 """A patient, a record of a scheduled drug, and the strictest schedule in it."""
 
 _STRICTEST_FIRST = (*sorted(SCHEDULES - {"V"}), NARCOTIC_V, "V")  # The numerals sort as text in that order.
+_QUESTIONABLE_DAYS = 90
+"""A questionable days' supply counts as the longest usual one. With fewer days, quarterly fills would get no reminder."""
 
 
 async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, PatientRecord]]) -> list[ScheduledFill]:
     """Return the records that create a duty, with their schedules, and with one number for each prescriber.
 
     ``records`` has pairs of a patient ID and a record. If the drug table lacks a drug, the schedule that the pharmacy reported
-    counts. If no drug table is loaded at all, no record creates a duty.
+    counts. If no drug table is loaded at all, no record creates a duty. A questionable days' supply is replaced by 90 days.
     """
     # Exempt records and those for animals have no duty.
     with_duty = [(patient, record) for patient, record in records if record.has_duty]
@@ -50,12 +53,25 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
     scheduled = []
     for (patient, _), record in zip(with_duty, attributed, strict=True):
         schedule = schedule_by_product[record.product_id]
+        reported_schedules: Collection[str] = ()
         if original_texts and (text := original_texts.get(record.key)):
             reported_schedules = read_reported_schedules(record, text, read_original(text), drug_table)
             schedule = _choose_strictest({schedule, *reported_schedules})
         if schedule:
-            scheduled.append((patient, record, schedule))
+            scheduled.append((patient, _limit_days_supply(record, drug_table, reported_schedules), schedule))
     return scheduled
+
+
+def _limit_days_supply(
+    record: PatientRecord, drug_table: drugs.DrugLookup, reported_schedules: Collection[str]
+) -> PatientRecord:
+    """Shorten a questionable days' supply (rule 54). A product that the table lacks is judged by its reported schedule."""
+    if record.days_supply <= _QUESTIONABLE_DAYS:
+        return record
+    listed = [drug_table.monitored[ndc] for ndc in record.products if ndc in drug_table.monitored]
+    unlisted = [drugs.Drug("", "", schedule, "", "over_48_hours", for_animals=False) for schedule in reported_schedules]
+    is_questionable = is_supply_too_long([*listed, *unlisted], record.days_supply)
+    return record._replace(days_supply=_QUESTIONABLE_DAYS) if is_questionable else record
 
 
 async def _load_drug_table(tx: Transaction, ndcs_by_product: Mapping[str, Sequence[str]]) -> drugs.DrugLookup | None:

@@ -1,11 +1,11 @@
 -- name: reviews_due sqlite
 -- Rule 55: The reviews that a prescriber must do by a day, the earliest first.
--- A review is not overdue if the last supply ended before its due date. treatments.due has the same condition.
+-- treatments.due has the same condition for an overdue review, and explains it.
 -- The state 'open' leaves out those made today, which the projection may not have read yet.
 SELECT due_on || ' ' || began_on || ' ' || patient_id AS mark, patient_id, due_on, reviewed_on, last_filled_on
 FROM treatments INDEXED BY treatments_by_prescriber
 WHERE prescriber = :owner AND prescriber <> '' AND ends_on >= :today AND due_on <= :due_to
-    AND (due_on >= :today OR supply_ends_on >= due_on)
+    AND (due_on >= :today OR supply_ends_on >= due_on AND (supply_ends_on >= :today OR last_filled_on > date(:today, '-14 days')))
     AND mark > :after AND :only IN ('', patient_id)
     AND NOT EXISTS (SELECT 1 FROM reviews AS r WHERE CAST(:state AS TEXT) = 'open'
         AND r.patient_key = substr(treatments.patient_id, 1, 32) AND r.reviewed_on = :today
@@ -22,7 +22,8 @@ WITH RECURSIVE years(year) AS (
 SELECT t.due_on || ' ' || t.began_on || ' ' || t.patient_id AS mark, t.patient_id, t.due_on, t.reviewed_on, t.last_filled_on
 FROM years CROSS JOIN LATERAL (SELECT * FROM treatments WHERE duty_ends_in = years.year AND prescriber = :owner OFFSET 0) AS t
 WHERE t.ends_on >= :today AND t.due_on <= :due_to
-    AND (t.due_on >= :today OR t.supply_ends_on >= t.due_on)
+    AND (t.due_on >= :today OR t.supply_ends_on >= t.due_on
+        AND (t.supply_ends_on >= :today OR t.last_filled_on > to_char(to_date(:today, 'YYYY-MM-DD') - 14, 'YYYY-MM-DD')))
     AND t.due_on || ' ' || t.began_on || ' ' || t.patient_id > :after AND CAST(:only AS TEXT) IN ('', t.patient_id)
     AND NOT EXISTS (SELECT 1 FROM reviews AS r WHERE CAST(:state AS TEXT) = 'open'
         AND r.patient_key = substr(t.patient_id, 1, 32) AND r.reviewed_on = :today

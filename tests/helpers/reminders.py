@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta
+from typing import Any
 
 from handlers.operations import status_snapshot
 from handlers.sweeps import sweeps
@@ -37,9 +38,11 @@ class Practice:
     def set_clock(self, day: date, hour: int, minute: int = 0) -> None:
         self.bench.now = datetime.combine(day, time(hour, minute), tzinfo=self.bench.programme.policy.zone)
 
-    async def fill(self, first_name: str, filled_on: date, days_supply: int) -> None:
+    async def fill(self, first_name: str, filled_on: date, days_supply: int, **fields: Any) -> None:
         number = f"{first_name}{filled_on:%y%m%d}"
-        body = record(number, filled_on=filled_on, days_supply=days_supply, patient={"first_name": first_name})
+        body = record(
+            number, filled_on=filled_on, days_supply=days_supply, patient={"first_name": first_name}, **fields
+        )
         await bring(self.store, body, now=self.bench.programme.policy.day_begins(filled_on + DAY))
 
     async def treat(self, first_name: str, *, due_on: date, supply_ends_on: date | None = None) -> None:

@@ -13,7 +13,7 @@ from tests.portal.people import DELEGATE
 
 pytestmark = pytest.mark.long
 
-DUE = {"days_ago": (95,), "days_supply": 120, "product_id": OPIOID}
+DUE = {"days_ago": (95,), "days_supply": 100, "product_id": OPIOID}
 CONFIRMED = {"Each of these people": True}
 
 
@@ -136,7 +136,7 @@ async def test_the_patient_and_the_summary_come_before_the_controls_and_the_next
         "Prescription history",
     ]
     assert sorted(order, key=text.index) == order
-    assert text.count("Active today") == 1
+    assert text.partition("Prescription history")[0].count("Active today") == 1
 
 
 async def test_a_report_of_the_past_says_that_the_review_is_still_due(portal):

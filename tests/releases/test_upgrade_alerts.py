@@ -1,4 +1,4 @@
-"""After an upgrade from 0.4.0 or 0.5.0, old fills are judged by today's rules and cause no flood of emails (rule 29)."""
+"""After an upgrade, old fills are judged by today's rules and cause no flood of emails (rule 29)."""
 
 from __future__ import annotations
 
@@ -133,3 +133,31 @@ async def test_a_wrong_unit_is_emailed_only_if_it_came_after_the_upgrade(empty_s
         assert await site.rows("SELECT is_quiet FROM clinical_alerts WHERE has_doubted_fill = 1") == [(1,)]
         await _fill(site, "RX52", *story.FILLS["RX5"], **typo)
         assert await _mailed_next_morning(site) == [1]
+
+
+@pytest.mark.parametrize("refilled_under", ["0.13.0", "this release"])
+async def test_the_refill_of_an_earlier_wrong_unit_is_emailed_once(
+    refilled_under, empty_store_url, tmp_path, monkeypatch
+):
+    policy = {"mails_per_recipient_hour": 1000, "alert_daily_mme": 300}
+    typo = {"quantity": "2400", "days_supply": 30, "dosage_units": "02"}
+    async with upgraded("format14", empty_store_url, tmp_path, programme=policy) as site:
+        with monkeypatch.context() as release_13:
+            release_13.setattr(threshold_crossings, "_SCHEDULES_EDITION", "3")
+            with monkeypatch.context() as release_12:
+                release_12.setattr(questionable_fills, "_take_quantity_literally", lambda supply: supply)
+                await _fill(site, "RX50", *story.FILLS["RX1"], **typo)
+                await _fill(site, "RX51", *story.FILLS["RX5"], **typo)  # This one is never refilled.
+                await site.project()
+            await change(site.store, next(sql for name, sql in migrations("sqlite") if "wrong_units" in name))
+            site.clock.now += timedelta(days=29)
+            if refilled_under == "0.13.0":
+                await _fill(site, "RX52", *story.FILLS["RX1"], **typo)
+                assert await _mailed_next_morning(site) == []
+        if refilled_under != "0.13.0":
+            assert await _mailed_next_morning(site) == []
+            await _fill(site, "RX52", *story.FILLS["RX1"], **typo)
+        assert await _mailed_next_morning(site) == [1]
+        site.clock.now += timedelta(days=28)
+        await _fill(site, "RX53", *story.FILLS["RX1"], **typo)
+        assert await _mailed_next_morning(site) == []

@@ -13,7 +13,7 @@ from messages.history import HistoryRequested
 from messages.list import ListPage, ListRequested
 from tests.helpers.histories import SearchOffice, a_key
 from tests.helpers.people import DELEGATE, PRESCRIBER, link, open_account
-from tests.helpers.records import NOW, know_drugs
+from tests.helpers.records import BENZODIAZEPINE, NOW, know_drugs
 
 BORN, TODAY = "1980-01-31", NOW.date()
 JAMES = ("James", "Smith", BORN)
@@ -70,7 +70,7 @@ async def test_a_hundred_due_reviews_at_ten_seconds_each_block_and_list_nobody(o
     for number in range(100):
         born_on = (TODAY - timedelta(days=9000 + 40 * number)).isoformat()
         first_name = "".join("bdfgklmnpr"[int(digit)] + "a" for digit in f"{number:03}")
-        await office.fills(first_name, "Quill", born_on, filled_on=TODAY - timedelta(days=95), days_supply=120)
+        await office.fills(first_name, "Quill", born_on, filled_on=TODAY - timedelta(days=95), days_supply=100)
     await office.read_all()
     for left in range(100, 0, -1):
         page = await read(office, limit=1)
@@ -234,7 +234,8 @@ async def test_an_alert_lifts_the_limit_only_for_its_own_prescriber(office):
 
 
 async def test_a_required_report_is_no_look_at_a_possible_relative(office):
-    await office.fills("Kim", "Prescriber", BORN, filled_on=TODAY - timedelta(days=170), days_supply=180)
+    filled_on = TODAY - timedelta(days=170)
+    await office.fills("Kim", "Prescriber", BORN, filled_on=filled_on, days_supply=180, product_id=BENZODIAZEPINE)
     await office.read_all()
     await open_row(office, (await read(office)).items[0])
     assert await listed_users(office) == []

@@ -35,13 +35,13 @@ TREATMENTS = {
 async def practice(store):
     await store.write(partial(drugs.put_all, drugs=DRUGS, now=NOW))
     for first_name, products in TREATMENTS.items():
-        for number, product in enumerate(products):
-            filled_on = BEGAN_ON - number * 180 * DAY
+        for number, product in enumerate(products * 2):
+            filled_on = BEGAN_ON + (90 - number * 90) * DAY
             patient = {"first_name": first_name}
             await bring(
                 store,
                 record(
-                    f"{first_name}{number}", filled_on=filled_on, days_supply=180, product_id=product, patient=patient
+                    f"{first_name}{number}", filled_on=filled_on, days_supply=90, product_id=product, patient=patient
                 ),
             )
     return Practice(HandlerBench(store, example_programme()))

@@ -44,7 +44,7 @@ async def _doctor_with_due_reviews(site, count):
     doctor = await site.person()
     for first_name, last_name, born_on in _made_up_patients(count):
         born = {"date_of_birth": born_on.isoformat()}
-        await fills(site, doctor, first_name, last_name, (95,), patient=born, days_supply=120, product_id=OPIOID)
+        await fills(site, doctor, first_name, last_name, (95,), patient=born, days_supply=100, product_id=OPIOID)
     await site.catch_up()
     return doctor
 

@@ -56,7 +56,7 @@ class Story:
         schedule = chance.choice(("II", "II", "III", "IV", "V", "V", "other"))
         day, left = chance.randrange(DAYS // 2), chance.choice((1, 1, 2, 6, 12, 12))
         while left and day < DAYS:
-            days = chance.choice((2, 3, 4, 7, 10, 28, 30, 30, 30, 60, 90, 91))
+            days = chance.choice((2, 3, 4, 7, 10, 28, 30, 30, 30, 60, 90, 91, 150, 300))
             of = chance.choice(("person",) * 18 + ("animal", "inpatient"))
             written = day - chance.choice((0, 0, 0, 1, 3))
             fill = Record(patient, prescriber, written, day, days, schedule, number, of)

@@ -71,12 +71,13 @@ async def notices(bench: HandlerBench, first: date, last: date, name: str = "rev
 
 @pytest.mark.parametrize("setting", [{"review_reminder_days": {14, 7, 1, 0}}, {"review_overdue_days": 7}])
 async def test_rule_55_either_setting_keeps_daily_delivery(clinic: HandlerBench, setting: dict[str, Any]) -> None:
-    """14, 7, 1 days before, on the day, weekly while overdue, and no more when the treatment has ended (rule 54)."""
+    """14, 7, 1 days before, on the day, weekly while overdue, and no more when the last supply has ended."""
     clinic.programme = replace(clinic.programme, policy=Policy(**setting))
     await treat(clinic, "ROBIN")
+    await bring(clinic.store, record("LAST", filled_on=FIRST + 45 * DAY, days_supply=81))
     await project(clinic)
     due = FIRST + 90 * DAY
-    ends = FIRST + (40 + 60 + 30) * DAY
+    ends = FIRST + (45 + 80) * DAY
     assert await notices(clinic, FIRST, ends + 60 * DAY) == {
         **{due - days * DAY: [("dr-1@example.org", 1, 0)] for days in (14, 7, 1, 0)},
         **{due + days * DAY: [("dr-1@example.org", 0, 1)] for days in (7, 14, 21, 28, 35)},
@@ -92,8 +93,9 @@ async def test_rule_55_either_setting_keeps_daily_delivery(clinic: HandlerBench,
         (-15, -2, (1, 0)),
         (-1, 5, (0, 1)),
         (0, 6, None),
-        (0, 10, (0, 1)),
-        (-30, 30, (0, 1)),
+        (0, 9, (0, 1)),
+        (-30, 9, (0, 1)),
+        (0, 10, None),
     ],
 )
 async def test_rule_55_a_turn_missed_while_nothing_ran_is_made_up_for_once(
