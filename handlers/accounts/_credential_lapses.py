@@ -88,8 +88,9 @@ async def judge_pending_rows(context: Context) -> AsyncIterator[None]:
     settle_row = _hold_row if is_held else partial(holds.release, hold="pending")
     async for keys in license_holds.iter_keys(context.tx, "pending", page=_PAGE_ROWS):
         for key in keys:
-            if is_held or not await _postpone_row(context, key):
-                await change(context, partial(settle_row, key=key, arrived_by=pending.hold_at))
+            with skipping_failure(context):
+                if is_held or not await _postpone_row(context, key):
+                    await change(context, partial(settle_row, key=key, arrived_by=pending.hold_at))
         yield
 
 

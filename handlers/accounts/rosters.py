@@ -14,7 +14,7 @@ from typing import Final
 from handlers.context import Context
 from handlers.program.schedule import compute_due_time
 from handlers.rights.users import can_have_delegates
-from handlers.sweeps import change, get_gate
+from handlers.sweeps import change, get_gate, skipping_failure
 from store.accounts import delegates, last_uses, roster_reminders
 from store.accounts.delegates import Roster
 from store.accounts.roster_reminders import Reminded
@@ -43,12 +43,15 @@ async def follow_up_rosters(context: Context) -> AsyncIterator[None]:
     before = policy.day_begins(context.today - timedelta(days=policy.roster_days - 1))
     async for rosters in delegates.rosters_unconfirmed(context.tx, before=before):
         for roster in rosters:
-            if not await can_have_delegates(context, roster.supervisor_id):
-                continue
-            if reminded := reminded_by_id.pop(roster.supervisor_id, None):
-                await _take_next_step(context, roster, reminded)
-            else:
-                never_asked.append(roster)
+            reminded = reminded_by_id.pop(roster.supervisor_id, None)
+            with skipping_failure(context):
+                if not await can_have_delegates(context, roster.supervisor_id):
+                    if reminded:
+                        await change(context, partial(_forget, supervisor_id=roster.supervisor_id))
+                elif reminded:
+                    await _take_next_step(context, roster, reminded)
+                else:
+                    never_asked.append(roster)
         yield
 
     # These rosters are not due any more, for example because they are empty now.

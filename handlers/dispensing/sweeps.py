@@ -39,8 +39,9 @@ async def error_reminders(context: Context) -> AsyncIterator[None]:
     errors_by_address = await group_errors_by_recipient(context)
     advice = await ContactAdvice.load(context, errors_by_address)
     for address, errors in errors_by_address.items():
-        variables = await describe_errors(context, errors)
-        context.notify("submission.error_reminder", address, variables | advice.variables_for(address))
+        with skipping_failure(context):
+            variables = await describe_errors(context, errors)
+            context.notify("submission.error_reminder", address, variables | advice.variables_for(address))
         yield
 
 

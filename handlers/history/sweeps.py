@@ -9,7 +9,7 @@ from handlers.context import Context
 from handlers.history.reminders import explain_lost_purpose, find_reminder_day, is_report_retrievable
 from handlers.program.dates import format_local_datetime
 from handlers.program.schedule import DAILY_TIMES
-from handlers.sweeps import change, daily
+from handlers.sweeps import change, daily, skipping_failure
 from store.accounts import accounts
 from store.history import requests
 from store.history.requests import Request
@@ -24,12 +24,14 @@ async def history_expiry(context: Context) -> AsyncIterator[None]:
         yield
     async for request_ids in requests.iter_approved(context.tx):
         for request_id in request_ids:
-            await _remind_if_due(context, request_id)
+            with skipping_failure(context):
+                await _remind_if_due(context, request_id)
         yield
     async for pending in requests.page_pending(context.tx):
         for request in pending:
-            if await explain_lost_purpose(context.tx, request, context.today):
-                await change(context, partial(_close_if_pointless, request=request))
+            with skipping_failure(context):
+                if await explain_lost_purpose(context.tx, request, context.today):
+                    await change(context, partial(_close_if_pointless, request=request))
         yield
 
 
