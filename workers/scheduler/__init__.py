@@ -22,4 +22,5 @@ Read the main modules in this order:
 2. ``isolation.py`` keeps one person's failing change from stopping the others.
 3. ``projection.py`` decides what the projection computes next. Its rules are in ``handlers.reviews``.
 4. ``nightly_integrity_check.py`` runs `pmp prove` every night.
+5. ``alert_emails.py`` runs the one job that relays run too.
 """

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta
@@ -48,6 +48,8 @@ class NightlyIntegrityCheck:
     machine: str
     stopping: asyncio.Event
     command: Sequence[str] = COMMAND
+    is_clock_wrong: Callable[[], Awaitable[bool]] | None = None
+    """While this is true, the check waits, because it would store a wrong date."""
     _retry_delay: timedelta = field(default=timedelta(0), init=False)
     """The pause after the last attempt. It doubles each time that the check ends without a result."""
     _attempt_ended_at: datetime | None = field(default=None, init=False)
@@ -57,7 +59,7 @@ class NightlyIntegrityCheck:
         if not await self.store.read(self._is_due):
             self._retry_delay = timedelta(0)
             return 0
-        if self._is_pausing():
+        if self._is_pausing() or (self.is_clock_wrong is not None and await self.is_clock_wrong()):
             return 0
         scheduled_on = self._latest_scheduled_time(self.clock()).date()
         if await self._acquire_lease(scheduled_on):

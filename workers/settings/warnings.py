@@ -58,6 +58,10 @@ def _address_warnings(settings: Settings) -> Iterator[str]:
         yield "PMP_ADMINISTRATORS is empty, so no one will be notified of cases, tickets or pending decisions (rules 11 and 25)."
     if settings.transport != "smtp":
         return
+    if not settings.operators_on_call:
+        yield "PMP_OPERATORS_ON_CALL is empty, so urgent alerts will not be emailed."
+    elif any(address.endswith(_EXAMPLE_DOMAINS) for address in settings.operators_on_call):
+        yield "PMP_OPERATORS_ON_CALL still has an example address, at which urgent alerts will reach no one."
     addresses = {
         "PMP_ADMINISTRATORS": settings.administrators,
         "PMP_MAIL_FROM": (settings.mail_from,),

@@ -21,7 +21,6 @@ from workers.consumer.queue_consumer import Consumer, until_consuming
 from workers.infrastructure.clock_check import ClockCheck
 from workers.scheduler.nightly_integrity_check import NightlyIntegrityCheck
 from workers.scheduler.projection import TreatmentsProjection
-from workers.scheduler.scheduler import Scheduler
 from workers.startup.consumers import BULK_QUEUES, RECORDS_QUEUE, ConsumerBuilder
 from workers.startup.process import THREADS, Process
 
@@ -79,18 +78,12 @@ class BulkWork:
         store = process.processor.store
         programme = process.processor.programme  # These are the settings of the state's monitoring program.
         clock = process.processor.clock
-        scheduler = Scheduler(
-            store,
-            programme,
-            clock,
-            machine,
-            # The scheduler calls this after a run, to wake the relay that sends emails and events.
-            woken=process.processor.wake,
-            paused=lambda: process.pauses.parts,  # The names of the components that an operator has paused.
-            is_clock_wrong=ClockCheck(process.failures).is_wrong,
-        )
+        is_clock_wrong = ClockCheck(process.failures).is_wrong
+        scheduler = replace(process.build_scheduler(), is_clock_wrong=is_clock_wrong)
         projection = TreatmentsProjection(_LockedStore(store, self._large_job_lock), programme, clock, machine)
-        integrity_check = NightlyIntegrityCheck(store, programme.policy, clock, machine, process.stopping)
+        integrity_check = NightlyIntegrityCheck(
+            store, programme.policy, clock, machine, process.stopping, is_clock_wrong=is_clock_wrong
+        )
         process.start(scheduler.run(process.stopping))
         with long_reads():  # The tasks that start in this block inherit the mark.
             # ``serve`` calls a function in a background loop with the given name. ``on_new_work`` also wakes it after a commit.

@@ -18,6 +18,7 @@ from workers.infrastructure.service_loop import run_until_stopped, wait_for_any
 from workers.operator_tools.key_check import KeyCheck
 from workers.recovery import ownership
 from workers.recovery.journal_check import JournalCheck
+from workers.scheduler.alert_emails import AlertEmails
 from workers.startup.disk_check import check_disks
 from workers.startup.process import Process
 
@@ -37,9 +38,32 @@ def start_checks(process: Process, roles: Collection[str]) -> None:
     process.serve("disks", partial(check_disks, settings, roles, failures), poll_seconds=CHECK_SECONDS)
     # A relay leases outbox rows, so its clock must also agree with the database's to within the lease.
     lease = timedelta(seconds=settings.lease_seconds) if "relay" in roles else None
-    process.serve("clock", ClockCheck(failures, lease).run_once, poll_seconds=CHECK_SECONDS)
+    clock_check = ClockCheck(failures, lease)
+    # A relay that knows no operators must not take the job's slots from a scheduler that does.
+    if "relay" in roles and settings.operators_on_call:
+        _start_alert_emails(process, clock_check)
+    else:
+        process.serve("clock", clock_check.run_once, poll_seconds=CHECK_SECONDS)
     if is_postgres(settings.store.get_secret_value()):
         process.serve("frozen sessions", partial(_end_frozen_sessions, process), poll_seconds=FROZEN_CHECK_SECONDS)
+
+
+def _start_alert_emails(process: Process, clock_check: ClockCheck) -> None:
+    alert_emails = AlertEmails(process.build_scheduler(), clock_check)
+    process.serve("clock", alert_emails.check_clock, poll_seconds=CHECK_SECONDS)
+
+    async def run() -> None:
+        # Until its first heartbeat is stored, this process would report itself as missing.
+        await wait_for_any(process.stopping, seconds=CHECK_SECONDS)
+        await run_until_stopped(
+            "alert emails",
+            alert_emails.run_once,
+            stopping=process.stopping,
+            failures=process.failures,
+            poll_seconds=CHECK_SECONDS,
+        )
+
+    process.start(run())
 
 
 async def _end_frozen_sessions(process: Process) -> int:

@@ -12,7 +12,7 @@ GOOD = {
     "AUDIT_KEY": "k3y", "AMQP_URL": "amqps://a:s3cret@broker/pmp", "MANAGEMENT_URL": "https://a:s3cret@broker",
     "STORE": "postgresql://a:s3cret@db/pmp?sslmode=verify-full", "TRANSPORT": "smtp", "SMTP_HOST": "mail", "SMTP_TLS": "tls",
     "ADMINISTRATORS": '["ada@pmp.ct.gov"]', "MAIL_FROM": "no-reply@pmp.ct.gov", "CONTACT_EMAIL": "pmp@pmp.ct.gov",
-    "PORTAL_URL": "https://pmp.ct.gov",
+    "PORTAL_URL": "https://pmp.ct.gov", "OPERATORS_ON_CALL": '["kim@pmp.ct.gov"]',
 }  # fmt: skip
 
 
@@ -24,6 +24,9 @@ GOOD = {
         ({"ADMINISTRATORS": "[]"}, ["PMP_ADMINISTRATORS"]),
         ({"ADMINISTRATORS": '["a@example.org"]', "CONTACT_EMAIL": "a@x.example.com", "TRANSPORT": "folder"}, []),
         ({"ADMINISTRATORS": '["a@example.org"]', "MAIL_FROM": "a@x.example.com"}, ["PMP_ADMINISTRATORS", "PMP_MAIL_FROM"]),
+        ({"OPERATORS_ON_CALL": "[]"}, ["PMP_OPERATORS_ON_CALL"]),
+        ({"OPERATORS_ON_CALL": '["operator@pmp.example.org"]'}, ["PMP_OPERATORS_ON_CALL"]),
+        ({"OPERATORS_ON_CALL": "[]", "TRANSPORT": "folder"}, []),
         ({"PORTAL_URL": "https://pmp.example.org"}, ["PMP_PORTAL_URL"]),
         ({"PROGRAMME__INBOX_DAYS": "90", "PROGRAMME__OUTBOX_DAYS": "91"}, ["PMP_PROGRAMME__INBOX_DAYS"]),
         ({"PROGRAMME__INBOX_DAYS": "90", "PROGRAMME__OUTBOX_DAYS": "90"}, []),

@@ -47,6 +47,17 @@ async def test_one_machine_proves_the_store_each_night(tmp_path: Path) -> None:
         assert await proved(TONIGHT + timedelta(hours=48)) == 2
 
 
+@pytest.mark.parametrize("is_wrong", [True, False])
+async def test_the_check_waits_while_the_clock_is_wrong(tmp_path, is_wrong):
+    runs = tmp_path / "runs"
+    async with sqlite_store(tmp_path / "pmp.db") as store:
+        await store.write(lambda tx: inbox.claim_all(tx, [received_message()], TONIGHT - timedelta(days=3)))
+        check = NightlyIntegrityCheck(store, Policy(), lambda: TONIGHT, "app1", asyncio.Event(), ("touch", str(runs)))
+        check.is_clock_wrong = lambda: asyncio.sleep(0, is_wrong)
+        await check.run_once()
+    assert runs.exists() != is_wrong
+
+
 @pytest.mark.parametrize("minutes_after_midnight", [-5, 5, 119, 121])
 async def test_an_overdue_check_runs_at_any_hour(tmp_path, minutes_after_midnight):
     now = TONIGHT - timedelta(hours=2) + timedelta(minutes=minutes_after_midnight)

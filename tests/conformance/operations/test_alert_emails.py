@@ -1,0 +1,143 @@
+"""An urgent alert is emailed once by whoever runs, also if that is only a relay, and a wrong clock raises no false one."""
+
+import asyncio
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from handlers.operations.status_snapshot import take_snapshot
+from handlers.sweeps import sweeps
+from store.contract import Store, parse_timestamp
+from store.operations import alarms, flow, paused
+from store.operations.audit import Operator
+from tests.helpers.databases import change, rows
+from tests.helpers.running import process, runs_well
+from tests.unit.handlers.bench import example_programme
+from workers.infrastructure.clock_check import ClockCheck
+from workers.infrastructure.service_loop import FailureTracker
+from workers.scheduler.alert_emails import AlertEmails
+from workers.scheduler.scheduler import Scheduler
+
+pytestmark = pytest.mark.concurrent
+
+START = datetime(2026, 6, 15, 20, tzinfo=UTC)
+MINUTE, DAY = timedelta(minutes=1), timedelta(days=1)
+PROGRAMME = replace(example_programme(), operators_on_call=("ops@example.org",))
+
+
+@dataclass
+class Site:
+    """A worker and a relay that run well. The scheduler last ran at ``START``."""
+
+    store: Store
+    now: datetime = START
+    started_at: datetime = START - DAY
+
+    def build_relay(self, name="one", wrong_by=timedelta(), pauses=()):
+        def clock():
+            return self.now + wrong_by
+
+        failures = FailureTracker(self.store, clock, name)
+        clock_check = ClockCheck(failures, machine_clock=lambda: datetime.now(UTC) + wrong_by)
+        return AlertEmails(Scheduler(self.store, PROGRAMME, clock, name, paused=lambda: pauses), clock_check)
+
+    async def pass_minutes(self, minutes, *relays, **heartbeat):
+        for _ in range(minutes):
+            self.now += MINUTE
+            running = replace(process(self.now, roles=("worker", "relay")), started_at=self.started_at, **heartbeat)
+            await self.store.write(lambda tx, running=running: flow.write_heartbeat(tx, running, {}))
+            for relay in relays:
+                await relay.check_clock()
+            await asyncio.gather(*(relay.run_once() for relay in relays))
+
+    async def repair(self):
+        await self.store.write(lambda tx: runs_well(tx, self.now))
+
+    async def list_emails(self):
+        """Return each email's alert and state, and the minutes after ``START`` at which it is due."""
+        emails = await rows(self.store, "SELECT key, due_at FROM outbox ORDER BY no")
+        return [(*key.split(":")[1:3], (parse_timestamp(due_at) - START) / MINUTE) for key, due_at in emails]
+
+    async def list_urgent(self):
+        snapshot = await self.store.read(lambda tx: take_snapshot(tx, PROGRAMME.policy, self.now))
+        return [alert.name for alert in snapshot.needs if alert.urgency == "now"]
+
+
+@pytest.fixture
+async def site(store):
+    site = Site(store)
+    await site.repair()
+    await change(store, "DELETE FROM processes")
+    return site
+
+
+async def test_two_relays_email_a_missing_scheduler_once_as_soon_as_the_alert_fires(site):
+    relays = site.build_relay("one"), site.build_relay("two")
+    await site.pass_minutes(11, *relays)
+    assert await site.list_urgent() == []
+
+    await site.pass_minutes(3, *relays)
+    await site.repair()
+    await site.pass_minutes(1, *relays)
+    await site.build_relay("three").scheduler.run_due(only=[sweeps()["operators_on_call"]])
+
+    assert await site.list_emails() == [("sweep_missed", "now", 12), ("sweep_missed", "over", 15)]
+
+
+@pytest.mark.parametrize(("uptime", "is_stopped", "delay"), [(0, False, 5), (4, False, 1), (5, False, 0), (5, True, 5)])
+async def test_a_settled_relay_ends_the_grace(site, uptime, is_stopped, delay):
+    await change(site.store, "DELETE FROM interval_runs WHERE sweep = 'ticket_targets'")
+    site.started_at = START + MINUTE - uptime * MINUTE
+    await site.pass_minutes(1, site.build_relay(), is_stopped=is_stopped)
+    assert await site.list_emails() == [("sweep_missed", "now", 1 + delay)]
+
+
+async def test_an_alert_that_a_scheduler_has_emailed_is_not_repeated_and_its_end_is(site):
+    await change(site.store, "DELETE FROM interval_runs WHERE sweep = 'ticket_targets'")
+    await site.store.write(lambda tx: alarms.begin(tx, "sweep_missed", START))
+    await site.pass_minutes(1, site.build_relay())
+    await site.repair()
+    await site.pass_minutes(1, site.build_relay())
+    assert await site.list_emails() == [("sweep_missed", "over", 2)]
+
+
+@pytest.mark.parametrize("wrong_by", [2 * DAY, -2 * DAY])
+async def test_a_relay_with_a_wrong_clock_emails_only_that_and_claims_no_slot(site, wrong_by):
+    slots = await rows(site.store, "SELECT * FROM interval_runs ORDER BY sweep")
+    await site.pass_minutes(4, site.build_relay(wrong_by=wrong_by))
+    emailed = ("clock_wrong", "now", 2 + wrong_by / MINUTE)
+    assert await site.list_emails() == [emailed]
+    assert await rows(site.store, "SELECT * FROM interval_runs ORDER BY sweep") == slots
+
+    await site.pass_minutes(1, site.build_relay())
+
+    assert await site.list_emails() == [emailed, ("clock_wrong", "over", 5)]
+
+
+@pytest.mark.parametrize("wrong_by", [2 * DAY, -2 * DAY])
+async def test_a_right_clock_beside_a_wrong_one_emails_every_alert_once(site, wrong_by):
+    await site.pass_minutes(13, site.build_relay("wrong", wrong_by), site.build_relay("right"))
+    assert await site.list_emails() == [("clock_wrong", "now", 2 + wrong_by / MINUTE), ("sweep_missed", "now", 12)]
+
+
+@pytest.mark.parametrize("wrong_by", [timedelta(), DAY])
+async def test_a_relay_obeys_a_pause_of_the_job(site, wrong_by):
+    await change(site.store, "DELETE FROM interval_runs")
+    await site.pass_minutes(2, site.build_relay(wrong_by=wrong_by, pauses=["operators_on_call"]))
+    assert await site.list_urgent()
+    assert await site.list_emails() == []
+
+
+@pytest.mark.parametrize(
+    ("component", "minutes", "urgent"),
+    [("mail", 240, []), ("mail", 241, ["paused"]), ("operators_on_call", 241, ["paused"]), ("publish", 241, [])],
+)
+async def test_a_pause_that_silences_alerts_becomes_urgent_but_leaves_no_email_for_afterward(
+    site, component, minutes, urgent
+):
+    since = START + MINUTE - minutes * MINUTE
+    await site.store.write(lambda tx: paused.pause(tx, component, operator=Operator("kim"), reason="Test", now=since))
+    await site.pass_minutes(1, site.build_relay())
+    assert await site.list_urgent() == urgent
+    assert await site.list_emails() == []
