@@ -49,6 +49,7 @@ class Site:
             await self.store.write(lambda tx, running=running: flow.write_heartbeat(tx, running, {}))
             for relay in relays:
                 await relay.check_clock()
+            await change(self.store, "UPDATE outbox SET state = 'sent'")
             await asyncio.gather(*(relay.run_once() for relay in relays))
 
     async def repair(self):

@@ -39,7 +39,8 @@ async def count_emails(store, name):
 
 @pytest.mark.long
 @pytest.mark.parametrize("job", sorted(PER_PERSON_JOBS))
-async def test_the_other_changes_are_made_if_the_first_one_fails(store, job):
+async def test_the_other_changes_are_made_if_the_first_one_fails(store, job, monkeypatch):
+    monkeypatch.setattr("handlers.dispensing.sweeps.has_outdated_gaps", lambda *_: True)
     await fill(store, 40)
     planned, made = [], set()
 
