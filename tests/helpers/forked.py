@@ -36,6 +36,13 @@ def _start_server():
         forkserver.ensure_running()
 
 
+def stop_server():
+    """End the server and wait for it. Otherwise the CPU time of a test run would lack that of all copies."""
+    if pid := forkserver._forkserver._forkserver_pid:
+        os.kill(pid, signal.SIGKILL)  # By itself it would not end while a copy is left.
+        os.waitpid(pid, 0)
+
+
 class Forked:
     """Call ``module:function`` with a list of words in a new process. Act like ``asyncio.subprocess.Process``.
 
