@@ -8,15 +8,17 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, closing
 from dataclasses import dataclass, field
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
 from store.contract import Store
-from store.engines.postgres import open_postgres
+from store.engines.postgres import _check_server, open_postgres
 from store.engines.sqlite import open_sqlite
 from tests.helpers.reused_database import ReusedDatabase
 
 OpenStore = Callable[[], Awaitable[Store]]
+_check_results: dict[str, bool] = {}
 
 
 @pytest.fixture(scope="session")
@@ -52,7 +54,15 @@ async def open_store(store_url: str) -> AsyncIterator[OpenStore]:
 @pytest.fixture
 async def store(open_store: OpenStore) -> Store:
     """Return an empty store with all tables."""
-    return await open_store()
+    with patch("store.engines.postgres._check_server", _check_server_once):
+        return await open_store()
+
+
+async def _check_server_once(url, *arguments):
+    """Check a reused database only for its first test, because the check needs a connection of its own."""
+    if url not in _check_results:
+        _check_results[url] = await _check_server(url, *arguments)
+    return _check_results[url]
 
 
 @dataclass

@@ -1,6 +1,17 @@
-"""Compile each Jinja template once in a test process, although most tests build their own environment."""
+"""Read and compile each template once in a test process, although most tests build their own renderer or environment."""
+
+from functools import cache
 
 from jinja2 import Environment
+
+from notifier import catalog
+
+
+def share_email_catalog():
+    """Read each built-in ``notice.toml`` only once. A test's own files are read every time."""
+    read = catalog._read_template
+    read_once = cache(read)
+    catalog._read_template = lambda file: (read_once if file.is_relative_to(catalog.TEMPLATES) else read)(file)
 
 
 def share_compiled_templates():

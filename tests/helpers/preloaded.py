@@ -20,6 +20,7 @@ import_module("handlers.sweeps").sweeps()
 import_module("handlers.program.roles").standard_roles()
 import_module("handlers.program.policy").Policy().holidays.get("2026-01-01")
 import_module("tests.helpers.compiled_templates").share_compiled_templates()
+import_module("tests.helpers.compiled_templates").share_email_catalog()
 # Each start of a site checks the layouts of the emails.
 import_module("tests.helpers.people").example_renderer().check()
 gc.freeze()  # A collection would copy every page of memory.

@@ -8,8 +8,9 @@ import asyncpg
 from tests.helpers.servers import fresh_database
 
 _OURS = "relnamespace = 'public'::regnamespace"
-_CATALOGS = "namespace class attribute constraint trigger proc statistic db_role_setting".split()
-_VERSIONS = "SELECT " + ", ".join(f"(SELECT sum(xmin::text::bigint) FROM pg_{name})" for name in _CATALOGS)
+_CATALOGS = [
+    f"pg_{name}" for name in "namespace class attribute constraint trigger proc statistic db_role_setting".split()
+]
 """Any change of a definition or of the planner's statistics writes or deletes a row of these catalogs."""
 _FILLED = f"SELECT relname FROM pg_class WHERE {_OURS} AND relkind = 'r' AND pg_relation_size(oid) > 0"
 _DRAWN = f"""
@@ -56,23 +57,34 @@ class ReusedDatabase:
             for (table,) in await connection.fetch(_FILLED)
         }
         self._first_numbers = dict(await connection.fetch(_DRAWN))
-        self._versions = await connection.fetchrow(_VERSIONS)
+        self._versions = await self._read_versions([*_CATALOGS, *self._first_rows])
+
+    async def _read_versions(self, tables):
+        """Return a number for each table that changes with any of its rows. Transaction 1 wrote PostgreSQL's built-in ones."""
+        sums = ", ".join(f"(SELECT sum(xmin::text::bigint) FROM {name} WHERE xmin <> 1) AS {name}" for name in tables)
+        return dict(await self._connection.fetchrow(f"SELECT {sums}"))
+
+    async def _list_changed(self, tables):
+        versions = await self._read_versions(tables)
+        return [table for table in tables if versions[table] != self._versions[table]]
 
     async def _empty(self):
         """Put back the first rows and numbers. Return False if that would not be enough."""
         connection = self._connection
-        if not await self._is_alone() or await connection.fetchrow(_VERSIONS) != self._versions:
+        if not await self._is_alone() or await self._list_changed(_CATALOGS):
             return False
-        filled = {table for (table,) in await connection.fetch(_FILLED)} | self._first_rows.keys()
-        await connection.execute(f"TRUNCATE {', '.join(filled)}")
-        for table, rows in self._first_rows.items():
+        changed = await self._list_changed(self._first_rows)
+        filled = {table for (table,) in await connection.fetch(_FILLED)} - self._first_rows.keys()
+        if filled or changed:
+            await connection.execute(f"TRUNCATE {', '.join([*filled, *changed])}")
+        for table in changed:
             await connection.execute(
-                f"INSERT INTO {table} SELECT * FROM json_populate_recordset(NULL::{table}, $1)", rows
+                f"INSERT INTO {table} SELECT * FROM json_populate_recordset(NULL::{table}, $1)", self._first_rows[table]
             )
         for sequence in dict(await connection.fetch(_DRAWN)) | self._first_numbers:
             last = self._first_numbers.get(sequence)
             await connection.execute("SELECT setval($1::oid, $2, $3)", sequence, last or 1, last is not None)
-        self._versions = await connection.fetchrow(_VERSIONS)
+        self._versions |= await self._read_versions(["pg_class", *changed])  # TRUNCATE changes no other catalog.
         return True
 
     async def _is_alone(self):
