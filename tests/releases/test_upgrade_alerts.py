@@ -43,6 +43,7 @@ async def _alert_of_the_release(site, raised_on, noticed_on):
     await change(site.store, f"INSERT INTO clinical_alerts ({columns}) VALUES {values}")
 
 
+@pytest.mark.long
 @RELEASED_STORES
 async def test_old_fills_are_listed_but_not_mailed_until_a_new_fill_counts(name, empty_store_url, tmp_path):
     async with upgraded(name, empty_store_url, tmp_path, programme=ALERTS_ON) as site:
@@ -57,6 +58,7 @@ async def test_old_fills_are_listed_but_not_mailed_until_a_new_fill_counts(name,
         assert await _mailed_next_morning(site) == [1]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("raised_on", ["2026-06-05", "2026-06-03"], ids=["same day", "moved day"])
 @pytest.mark.parametrize(("noticed_on", "mailed"), [("2026-06-08", []), ("2026-06-15", [1])], ids=["sent", "due"])
 @RELEASED_STORES
@@ -68,6 +70,7 @@ async def test_an_alert_of_the_release_is_mailed_once(name, raised_on, noticed_o
         assert await _mailed_next_morning(site) == []
 
 
+@pytest.mark.long
 @RELEASED_STORES
 async def test_new_reports_have_the_new_results_and_stored_ones_stay(name, empty_store_url, tmp_path):
     async with upgraded(name, empty_store_url, tmp_path, programme=ALERTS_ON) as site:
@@ -81,6 +84,7 @@ async def test_new_reports_have_the_new_results_and_stored_ones_stay(name, empty
             assert await site.ask("history.report_reopened", question) == stored
 
 
+@pytest.mark.long
 async def test_the_repeated_alerts_of_0_5_0_become_one_that_is_not_emailed_again(empty_store_url, tmp_path):
     async with upgraded("format6", empty_store_url, tmp_path, programme=ALERTS_ON) as site:
         for day in ("2026-06-05", "2026-06-07"):
@@ -95,6 +99,7 @@ async def test_the_repeated_alerts_of_0_5_0_become_one_that_is_not_emailed_again
         assert await _mailed_next_morning(site) == []
 
 
+@pytest.mark.long
 async def test_an_upgraded_site_knows_the_new_diabetes_labelers_without_loading_drugs(empty_store_url, tmp_path):
     products = {"08508300021", "08470345001", "83017010903"}
     async with upgraded("format6", empty_store_url, tmp_path) as site:
@@ -102,6 +107,7 @@ async def test_an_upgraded_site_knows_the_new_diabetes_labelers_without_loading_
         assert {ndc for ndc, drug in knowledge.monitored.items() if drug.is_device} == products
 
 
+@pytest.mark.long
 async def test_an_excessive_quantity_is_emailed_only_if_it_came_after_the_upgrade(
     empty_store_url, tmp_path, monkeypatch
 ):
@@ -119,6 +125,7 @@ async def test_an_excessive_quantity_is_emailed_only_if_it_came_after_the_upgrad
         assert await _mailed_next_morning(site) == [1]
 
 
+@pytest.mark.long
 async def test_a_wrong_unit_is_emailed_only_if_it_came_after_the_upgrade(empty_store_url, tmp_path, monkeypatch):
     policy = {"mails_per_recipient_hour": 1000, "alert_daily_mme": 300}
     typo = {"quantity": "2400", "days_supply": 30, "dosage_units": "02"}

@@ -130,6 +130,7 @@ async def test_a_sanction_follows_its_holder_to_a_new_account(bench):
     assert await suspended(bench) == set()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("revoked_id", "renewed_id"), [("REG-1", "AGAIN"), ("AGAIN", "REG-1"), (None, "REG-1")])
 async def test_a_status_for_either_account_of_one_person_concerns_both(bench, revoked_id, renewed_id):
     await bench.send(DEACTIVATE)

@@ -191,6 +191,7 @@ async def test_a_record_is_compared_although_its_number_has_many_newer_ones(benc
     assert await submit(bench, [new(), *newer], [new(**AVERY)]) == ["R34"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_refused", [False, True], ids=["broken", "every record rejected"])
 @pytest.mark.parametrize("order", ["void first", "void late", "void twice"])
 async def test_the_void_of_a_rejected_file_spares_its_repaired_version(bench, is_refused, order):
@@ -270,6 +271,7 @@ async def test_the_void_of_a_file_of_duplicates_says_whether_they_stay(bench, is
     assert warnings(await hand_in(bench, write_void("4.2B", "B", at(15)))) == expected
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("later", "expected"),
     [([void()], "R33.voided"), ([void(), new(DSP09="20")], "R33.replaced"), ([revise(**AVERY)], "R34.revised")],

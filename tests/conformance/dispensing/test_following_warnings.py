@@ -115,6 +115,7 @@ CASES = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("check", "mistake", "advice", "repair", "fills"), CASES, ids=[case[0] for case in CASES])
 async def test_following_a_warning_repairs_the_report(bench, check, mistake, advice, repair, fills):
     warnings = await submit(bench, file("FIRST", new()), *mistake)
