@@ -20,7 +20,7 @@ from functools import partial
 
 from handlers.context import Context
 from handlers.reviews.reminders import page_prescribers
-from handlers.sweeps import change
+from handlers.sweeps import change, skipping_failure
 from messages.message import normalize_address
 from store.messaging import address_pauses, mail_failures
 from store.operations import sweep_runs
@@ -45,13 +45,14 @@ async def email_new_alerts(context: Context) -> AsyncIterator[None]:
         return
     async for prescribers in page_prescribers(context):
         for prescriber in prescribers:
-            if normalize_address(prescriber.email) in addresses_to_retry:
-                await _send_unread_alerts(context, prescriber, raised_from)
-            counts = [count for number in prescriber.numbers for count in counts_by_number.get(number, ())]
-            if counts:
-                _send_new_alerts(context, prescriber, counts, last_run_on)
-                # A job only reads, so ``change`` passes this write to the scheduler.
-                await change(context, partial(_mark_alerts_sent, counts=counts, raised_from=raised_from))
+            with skipping_failure(context):
+                if normalize_address(prescriber.email) in addresses_to_retry:
+                    await _send_unread_alerts(context, prescriber, raised_from)
+                counts = [count for number in prescriber.numbers for count in counts_by_number.get(number, ())]
+                if counts:
+                    _send_new_alerts(context, prescriber, counts, last_run_on)
+                    # A job only reads, so ``change`` passes this write to the scheduler.
+                    await change(context, partial(_mark_alerts_sent, counts=counts, raised_from=raised_from))
         yield
 
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from handlers.accounts import rosters
+from handlers.context import Context
 from handlers.program.schedule import JOBS, PER_PERSON_JOBS
 from handlers.sweeps import ReadingContext, sweeps
 from handlers.switching import invitations
@@ -65,6 +66,24 @@ async def test_the_other_changes_are_made_if_the_first_one_fails(store, job, mon
     assert await run_job(store, replace(sweeps()[job], notices=run))
     assert made
     assert made == set(range(1, len(planned)))
+
+
+@pytest.mark.parametrize(
+    ("job", "email", "others"),
+    [("clinical_alerts", "review.alert_digest", 35), ("error_reminders", "submission.error_reminder", 39)],
+)
+async def test_an_email_that_cannot_be_written_delays_no_other(store, job, email, others, monkeypatch):
+    def fail_for_one(context, name, address, *arguments, notify=Context.notify, **options):
+        if address.endswith("20@example.org"):
+            raise ValueError("This stands for a bug that one person's data meets.")
+        notify(context, name, address, *arguments, **options)
+
+    await fill(store, 40)
+    monkeypatch.setattr(Context, "notify", fail_for_one)
+
+    assert await run_job(store, sweeps()[job])
+
+    assert (await count_emails(store, email)).total() == others
 
 
 async def test_a_failing_invitation_keeps_its_place_within_the_daily_limit(store, monkeypatch):
