@@ -63,7 +63,8 @@ class Worker:
             await self.connections.aclose()
             name = urlsplit(self.site.store).path[1:]
             server = self.site.store.replace(name, "postgres")
-            copy = await self.stack.enter_async_context(own_database(server, f"{name}_standby", template=name))
+            copy_name = f"{name}_{file.removesuffix('.db')}"
+            copy = await self.stack.enter_async_context(own_database(server, copy_name, template=name))
             await self.start()
         else:
             await self.store.backup(copy := self.site.folder / file)

@@ -24,6 +24,7 @@ from yarl import URL
 from messages.envelope import BEGINNING_BYTES
 from tests.helpers.mail_sink import certificate
 from tests.helpers.memory import grows_at_most
+from tests.helpers.raw_properties import RawProperties, nested, seconds, sized, table
 from workers.broker.amqp_frames import BufferedTransport, Delivered, DeliveryBuffer, DeliveryStream, parse_properties
 from workers.broker.connection import to_envelope
 
@@ -167,6 +168,15 @@ def test_an_envelope_says_what_amqp_said() -> None:
     assert parse_properties(b"\x00\x40" + b"\xff" * 8) == {"timestamp": None}
     assert parse_properties(b"\x80\x00\x02\xff\xfe") == {"content_type": r"\xff\xfe"}
     assert parse_properties(b"\x20\x80\x00\x00\x00\x03\x01a?\x02m1") == {"headers": {}, "message_id": "m1"}
+
+
+@pytest.mark.parametrize(
+    "bad", [b"T" + seconds(-1), b"A" + sized(b"T" + seconds(-1)), nested(2000)], ids=["date", "array", "table"]
+)
+def test_a_bad_header_costs_only_that_header(bad) -> None:
+    headers = table((b"file_name", b"S" + sized(b"a.dat")), (b"bad", bad), (b"x-stream-offset", b"b\x07"))
+    wire = RawProperties(headers=headers, message_id=b"\x02m1").marshal()
+    assert parse_properties(wire) == {"headers": {"file_name": "a.dat", "x-stream-offset": 7}, "message_id": "m1"}
 
 
 def test_ids_that_are_no_utf8_stay_two() -> None:
