@@ -28,6 +28,11 @@ from store.dispensing.submissions import OpenError
 from store.dispensing.unprojected_patients import PackedRows
 
 _DISPENSER_NUMBER_FIELDS = {"PHA01", "PHA02", "PHA03"}  # A dispenser's NPI, NCPDP and DEA numbers.
+_INDEXED_PART = slice(IDENTIFIER_CHARS_MAX)
+"""The part of a name or number that its column keeps, as much as a JSON record can have. ``original`` keeps all of it.
+
+A longer value is only a warning (check R15), but the projection could not index it on PostgreSQL.
+"""
 
 
 class Detail(NamedTuple):
@@ -209,6 +214,7 @@ class _RunCollector:
         dsp = record.dsp
         pre = record.pre
         shared = self._shared
+        prescriber_dea = prescribing_number(pre[2], pre[3]) if pre[3] else pre[2]  # PRE03 is its suffix.
         # The values are in the order of the fields of ``Content``. Keywords would be slower, and this runs for every record.
         values = (
             record.dispenser,
@@ -222,13 +228,13 @@ class _RunCollector:
             record.written_on,
             record.days_supply,
             record.product_id,
-            prescribing_number(pre[2], pre[3]) if pre[3] else pre[2],  # prescriber_dea, with its suffix (PRE03)
-            pre[1],  # prescriber_npi
-            pat[7],  # patient_last_name
-            shared[pat[8]],  # patient_first_name
+            prescriber_dea[_INDEXED_PART],
+            pre[1][_INDEXED_PART],  # prescriber_npi
+            pat[7][_INDEXED_PART],  # patient_last_name
+            shared[pat[8][_INDEXED_PART]],  # patient_first_name
             record.born_on,
-            pat[19],  # patient_gender
-            shared[pat[16]],  # patient_zip
+            pat[19][_INDEXED_PART],  # patient_gender
+            shared[pat[16][_INDEXED_PART]],  # patient_zip
             shared[resolve_species(pat[20], pat[23], pat[7:12])],  # species, from its code and the names
             shared[dsp[16]],  # payment_type
             record.text,  # original

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from datetime import MAXYEAR, UTC, date, datetime, timedelta, tzinfo
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from decimal import Decimal
 from hashlib import blake2b
 from typing import Literal, NamedTuple, TypeVar
@@ -20,7 +20,9 @@ V = TypeVar("V")
 _TIME = re.compile(r"(?:[01][0-9]|2[0-3])[0-5][0-9](?:[0-5][0-9])?")
 MEMO_MAX = 20_000  # more distinct birth dates than living people have, about 2 MB
 IDENTIFIER_CHARS_MAX = 200
-"""The greatest length of an identifier. A column in an index of PostgreSQL has at most 2704 bytes."""
+"""The greatest length of an identifier. An entry in an index of PostgreSQL has at most 2,704 bytes, which fits three."""
+_LATEST_TIME = datetime.max - timedelta(days=2)  # noqa: DTZ901 - compared before the zone is known
+"""A later time may not exist in another zone. Some systems write the last day of 9999 for "no date"."""
 _CLOCK_TOLERANCE = timedelta(minutes=10)
 """A sender's clock may be this far ahead of ours, so a file can arrive just before the time in its header."""
 
@@ -63,7 +65,7 @@ class Header:
         literal = self._literal_time(zone)
         if literal is None:
             return []
-        if not self.created_time.endswith("Z") or literal.year == MAXYEAR:  # The last day has no day after it.
+        if not self.created_time.endswith("Z"):
             return [literal]
         days_behind = literal.date() - literal.astimezone(zone).date()
         return [literal, literal + days_behind] if days_behind else [literal]
@@ -76,7 +78,7 @@ class Header:
             naive_time = datetime.strptime(self.created_on + time, "%Y%m%d%H%M%S")  # noqa: DTZ007 - its zone follows
         except ValueError:
             return None
-        return naive_time.replace(tzinfo=UTC if self.created_time.endswith("Z") else zone)
+        return min(naive_time, _LATEST_TIME).replace(tzinfo=UTC if self.created_time.endswith("Z") else zone)
 
 
 @dataclass(frozen=True, slots=True)

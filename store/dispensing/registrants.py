@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
+from messages.asap.values import IDENTIFIER_CHARS_MAX
 from store.contract import Transaction
 from store.dispensing.extracts import is_imported
 
@@ -31,6 +32,7 @@ def read_registrant(pha: Sequence[str]) -> Registrant:
     """Return the contact details in a PHA segment, which describes the pharmacy in an ASAP file. ``pha[4]`` is field PHA04."""
     npi, ncpdp, dea, name, street, street_2, city, state, zip_code, phone = (text.strip() for text in pha[1:11])
     dea = dea.upper()
+    npi = npi[:IDENTIFIER_CHARS_MAX]  # An invalid NPI may be only a warning, and the column is indexed.
     address = format_address(street, street_2, city, f"{state} {zip_code}")
     return Registrant(number=dea or npi or ncpdp, dea=dea, npi=npi, name=name, phone=phone, address=address)
 
