@@ -69,7 +69,12 @@ async def has_continued(tx: Transaction) -> bool:
     The journal's head cannot tell, because an interrupted recovery may have moved it too.
     """
     lost = (await read(tx)).first_lost
-    return lost is not None and await tx.row("comparison.record_id", no=lost.no) is not None
+    return lost is not None and await has_used_number(tx, lost.no)
+
+
+async def has_used_number(tx: Transaction, number: int) -> bool:
+    """Return whether the database has made a change record with this number."""
+    return await tx.row("comparison.record_id", no=number) is not None
 
 
 async def advance(tx: Transaction, began_with: Comparison, next_offset: int) -> None:

@@ -2,14 +2,32 @@
 
 import json
 import re
+from collections import Counter
 from dataclasses import replace
 
+from store.contract import is_postgres
 from tests.helpers.databases import change
 from tests.helpers.failover import open_accounts
+from tests.helpers.looking import connections_kept
 from workers.cli.installers._recovery_check import examine_recovery
 
 ACCOUNTS = "SELECT account_id FROM accounts ORDER BY 1"
 AUDIT = "SELECT act, outcome, message_id FROM audit"
+
+
+async def preview(site, *options):
+    """Return the result of a dry run, which must leave every table as it was."""
+    before = read_all_tables(site)
+    code, out = await site.pmp("recover", "--dry-run", "--json", *options)
+    assert (code, read_all_tables(site)) == (0, before)
+    return json.loads(out)
+
+
+def read_all_tables(site):
+    on_postgres = "SELECT tablename FROM pg_tables WHERE schemaname = current_schema()"
+    query = on_postgres if is_postgres(site.store) else "SELECT name FROM sqlite_master WHERE type = 'table'"
+    with connections_kept():
+        return {name: Counter(site.counted.rows(f"SELECT * FROM {name}")) for (name,) in site.counted.rows(query)}
 
 
 async def test_an_idle_worker_leaves_the_recovery_complete(any_primary):
@@ -20,6 +38,8 @@ async def test_an_idle_worker_leaves_the_recovery_complete(any_primary):
         await change(forgotten.store, f"INSERT INTO alarms VALUES ('{name}', '')")
         await forgotten.writer.flush()
 
+    branches = (await preview(restored.site))["branches"]
+    assert [(branch["is_idle"], branch["is_chosen"]) for branch in branches] == [(True, False), (False, True)]
     for _ in range(2):
         assert await restored.recover() == {}
     for query in (ACCOUNTS, AUDIT):
@@ -51,8 +71,22 @@ async def test_after_a_busy_worker_the_operator_can_take_the_other_branch(primar
         assert (await site.pmp("recover", "--branch", *options))[0] == 2
     assert second.counted.rows(ACCOUNTS) == []
 
+    assert (await second.pmp("recover", "--dry-run", "--branch", "typo"))[0] == 2
+    assert (await second.pmp("recover", "--dry-run", "--checked=x"))[0] == 2
+    of_used_copy = await preview(forgotten.site)
+    assert (of_used_copy["has_continued"], of_used_copy["branches"]) == (True, [])
+    default = await preview(second)
+    assert [finding["code"] for finding in default["findings"]] == ["other_branch"]
+    assert [(one["id"] == branch, one["messages"], one["is_chosen"]) for one in default["branches"]] == [
+        (False, 2, True),
+        (True, 2, False),
+    ]
+    code, out = await second.pmp("recover", "--dry-run", "--branch", branch)
+    assert (code, f"Branch {branch} would be restored." in out, out.count("would not be restored")) == (0, True, 1)
+
     code, out = await second.pmp("recover", "--branch", branch, "--json")
-    assert (code, json.loads(out)["findings"][0]["code"]) == (1, "other_branch")
+    codes = [finding["code"] for finding in json.loads(out)["findings"]]
+    assert (code, codes[0], "backup_changed" in codes) == (1, "other_branch", False)
     assert second.counted.rows(ACCOUNTS) == [("ann",), ("bob",)]
     for worker, query in ((primary, "SELECT * FROM audit"), (forgotten, AUDIT)):
         assert set(worker.site.counted.rows(query)) < set(second.counted.rows(query))

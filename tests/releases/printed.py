@@ -32,7 +32,7 @@ _COMMANDS = (
     "outbox discard|1 --why x --dry-run", "mail test|a@example.org", "mail templates", "mail preview|ticket.opened",
     "submissions list", "submissions show|1", "submissions report|1", "patients list", "patients show|1 --why x",
     "drugs load|--example", "drugs list", "drugs show|00093005801", "pause|mail --why x", "resume|mail --why x",
-    "sweep|password_expiry", "rebuild treatments", "recover",
+    "sweep|password_expiry", "rebuild treatments", "recover|--dry-run", "recover",
 )  # fmt: skip
 """Each command, and after a bar its arguments."""
 _CONTENT = re.compile(r"(schema|sample|facts|body|body_shapes|definition)[.\[]")

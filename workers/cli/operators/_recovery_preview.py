@@ -1,0 +1,123 @@
+"""`pmp recover --dry-run`: show what a recovery would do.
+
+Nothing here may write to the database, not even an audit entry, because the recovery would then report a changed backup.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+
+from handlers.program.dates import format_count
+from messages.values.date_display import format_datetime
+from store.contract import Store
+from store.recovery import comparison
+from store.recovery.journal import RecoveryFinding
+from workers.cli.app import require_broker_url
+from workers.cli.operators._journal_survey import NO_JOURNAL, UNKNOWN_BRANCH, survey_journal
+from workers.cli.output import print_json, print_line, print_next_step, print_wrapped
+from workers.command_support.errors import WrongUse
+from workers.recovery.journal import JournalSurvey
+from workers.recovery.journal_checkpoints import NoJournal, open_checkpoints
+from workers.recovery.lost_commit_check import find_lost_record
+from workers.recovery.recovery_chain import BranchSummary, RecoveryChain
+from workers.settings import Settings
+from workers.startup.process import build_processor
+
+
+@dataclass(frozen=True, slots=True)
+class _Preview:
+    has_journal: bool
+    journal_messages: int
+    missing_messages: int
+    has_continued: bool
+    """Whether the database has lost commits and has been used since. No change records can then be applied to it."""
+    branches: Sequence[BranchSummary] = ()
+    findings: Sequence[RecoveryFinding] = ()
+
+
+async def preview_recovery(
+    settings: Settings, store: Store, begins_at: datetime | None, branch: str, *, json: bool
+) -> None:
+    """Print what `pmp recover` would do with these options."""
+    has_continued = await _has_continued_after_loss(settings, store)
+    if has_continued and branch:
+        raise WrongUse(UNKNOWN_BRANCH)
+    branches: Sequence[BranchSummary] = ()
+    findings: Sequence[RecoveryFinding] = ()
+    with ThreadPoolExecutor(1) as threads, await RecoveryChain.after(store, settings.private_keys()) as chain:
+        survey = JournalSurvey(build_processor(settings, store, threads), chain)
+        has_journal = await survey_journal(settings, survey, begins_at, branch, quiet=json)
+        if not has_journal:
+            findings = [NO_JOURNAL]
+        elif not has_continued:
+            branches, findings = await chain.preview(through=branch)
+    preview = _Preview(has_journal, survey.read, len(survey.new), has_continued, branches, findings)
+    if json:
+        print_json(_build_json(preview))
+    else:
+        _print_preview(preview)
+
+
+async def _has_continued_after_loss(settings: Settings, store: Store) -> bool:
+    """Compare the journal with the database as the recovery does, but without storing the result."""
+    compared = await store.read(comparison.read_if_present)
+    if compared is None or compared.next_offset is None:
+        return False
+    if compared.first_lost:
+        return await store.read(comparison.has_continued)
+    lost = None
+    with suppress(NoJournal):
+        async with open_checkpoints(require_broker_url(settings)) as checkpoints:
+            await checkpoints.publish()  # Unlike reading, this tells a missing journal from an unavailable one.
+            offsets = range(compared.next_offset, await checkpoints.find_end())
+            lost = await find_lost_record(store, checkpoints, settings.private_keys(), offsets)
+    return lost is not None and await store.read(lambda tx: comparison.has_used_number(tx, lost.no))
+
+
+def _build_json(preview: _Preview) -> dict[str, object]:
+    return {
+        "dry_run": True,
+        "journal": preview.has_journal,
+        "read": preview.journal_messages,
+        "new": preview.missing_messages,
+        "has_continued": preview.has_continued,
+        "branches": preview.branches,
+        "findings": preview.findings,
+    }
+
+
+def _print_preview(preview: _Preview) -> None:
+    if preview.has_journal:
+        messages = format_count(preview.journal_messages, "message")
+        print_line(f"{messages} in the journal. Missing from the database: {preview.missing_messages:,}.")
+    if preview.has_continued:
+        print_wrapped(
+            "The database has been used since it lost commits, so the missing messages would be processed again. "
+            "If a process was running while you restored a backup, restore it again, and repeat this command."
+        )
+    elif not preview.branches:
+        print_line("There are no change records to restore.")
+    for branch in preview.branches:
+        _print_branch(branch)
+    if preview.findings:
+        print_line("The recovery would be INCOMPLETE:")
+    for finding in preview.findings:
+        print_wrapped(f"- {finding.text}")
+    print_line("Nothing was changed. The recovery also checks the backup and the queues, and can find more.")
+    if sum(not branch.is_idle for branch in preview.branches) > 1:
+        print_next_step("Run `pmp recover --branch ID` for the lost database. A forgotten worker's branch wrote last.")
+
+
+def _print_branch(branch: BranchSummary) -> None:
+    fate = "would be restored" if branch.is_chosen else "would not be restored"
+    print_line(f"Branch {branch.id} {'is idle, and ' if branch.is_idle else ''}{fate}.")
+    messages = format_count(branch.messages, "message")
+    entries = format_count(branch.audit_entries, "audit entry", "audit entries")
+    ended_at = format_datetime(branch.last_written_at, seconds=True)
+    print_wrapped(
+        f"It has {messages} and {entries} since the backup, and last wrote on {ended_at}.", indent="  ", rest="  "
+    )
