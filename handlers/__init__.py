@@ -14,7 +14,8 @@ A *sweep* is a scheduled job. For example, ``password_expiry`` in ``accounts/swe
 requests a reminder for each password that expires soon. After each page it yields, so that the scheduler can commit the emails.
 ``program/schedule.py`` says when each job runs.
 
-Start with ``outcomes.py``, ``context.py``, ``registry.py`` (for handlers) and ``sweeps.py``. Then read one of the core features:
+Start with the modules in this folder, which all features share: ``outcomes.py``, ``context.py``, ``registry.py`` for handlers,
+and ``sweeps.py`` for jobs. Then read one of the core features:
 
 * ``registration/`` takes an applicant from the form to an approved account.
 * ``dispensing/`` checks and stores the *fills* (dispensed prescriptions) that pharmacies report.
@@ -27,10 +28,11 @@ The rest builds on those, or serves them:
 * ``history/`` builds the report of a patient's prescriptions, for which ``patients/`` finds the patient and ``drugs/`` the doses.
 * ``lists/`` has what portals read page by page, and ``measures/`` has the quarterly statistics.
 * ``switching/`` imports the data of a state's previous system.
-* ``operations/`` has the operators' alerts, bounced emails and the administrators' daily email, which ``digest.py`` explains.
+* ``operations/`` has the operators' alerts, bounced emails and the administrators' daily email.
 * ``rights/`` checks permissions, and ``secrets/`` decrypts the passwords and tokens in messages.
-* ``replays/`` keeps a message that is processed late from undoing a newer one.
+* ``replays/`` keeps a message that is processed late, such as a retried one, from undoing a newer one.
 * ``program/`` has a state's roles, deadlines and thresholds. Handlers get them in ``context.programme``.
+* ``digest.py`` lets each feature add a section to the administrators' daily email.
 * ``reminders.py`` checks, just before a job's email is sent, that it is still true.
 
 In all folders, "rule 82" cites docs/rules.md. A name that ends in "_on" is a date, and one that ends in "_at" is a time.

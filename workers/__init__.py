@@ -10,15 +10,15 @@ these first. Suppose that a portal publishes a help desk ticket:
 3. ``scheduler/`` runs the scheduled jobs, such as the one that reminds the help desk if the ticket stays unanswered.
 
 An error's type (``messages.errors``) decides what happens next. A ``Transient`` error is an outage, so the work is retried until
-it ends. A ``Permanent`` one means that the message is wrong, so it is refused. Any other error in a handler is a bug. After a few
-retries, the message is then stored as a *dead letter*, which waits for an operator. ``Misconfigured`` stops the process.
+it succeeds. A ``Permanent`` one means that the message is wrong, so it is refused. Any other error in a handler is a bug. After a
+few retries, the message is then stored as a *dead letter*, which waits for an operator. ``Misconfigured`` stops the process.
 
 Those three components rest on these folders:
 
 * ``broker/`` declares and checks RabbitMQ's queues.
 * ``backlog/`` queues pharmacies' submissions in the database, so that one sender cannot hold up the others.
 * ``recovery/`` keeps an optional journal of changes in RabbitMQ, from which a lost database is recovered.
-* ``startup/`` assembles a process, ``settings/`` reads its settings, and ``infrastructure/`` has its logs, metrics and loops.
+* ``startup/`` has the steps of ``bootstrap.py``, ``settings/`` reads the settings, and ``infrastructure/`` has logs and metrics.
 
 People and other programs reach the system through these:
 

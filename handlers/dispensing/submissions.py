@@ -1,13 +1,17 @@
 """Store the records and zero reports of a submission, and report the result (rules 42, 46 to 50).
 
 A *submission* is a file or a list of records, from one or more pharmacies. For example, a chain sends one file for pharmacies A
-and B, but B is not in the *register*, the program's list of dispensers. A's records are stored, and B's are rejected. Once B is
+and B, but B is not in the *register*, the program's pharmacy registry. A's records are stored, and B's are rejected. Once B is
 registered, the chain sends the same file again. B's records are then stored, and A's count as duplicates.
 
 So nothing is stored for two kinds of pharmacy:
 
 * A *barred* pharmacy, like B at first, is not in the register, or is *foreign*: only other senders may report for it.
 * A *settled* pharmacy, like A the second time, was already processed when the same submission was sent before.
+
+A pharmacy's ``registration`` is its entry in the register, and its ``dispenser`` is its identifier, such as its DEA number.
+A submission has two times: ``made_at`` is the time in its header, and ``created_at`` is the same, but no later than its
+receipt. If two submissions change one record, the one with the later ``created_at`` wins.
 
 A submission's ``report`` is its status report so far, whose ``form`` says what the submission is:
 
@@ -98,7 +102,7 @@ async def store_submission(
     A transaction number (``control_number``) is used up once any part of its submission has taken effect. Different content under
     that number fails as a whole (check F11). If nothing took effect, the submission can be corrected and sent again under its
     number. Resending the same content stores the records of pharmacies that were barred before. If there is nothing to store, the
-    sender gets the earlier report, unless its warnings about the result have changed.
+    sender gets the earlier report, unless the stored records have been changed since, which gets a warning.
 
     Args:
         context: The message and its database transaction.
@@ -133,11 +137,11 @@ class _Attempt:
     submission: ParsedSubmission
     """What remains to be processed. It lacks the records of settled pharmacies."""
     earlier: EarlierSubmission | None
-    """The sender's earlier submission with the same transaction number."""
+    """The sender's earlier submission with the same transaction number, whatever its content."""
     resent: ResentFile
-    """What that earlier submission has settled. It is empty for a first attempt."""
+    """What that earlier submission has settled, if it had the same content. Otherwise it is empty, and ``earlier_seq`` is 0."""
     registrations: Sequence[PharmacyRegistration]
-    """Each pharmacy's entry in the register, by its index. That of a settled pharmacy is blank."""
+    """Each pharmacy's entry in the register, by its index. A settled one has a placeholder, so that later steps skip it."""
     checked: CheckedSubmission
     """The records to store, and the errors and warnings so far. Only ``_apply`` adds to those."""
     file_name: str
@@ -166,8 +170,8 @@ class _Result:
     """How many records of each pharmacy were stored, voided and so on. The void of a whole transaction has only one entry."""
     reply: dict[str, JsonValue]
     """The report and the counts, as the sender gets them."""
-    earlier_void: MessageStamp | None
-    """The void of this whole transaction, if that arrived first."""
+    overtaking_void: MessageStamp | None
+    """The void of this whole transaction, if that overtook it. The records are then stored as voided."""
 
 
 async def _check(
@@ -182,12 +186,11 @@ async def _check(
     """Check a submission against earlier attempts, the register of dispensers and the drug table."""
     submission, resent = await compare_with_earlier(context, submission, earlier, body_bytes)
     if submission.report.form == "records":
-        # Submissions take effect in the order of their ``created_at``. A resent one must not undo a correction made since.
+        # A resent submission keeps the ``created_at`` of its first attempt, so that it undoes no correction made since.
         submission = await backdate_to_first_attempt(context, submission, contact)
     products = _collect_products(submission)
     register_checks, registrations = await load_checks_and_registrations(context, submission.pharmacies, products)
-    # This blanks the entries of settled pharmacies, so that they are not checked again.
-    registrations = resent.settled.sources(registrations)
+    registrations = resent.hide_settled(registrations)
     checked = CheckedSubmission(submission, register_checks, registrations)
     checked.note_differences(resent.differences)  # This warns of settled records that were revised or voided since.
     return _Attempt(context, submission, earlier, resent, registrations, checked, file_name, body_bytes, contact)
@@ -246,16 +249,16 @@ def defer_until_registered(*numbers: str) -> Defer:
 async def _apply(attempt: _Attempt) -> _Result:
     """Store the records and zero reports, or void the earlier transaction. Storing can add errors and warnings."""
     context, submission, checked = attempt.context, attempt.submission, attempt.checked
-    # ``created_at`` is never later than the receipt. If the sender's own time is, keep that too, because our clock may be wrong.
+    # If the header's time is in the future, our own clock may be wrong. It is then kept, to order the sender's later corrections.
     await receipts.store_header_time(context.tx, context.seq, submission.made_at, received_at=context.received_at)
     # A pharmacy may have changed its DEA number. A correction must use the number under which its record is stored.
     checked.relocate(await resolve_former_numbers(context.tx, checked.runs, attempt.registrations))
 
     counts = _start_counts(attempt)
-    earlier_void = None
+    overtaking_void = None
     if submission.report.form == "records":
         # This also adds to ``counts``.
-        earlier_void = await store_records(context, submission, checked, counts, attempt.contact)
+        overtaking_void = await store_records(context, submission, checked, counts, attempt.contact)
     await _protect_treatment_programs(attempt)
     # A background job (the projection) indexes the records by patient. Until it has, searches find the patients in this list.
     await unprojected_patients.add(context.tx, submission.patients, seq=context.seq)
@@ -263,7 +266,7 @@ async def _apply(attempt: _Attempt) -> _Result:
         counts = [await _void_earlier(attempt)]
     await _store_zero_reports(attempt)
     await _update_pharmacy_details(attempt)
-    return _Result(checked.report, counts, build_result(checked.report, counts), earlier_void)
+    return _Result(checked.report, counts, build_result(checked.report, counts), overtaking_void)
 
 
 async def _protect_treatment_programs(attempt: _Attempt) -> None:
@@ -276,7 +279,7 @@ async def _void_earlier(attempt: _Attempt) -> Counts:
     """Void the earlier transaction, and add the findings and the number of voided records to the status report."""
     void = await void_transaction(attempt.context, attempt.submission, attempt.earlier, attempt.contact)
     attempt.checked.note_void(void.findings, voided=void.counts.voided)
-    attempt.checked.note_remaining(void.differences)  # This warns of the fills that are still active.
+    attempt.checked.note_remaining(void.differences)  # This warns of fills that stay active despite the void.
     return void.counts
 
 
@@ -298,7 +301,10 @@ async def _store_zero_reports(attempt: _Attempt) -> None:
 
 
 async def _update_pharmacy_details(attempt: _Attempt) -> None:
-    """Store the name, address and phone number that the file gives for each accepted pharmacy, unless newer ones are stored."""
+    """Store the name, address and phone number that the file gives for each accepted pharmacy, unless newer ones are stored.
+
+    Patient reports show these details. The register's own entry stays as it is.
+    """
     details = [
         (read_registrant(pharmacy.fields), attempt.submission.created_at, attempt.context.seq)
         for pharmacy in attempt.submission.pharmacies
@@ -314,8 +320,8 @@ async def _store_report(attempt: _Attempt, result: _Result) -> None:
         context.tx,
         sender=context.envelope.sender,
         transaction_control=submission.control_number,
-        status=result.report.status,
-        verdict=result.report.verdict,
+        status=result.report.status,  # This is "accepted", "partly_accepted" or "refused".
+        verdict=result.report.verdict,  # This is the status too, unless the submission has no records: then it is its form.
         version=submission.report.version or "",  # It is "JSON" for a list of records.
         file_name=attempt.file_name,
         body_bytes=attempt.body_bytes,
@@ -325,7 +331,7 @@ async def _store_report(attempt: _Attempt, result: _Result) -> None:
         received_at=context.received_at,
         seq=context.seq,
         contact=attempt.contact,
-        completes_seq=attempt.resent.earlier_seq,
+        completes_seq=attempt.resent.earlier_seq,  # A resent submission completes its first attempt.
     )
     await _link_pharmacies(attempt)
 
@@ -339,7 +345,7 @@ async def _link_pharmacies(attempt: _Attempt) -> None:
         is_from_stranger = attempt.is_unauthorized(pharmacy.index) and not attempt.contact
         if registered is not None and not is_from_stranger:
             links.add((registered.dispenser, pharmacy.dispenser))
-    is_alone = len(attempt.registrations) == 1
+    is_alone = len(attempt.registrations) == 1  # Only then may the pharmacy see the whole status report.
     await submissions.link_pharmacies(attempt.context.tx, links, is_alone=is_alone, seq=attempt.context.seq)
 
 
@@ -349,13 +355,13 @@ async def _follow_up(attempt: _Attempt, result: _Result) -> None:
     await _record_unauthorized(attempt)
     await update_open_errors(context, submission, attempt.registrations, checked, contact=attempt.contact)
     await update_deadlines(context, submission, attempt.registrations, checked, result.counts)
-    if result.earlier_void:
-        await finish_earlier_void(context, result.earlier_void)
+    if result.overtaking_void:  # Voided records leave no open errors, and do not count as a report for their days.
+        await finish_earlier_void(context, result.overtaking_void)
 
 
 async def _record_unauthorized(attempt: _Attempt) -> None:
-    """Store which pharmacies were rejected because the sender may not report for them. A test file loses no data."""
-    if attempt.submission.report.form == "test":
+    """Store which pharmacies were rejected because the sender may not report for them, so that administrators see the gap."""
+    if attempt.submission.report.form == "test":  # It has no real records that could be missing.
         return
     context = attempt.context
     rejections = [
@@ -376,12 +382,13 @@ async def _notify(attempt: _Attempt, result: _Result) -> None:
 
 async def _email_report(attempt: _Attempt, counts: Sequence[Counts], newly_warned: set[int]) -> None:
     """Email the status report. A settled pharmacy gets it again only if it has a new warning."""
+    recipients = attempt.resent.restore_settled(attempt.registrations, newly_warned)
     await mail_reports(
         attempt.context,
         attempt.submission,
         attempt.checked,
         counts,
-        sources=attempt.resent.restore_sources(attempt.registrations, newly_warned),
+        sources=recipients,
         file_name=attempt.file_name,
         contact=attempt.contact,
     )

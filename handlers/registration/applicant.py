@@ -92,6 +92,7 @@ async def _register_from_public_page(context: HandlerContext[RegistrationSubmitt
         # The reply looks like a success. Only the owner of the address learns that it is in use.
         notices.send_address_in_use(context, message.email)
         return DONE
+    # The supervisors' addresses are stored with the form. They are looked up after the verification.
     return await _start_registration(context, role, form, supervisors=())
 
 
@@ -117,11 +118,11 @@ async def _start_registration(
     await _store_supervisor_requests(context, registration_id, supervisors)
     notices.send_registration_received(context, role, link)
     # That email gives the day on which an unfinished registration expires. The daily job that expires it must keep to that day.
-    await store_emailed_deadline(context, key=name_registration_wait(registration_id), since=context.now)
+    deadline_key = name_registration_wait(registration_id)
+    await store_emailed_deadline(context, key=deadline_key, since=context.now)
     context.publish("registration.received", {"registration_id": registration_id, "role": role.name})
-    return Done(
-        brings=(f"registration_id:{registration_id}",)
-    )  # This wakes the messages that wait for the registration.
+    # This wakes the messages that were deferred until the registration exists.
+    return Done(brings=(f"registration_id:{registration_id}",))
 
 
 async def _store_supervisor_requests(
@@ -137,7 +138,10 @@ async def _store_supervisor_requests(
 
 @handles(RegistrationFormChecked, reply=ReplyPolicy.read_only())
 async def check_form(context: HandlerContext[RegistrationFormChecked]) -> Done:
-    """Validate a form without storing it. A refusal has the errors of all its parts (rules 2, 3, 7)."""
+    """Validate a form without storing it. A refusal has the errors of all its parts (rules 2, 3, 7).
+
+    The reply is not stored either (``read_only``), so a duplicate of this message is validated again.
+    """
     message = context.message
     if message.hides_accounts:
         await _validate_role_and_form(context, message)
@@ -207,7 +211,8 @@ def _refuse_unneeded_supervisors(supervisors: Collection[str], role: Role) -> No
 @handles(RegistrationEmailVerified, prepare=hash_token)
 async def verify_address(context: HandlerContext[RegistrationEmailVerified, str]) -> Done:
     """Store that the address is verified, and ask the supervisors for approval (rules 7, 13)."""
-    # Without ``must_exist``, a message about an unknown registration waits for it instead of being refused.
+    # A message about an unknown registration usually waits for it. A public page sets ``must_exist``, because anybody can make
+    # up a link.
     if context.message.must_exist and await registrations.get(context.tx, context.message.registration_id) is None:
         raise Refuse(
             "link_unknown", "No verification link was sent for this registration ID (rule 13).", field="registration_id"
@@ -256,6 +261,7 @@ async def _run_postponed_checks(context: AnyContext, registration: Registration)
         notices.send_supervisors_unknown(context, saved, unknown_addresses)
         has_no_supervisor = not await delegates.list_supervisors(context.tx, saved.registration_id)
     if question or unknown_addresses:
+        # Both emails give the deadline. ``is_stranded`` records that the applicant already knows that nobody can approve her.
         await store_emailed_registration_deadline(context, saved, is_stranded=has_no_supervisor)
     return saved
 
@@ -313,7 +319,7 @@ async def store_document(context: HandlerContext[RegistrationDocumentReceived]) 
     if not await documents.insert(context.tx, message, seq=context.seq):
         raise Refuse("document_exists", "This registration already has a document with this ID.", field="document_id")
     if registration.state != "approved":  # An approved user sends documents only for a requested change of role.
-        await save_registration(context, registration)
+        await save_registration(context, registration)  # The new document may change its state.
     context.publish(
         "registration.document_received",
         {
@@ -416,6 +422,7 @@ async def _ask_supervisors(
     requests = await delegates.list_supervisors(context.tx, registration.registration_id)
     undecided = [request for request in requests if request.state == "asked" and request.is_supervisor_active]
     new_requests = [request for request in undecided if request not in earlier_requests]
+    # A supervisor who has refused can be asked again. That email must not be dropped as a duplicate of the first.
     asked_before = {request.supervisor_id for request in earlier_requests}
     notices.send_supervisor_requests(context, registration, new_requests, asked_before=asked_before)
     # That also emails the applicant the deadline, unless the email about missing documents has already given it.

@@ -52,13 +52,15 @@ async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided
     registration = await load_for_step(context, step="supervisor_decided")
     supervisor = await check_supervisor(context, message.supervisor, field="supervisor")
     decision: Literal["approved", "refused"] = "approved" if message.decision == "approve" else "refused"
+    decided_at = context.received_at  # A message that is retried keeps the time of its arrival.
     was_pending = await delegates.decide(
-        context.tx, registration_id, supervisor.account_id, decision, now=context.received_at, reason=message.reason
+        context.tx, registration_id, supervisor.account_id, decision, now=decided_at, reason=message.reason
     )
     if not was_pending:
         text = "This supervisor has no pending request from the applicant, or has already responded (rule 7)."
         raise Refuse("nothing_asked", text, field="supervisor")
     if registration.state != "approved":
+        # This computes the new state, and emails the applicant if every supervisor has refused.
         await update_applicant(context, registration, message.reason)
     elif (account := await accounts.get(context.tx, registration_id)) is not None:
         # A delegate can have several supervisors, so this one may decide after the account was opened.
@@ -79,7 +81,8 @@ async def judge_document(context: HandlerContext[ApprovalDocumentJudged]) -> Don
         raise Refuse("document_unknown", "This registration has no document with this ID.", field="document_id")
     is_deficient = message.verdict == "deficient"
     if registration.state != "approved":
-        # Saving computes the new state, and emails the applicant which documents to send again.
+        # Saving computes the new state. A new request to the applicant, here for a better document, is emailed, and restarts
+        # the days until the registration expires.
         await save_registration(context, registration, has_new_request=is_deficient)
     elif is_deficient:
         # An approved user sends documents only for a requested change of role.
@@ -153,7 +156,7 @@ async def _store_confirmations(context: _AdministratorContext, registration: Reg
     """Store what the administrator vouches for: the agency, and an NPI or DEA number that a closed account once had."""
     message = context.message
     if message.agency_confirmed:
-        registration = await save_registration(context, registration)
+        registration = await save_registration(context, registration)  # Closing it does not store a changed form.
     if message.numbers_confirmed:
         await numbers.confirm(context.tx, registration.registration_id, by=message.administrator)
     return registration
@@ -200,7 +203,7 @@ async def _ask_question(context: _AdministratorContext, registration: Registrati
     await registrations.add_question(
         context.tx, registration.registration_id, question, by=context.message.administrator, now=context.now
     )
-    # A new request to the applicant restarts the days until the registration expires. The email gives that deadline.
+    # The question restarts the days until the registration expires. The email gives that deadline.
     saved = await save_registration(context, registration, has_new_request=True)
     notices.send_question(context, saved, question)
     await store_emailed_registration_deadline(context, saved)

@@ -38,10 +38,11 @@ async def review_due(context: Context) -> AsyncIterator[None]:
     # This is normally only today. After a downtime, it also has the days without a run.
     covered_days = await sweep_runs.days_since_last_run(context.tx, "review_due", context.today)
     is_weekly_reminder = includes_weekly_reminder(covered_days, policy)
+    due_soon_until = last_announced_due_date(context.today, policy)  # By default, this is 14 days from today.
     counts_by_number = await treatments.count_due_reviews(
         context.tx,
         today=context.today,
-        to_on=last_announced_due_date(context.today, policy),
+        to_on=due_soon_until,
         reminded_on=list_triggering_due_dates(covered_days, policy),
     )
     if not counts_by_number:
@@ -70,7 +71,7 @@ def _send_reminder(context: Context, prescriber: Prescriber, counts: ReviewCount
         {"name": prescriber.name, **build_reminder_variables(counts)},
         occasion=f"{prescriber.account_id}:{context.occasion}",
         is_per_address=False,  # A changed email address does not get a second copy.
-        due_at=context.reminders_due_at,
+        due_at=context.reminders_due_at,  # It is sent at this time, together with the person's other reminders.
     )
 
 
