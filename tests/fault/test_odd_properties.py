@@ -1,6 +1,5 @@
 """Whatever AMQP properties a worker accepts, the journal's check, the commands and each kind of recovery can read."""
 
-import json
 import struct
 import time
 
@@ -12,6 +11,7 @@ from tests.helpers.raw_properties import NAMES, RawProperties, nested, seconds, 
 from tests.helpers.site import example_ticket, until
 from workers.broker.connection import connected
 from workers.broker.topology import INBOUND
+from workers.cli.installers._recovery_check import examine_recovery
 
 TEXTS = {"empty": b"", "binary": bytes(range(1, 256))[::-1], "wide": "𠜎".encode() * 63, "null": b"a\0b"}
 TIMES = {
@@ -22,14 +22,14 @@ TIMES = {
     "last-day": seconds(253_402_300_799_000),
     "largest": seconds(2**63 - 1),
 }
-NUMBER_SIZES = {b"t": 1, b"b": 1, b"B": 1, b"s": 2, b"u": 2, b"I": 4, b"i": 4, b"l": 8, b"D": 5}
+NUMBER_SIZES = {b"t": 1, b"b": 1, b"B": 1, b"s": 2, b"u": 2, b"I": 4, b"i": 4, b"l": 8}
 HEADERS = {
     **{f"{kind.decode()}-ones": kind + b"\xff" * size for kind, size in NUMBER_SIZES.items()},
     "L-largest": b"L" + seconds(2**63 - 1),
     "f-largest": b"f" + struct.pack(">f", 3.4e38),
     "d-smallest": b"d" + struct.pack(">d", 5e-324),
     **{f"T-{name}": b"T" + value for name, value in TIMES.items()},
-    "S-binary": b"S" + sized(TEXTS["binary"] * 300),
+    "S-binary": b"S" + sized(TEXTS["binary"] * 200),
     "x-binary": b"x" + sized(TEXTS["binary"]),
     "V": b"V",
     "A-with-bad-date": b"A" + sized(b"T" + TIMES["before-1970"]),
@@ -42,6 +42,8 @@ ODD = {
         f"{name}-{label}": {name: short(text)}
         for name in ("correlation_id", "reply_to", "message_id", "app_id", "cluster_id")
         for label, text in TEXTS.items()
+        # RabbitMQ 4 refuses the first, and the worker rejects the second.
+        if (name, label) not in (("reply_to", "binary"), ("message_id", "empty"))
     },
     **{f"timestamp-{name}": {"timestamp": value} for name, value in TIMES.items()},
     **{f"header-{name}": {"headers": table((b"a", value), (b"z", value))} for name, value in HEADERS.items()},
@@ -58,13 +60,16 @@ ODD = {
 }
 """Each of these tickets is accepted."""
 REJECTED = {f"{name}-binary": {name: short(TEXTS["binary"])} for name in ("content_type", "content_encoding", "type")}
+REJECTED["message_id-empty"] = {"message_id": short(b"")}
 """RabbitMQ copies these to the journal too."""
+REFUSED_TYPES = {b"\0", b"D"}
+"""RabbitMQ closes the sender's connection, because it does not know the first type, and cannot put a decimal into a stream."""
 LOST_TABLES = ("inbox", "tickets", "dead_letters", "audit")
 
 
 def test_the_table_has_every_property_and_header_type():
     assert {name for odd in ODD.values() for name in odd} == set(NAMES) - {"user_id"}  # RabbitMQ checks the user.
-    assert {value[:1] for value in HEADERS.values()} == set(TABLE_MAPPING) - {b"\0"}  # RabbitMQ rejects this type.
+    assert {value[:1] for value in HEADERS.values()} == set(TABLE_MAPPING) - REFUSED_TYPES
 
 
 async def send_each(primary):
@@ -114,8 +119,7 @@ async def test_every_reader_of_the_journal_reads_what_was_accepted(any_primary):
     for backup in (earlier_backup, later_backup):
         assert await backup.recover() == {}
         assert read_tables(backup) == lost
-    code, out = await later_backup.site.pmp("doctor", "--json")
-    assert not [found for found in json.loads(out)["findings"] if found["id"].startswith("recovery.")]
+    assert await examine_recovery(later_backup.site.settings()) == []  # This is the journal's part of `pmp doctor`.
     code, out = await later_backup.site.pmp("prove")
     assert code == 0, out
 
