@@ -1208,6 +1208,7 @@ MOVED = {
     "store.reviews.supplies:originals": "store.reviews.supplies:load_original_texts",
     "store.reviews.treatments:Mark": "store.reviews.treatments:RecountMark",
     "store.reviews.treatments:count_by": "store.reviews.treatments:save_policy_fingerprint numbers=fingerprint",
+    "store.reviews.treatments:count_due_reviews": "store.reviews.treatments to_on=due_by reminded_on=triggering_due_dates",
     "store.reviews.treatments:count_prescriptions": "store._legacy",
     "store.reviews.treatments:drop_month": "store._legacy",
     "store.reviews.treatments:drop_unfounded": "store._legacy",

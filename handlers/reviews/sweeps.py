@@ -42,8 +42,8 @@ async def review_due(context: Context) -> AsyncIterator[None]:
     counts_by_number = await treatments.count_due_reviews(
         context.tx,
         today=context.today,
-        to_on=due_soon_until,
-        reminded_on=list_triggering_due_dates(covered_days, policy),
+        due_by=due_soon_until,
+        triggering_due_dates=list_triggering_due_dates(covered_days, policy),
     )
     if not counts_by_number:
         return
