@@ -7,7 +7,8 @@ these first. Suppose that a portal publishes a help desk ticket:
    the *inbox* table, and puts the reply and the email into the *outbox* table. If the message arrives again, the inbox shows
    that it is a duplicate.
 2. ``relay/`` sends what is in the outbox: the reply to RabbitMQ, and the email to the mail server.
-3. ``scheduler/`` runs the scheduled jobs, such as the one that reminds the help desk if the ticket stays unanswered.
+3. ``scheduler/`` runs the scheduled jobs, such as the one that reminds the help desk if the ticket stays unanswered. The job
+   that emails urgent alerts to the operators also runs in the relay, so that it can report a stopped scheduler.
 
 An error's type (``messages.errors``) decides what happens next. A ``Transient`` error is an outage, so the work is retried until
 it succeeds. A ``Permanent`` one means that the message is wrong, so it is refused. Any other error in a handler is a bug. After a
