@@ -83,11 +83,14 @@ async def test_after_a_busy_worker_the_operator_can_take_the_other_branch(primar
     ]
     code, out = await second.pmp("recover", "--dry-run", "--branch", branch)
     assert (code, f"Branch {branch} would be restored." in out, out.count("would not be restored")) == (0, True, 1)
+    assert "`pmp recover --branch ID`" in out
+    second.more = {"PMP_OPERATORS_ON_CALL": '["ops@example.org"]'}
 
     code, out = await second.pmp("recover", "--branch", branch, "--json")
     codes = [finding["code"] for finding in json.loads(out)["findings"]]
     assert (code, codes[0], "backup_changed" in codes) == (1, "other_branch", False)
     assert second.counted.rows(ACCOUNTS) == [("ann",), ("bob",)]
+    assert second.counted.rows("SELECT need FROM alarms") == [], "no alert's email is held with the others"
     for worker, query in ((primary, "SELECT * FROM audit"), (forgotten, AUDIT)):
         assert set(worker.site.counted.rows(query)) < set(second.counted.rows(query))
     assert await examine_recovery(second.settings()) == []

@@ -18,7 +18,7 @@ from store.recovery import comparison
 from store.recovery.journal import RecoveryFinding
 from workers.cli.app import require_broker_url
 from workers.cli.operators._journal_survey import NO_JOURNAL, UNKNOWN_BRANCH, survey_journal
-from workers.cli.output import print_json, print_line, print_next_step, print_wrapped
+from workers.cli.output import print_json, print_line, print_wrapped
 from workers.command_support.errors import WrongUse
 from workers.recovery.journal import JournalSurvey
 from workers.recovery.journal_checkpoints import NoJournal, open_checkpoints
@@ -109,7 +109,7 @@ def _print_preview(preview: _Preview) -> None:
         print_wrapped(f"- {finding.text}")
     print_line("Nothing was changed. The recovery also checks the backup and the queues, and can find more.")
     if sum(not branch.is_idle for branch in preview.branches) > 1:
-        print_next_step("Run `pmp recover --branch ID` for the lost database. A forgotten worker's branch wrote last.")
+        print_wrapped("Run `pmp recover --branch ID` for the lost database. A forgotten worker's branch wrote last.")
 
 
 def _print_branch(branch: BranchSummary) -> None:
