@@ -190,7 +190,7 @@ async def test_commits_that_a_crash_left_in_the_log_are_moved_to_a_database_with
 
 
 async def test_a_running_site_and_an_unmigrated_file_are_refused(site):
-    await restore(STORES[-1], str(site.file))
+    await restore(STORES[-2], str(site.file))  # The last release may have all migrations.
     code, said = await site.pmp("move", site.url)
     assert (code, "pmp migrate" in said) == (78, True)
     async with factory.open_store(settings_of(str(site.file), site.folder)) as idle_store:

@@ -44,7 +44,7 @@ from workers.portal.cookies import (
 from workers.portal.form_data import FormData
 from workers.portal.navigation import get_home_path, list_menu_links
 from workers.portal.rendering import templates
-from workers.portal.sending import Refused, Sender, Waiting, new_form_id
+from workers.portal.sending import Origin, Refused, Sender, Waiting, new_form_id
 from workers.portal.site import Site
 from workers.server_common.client_address import get_client_address
 
@@ -116,13 +116,13 @@ class RequestContext:
         return self.request.path_params
 
     @property
-    def origin(self) -> dict[str, str]:
-        """Return the log fields with the client's address and the signed-in user's account."""
+    def origin(self) -> Origin:
+        """Return where the request comes from, for the log."""
         return self._describe_origin(self.visitor)
 
-    def _describe_origin(self, user: SignedIn | None) -> dict[str, str]:
-        account = {"account": user.id} if user and user.id else {}  # The user of a one-time link has no ID.
-        return {"where": get_client_address(self.request)} | account
+    def _describe_origin(self, user: SignedIn | None) -> Origin:
+        account_id = user.id if user and user.id else None  # The user of a one-time link has no ID.
+        return Origin(get_client_address(self.request), account_id)
 
     @property
     def today(self) -> date:
@@ -215,7 +215,8 @@ class RequestContext:
 
     def record_sign_in(self, user: SignedIn) -> None:
         """Log who has signed in from the client's address."""
-        log.info("portal_sign_in", **self._describe_origin(user))
+        address, account_id = self._describe_origin(user)
+        log.info("portal_sign_in", where=address, account=account_id)
         self.is_valid_sign_in = user.holder != "applicant"  # Anybody can become an applicant.
 
     def forget_session(self) -> None:
@@ -276,7 +277,7 @@ class RequestContext:
         is_public_list = model is ListRequested and fields["list"] in PUBLIC_LISTS
         if self.is_staff or not is_public_list:
             fields = add_acting_user(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
-        origin = {} if is_public_list else self.origin  # Anonymous page views stay out of the log.
+        origin = None if is_public_list else self.origin  # Anonymous page views stay out of the log.
         answer = await Sender(self.site, self.secret, origin=origin).send(model, fields)
         return parse_result(answer, returns)
 

@@ -16,7 +16,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 import structlog
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -41,6 +41,13 @@ _REPLY_TIMEOUT_SECONDS = 15.0
 _STEP_SECONDS = 60
 """A sealed secret needs a recent timestamp, but two clicks must produce the same one. So the time advances in steps."""
 _FORM_ID = re.compile(r"(\d{10})-[0-9a-f]{32}")
+
+
+class Origin(NamedTuple):
+    """The client's network address, and the signed-in user's account if there is one."""
+
+    address: str
+    account_id: str | None
 
 
 class Refused(Exception):
@@ -70,10 +77,10 @@ class Sender:
     """The Unix time at which the form was shown, a hyphen, and a random part."""
     _sent: Counter[str] = field(default_factory=Counter)
     """How many messages of each type have been sent, so that each gets an ID of its own."""
-    origin: Mapping[str, str] = field(default_factory=dict)
-    """If it is set, each message's ID is logged with these fields, so that its audit entry leads to the client.
+    origin: Origin | None = None
+    """If it is set, each message's ID is logged with it, so that its audit entry leads to the client.
 
-    They are not part of the message, because a double click must send the same bytes even from another network.
+    It is not part of the message, because a double click must send the same bytes even from another network.
     """
 
     def __post_init__(self) -> None:
@@ -125,7 +132,8 @@ class Sender:
             message = model.model_validate(body)
 
         if self.origin and model is not SessionChecked:  # A session check has no audit entry.
-            log.info("portal_request", kind=model.kind, message_id=message_id, **self.origin)
+            address, account_id = self.origin
+            log.info("portal_request", kind=model.kind, message_id=message_id, where=address, account=account_id)
         answer = await self._ask(message, message_id, file_name)
         if answer.status not in ("accepted", "partly_accepted"):
             raise Refused(answer)
