@@ -26,6 +26,7 @@ from store.messaging import mail_queue
 from store.operations import clocks, failures, overview, paused
 from store.operations.overview import Status
 from store.operations.paused import Pause
+from store.operations.sweep_progress import Progress
 from store.recovery import comparison, coverage, journal
 
 
@@ -78,12 +79,16 @@ async def take_snapshot(
     roles: Roles | None = None,
     *,
     slow_alerts: Sequence[OperatorAlert] | None = None,
+    running_job: str | None = None,
 ) -> Snapshot:
     """Return the state of the database with all operator alerts, the urgent ones first.
 
-    A frequent caller passes ``slow_alerts``, which then takes the place of ``find_slow_alerts``.
+    A frequent caller passes ``slow_alerts``, which then takes the place of ``find_slow_alerts``. A scheduled job passes its
+    name as ``running_job``, because the database does not show its current run yet, and it could find itself overdue.
     """
     status = await overview.status(tx, now)
+    if running_job:
+        status = replace(status, progress=(*status.progress, Progress(running_job, started_at=now, attempts=1)))
     pauses = await paused.pauses(tx)
     delays = await find_delays(tx, status, pauses, policy)
     alerts = alert_checks.run_checks(status, pauses, policy, delays)

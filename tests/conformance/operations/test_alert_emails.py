@@ -94,6 +94,18 @@ async def test_a_settled_relay_ends_the_grace(site, uptime, is_stopped, delay):
     assert await site.list_emails() == [("sweep_missed", "now", 1 + delay)]
 
 
+@pytest.mark.parametrize(("other_job", "emails"), [("", []), ("ticket_targets", [("sweep_missed", "now", 1)])])
+async def test_the_job_does_not_report_itself_as_overdue_although_the_status_does(site, other_job, emails):
+    await change(site.store, f"DELETE FROM interval_runs WHERE sweep IN ('operators_on_call', '{other_job}')")
+    await site.pass_minutes(1)
+    assert await site.list_urgent() == ["sweep_missed"]
+    site.now -= MINUTE
+
+    await site.pass_minutes(1, site.build_relay())
+
+    assert await site.list_emails() == emails
+
+
 async def test_an_alert_that_a_scheduler_has_emailed_is_not_repeated_and_its_end_is(site):
     await change(site.store, "DELETE FROM interval_runs WHERE sweep = 'ticket_targets'")
     await site.store.write(lambda tx: alarms.begin(tx, "sweep_missed", START))
