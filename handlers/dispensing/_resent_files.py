@@ -71,10 +71,6 @@ class ResentFile:
         labels = {warnings[warning] for warning in new_warnings}
         return {index for index in self.settled.places if read.pharmacies[index].label in labels}
 
-    def hide_settled(self, registrations: Sequence[PharmacyRegistration]) -> list[PharmacyRegistration]:
-        """Return the register entries with a placeholder for each settled pharmacy."""
-        return self.settled.sources(registrations)
-
     def restore_settled(self, sources: Sequence[PharmacyRegistration], indexes: set[int]) -> list[PharmacyRegistration]:
         """Return the register entries with those of some settled pharmacies, so that their contacts get the email."""
         return [self.sources[index] if index in indexes else source for index, source in enumerate(sources)]

@@ -28,7 +28,7 @@ from messages.codec import Limits, decode
 from messages.dispensation import DispensationFileSubmitted
 from messages.envelope import Envelope
 from store.contract import Store, Transaction
-from store.dispensing import submissions
+from store.dispensing import registrants, submissions
 from store.engines.postgres import open_postgres
 from store.engines.sqlite import open_sqlite
 from tests.helpers.asap_writer import Dispensing, write_transaction, write_void, write_zero_report
@@ -333,6 +333,14 @@ async def test_check_f14_a_test_file_stores_nothing(gateway: Gateway) -> None:
     report = await gateway.file(file("T1", dispensing("1"), file_type="T"))
     assert report["verdict"] == "test"
     assert counts_above_zero(await gateway.file(file("T1", dispensing("1")))) == {"stored": 1}
+
+
+@pytest.mark.parametrize(("file_type", "name"), [("T", "EXAMPLE PHARMACY"), ("P", "OTHER NAME")])
+async def test_check_f14_only_a_real_file_changes_the_pharmacy_s_details(gateway: Gateway, file_type, name) -> None:
+    await gateway.file(file("T1", dispensing("1")))
+    await gateway.file(file("T2", dispensing("2"), file_type=file_type).replace(b"EXAMPLE PHARMACY", b"OTHER NAME"))
+    details = await gateway.store.read(lambda tx: registrants.load_registrants(tx, ["AB1234563"]))
+    assert details["AB1234563"].name == name
 
 
 async def test_rule_46_a_broken_file_fails_as_a_whole(gateway: Gateway) -> None:
