@@ -3,7 +3,11 @@
 For example, a nurse fills in the *form* (the field ``applicant``), and names a physician as her *supervisor*, on whose behalf she
 will search. ``register`` stores the registration and emails her a link. When she opens it, ``verify_address`` emails the
 physician a request for approval. A step such as this loads the registration with ``load_for_step``, which refuses a step that is
-not possible in its state, and stores it with ``save_registration``, which computes its next state.
+not possible in its state, and stores it with ``save_registration``, which computes its next state. The state names the first
+thing that is still missing, such as "documents".
+
+An unfinished registration expires. Whenever an email gives the applicant that *deadline*, we store it, so that the daily job
+keeps to the day that she was told (``waits.py``).
 
 A form is compared with the existing accounts: its address, NPI and DEA number must be unused, and its supervisors must exist. On
 a public page, the result would tell a stranger who has an account. Such a page therefore sets ``hides_accounts``, which postpones
@@ -64,7 +68,7 @@ _REQUESTS_MAX: Final = 3
 
 
 def hash_password(message: RegistrationSubmitted, context: PrepareContext) -> str:
-    """Return the hash of the password. Refuse a weak one (rules 30, 38)."""
+    """Hash the password before any lock is taken, for ``context.prepared``. Refuse a weak one (rules 30, 38)."""
     return hash_first_password(message.password, context)
 
 
@@ -109,7 +113,7 @@ async def _start_registration(
         message.model_copy(update={"applicant": form}),
         role=role.name,
         state=compute_pending_state(RegistrationProgress(), role),  # No requirement is met yet.
-        password_hash=context.prepared,  # This is the result of ``hash_password``.
+        password_hash=context.prepared,
         verification_hash=link.secret_hash,
         verification_ends_at=context.now + _get_link_lifetime(context),
         now=context.now,
@@ -117,8 +121,7 @@ async def _start_registration(
     )
     await _store_supervisor_requests(context, registration_id, supervisors)
     notices.send_registration_received(context, role, link)
-    # That email gives the day on which an unfinished registration expires. The daily job that expires it must keep to that day.
-    deadline_key = name_registration_wait(registration_id)
+    deadline_key = name_registration_wait(registration_id)  # Other requests have deadlines too, in the same table.
     await store_emailed_deadline(context, key=deadline_key, since=context.now)
     context.publish("registration.received", {"registration_id": registration_id, "role": role.name})
     # This wakes the messages that were deferred until the registration exists.
@@ -256,14 +259,18 @@ async def _run_postponed_checks(context: AnyContext, registration: Registration)
     saved = await save_registration(context, registration)
     if question:
         notices.send_question(context, saved, question)
-    has_no_supervisor = False
+        await store_emailed_registration_deadline(context, saved)
     if unknown_addresses:
-        notices.send_supervisors_unknown(context, saved, unknown_addresses)
-        has_no_supervisor = not await delegates.list_supervisors(context.tx, saved.registration_id)
-    if question or unknown_addresses:
-        # Both emails give the deadline. ``is_stranded`` records that the applicant already knows that nobody can approve her.
-        await store_emailed_registration_deadline(context, saved, is_stranded=has_no_supervisor)
+        await _report_unknown_supervisors(context, saved, unknown_addresses)
     return saved
+
+
+async def _report_unknown_supervisors(context: AnyContext, registration: Registration, addresses: list[str]) -> None:
+    """Email the applicant the addresses that belong to no supervisor, and her deadline for naming others."""
+    notices.send_supervisors_unknown(context, registration, addresses)
+    # Without any supervisor she is *stranded*. The daily job would email her that, unless we store that she already knows.
+    is_stranded = not await delegates.list_supervisors(context.tx, registration.registration_id)
+    await store_emailed_registration_deadline(context, registration, is_stranded=is_stranded)
 
 
 async def _find_named_supervisors(context: AnyContext, registration: Registration) -> tuple[list[Account], list[str]]:
@@ -377,9 +384,12 @@ async def _load_added_supervisors(
 async def _reopen_documents_if_identity_changed(
     context: AnyContext, registration: Registration, new_form: Applicant
 ) -> None:
-    """Have the identity documents reviewed again if the applicant changes what they prove without being asked (rule 4)."""
-    was_asked = await registrations.has_open_question(context.tx, registration.registration_id)
-    if not was_asked and _identity_values(new_form) != _identity_values(registration.applicant):
+    """Have the identity documents reviewed again if the applicant changes her name or birth date (rule 4).
+
+    That is not needed if she responds to an open question, which may have asked for this correction.
+    """
+    is_response = await registrations.has_open_question(context.tx, registration.registration_id)
+    if not is_response and _identity_values(new_form) != _identity_values(registration.applicant):
         await documents.reopen_identity_documents(context.tx, registration.registration_id)
 
 
@@ -416,15 +426,19 @@ async def withdraw(context: HandlerContext[RegistrationWithdrawn]) -> Done:
 async def _ask_supervisors(
     context: AnyContext, registration: Registration, *, earlier_requests: Collection[SupervisorLink] = ()
 ) -> None:
-    """Email the supervisors who must still decide. Wait with it until the address is verified (rule 13)."""
+    """Email the supervisors who must still decide, but only once the address is verified (rule 13).
+
+    ``earlier_requests`` are the requests as they were before this message. Those that have not changed were emailed then.
+    """
     if registration.verified_at is None:
         return
     requests = await delegates.list_supervisors(context.tx, registration.registration_id)
     undecided = [request for request in requests if request.state == "asked" and request.is_supervisor_active]
     new_requests = [request for request in undecided if request not in earlier_requests]
-    # A supervisor who has refused can be asked again. That email must not be dropped as a duplicate of the first.
+    # A supervisor who has refused can be asked again. That email needs another deduplication key than the first.
     asked_before = {request.supervisor_id for request in earlier_requests}
     notices.send_supervisor_requests(context, registration, new_requests, asked_before=asked_before)
-    # That also emails the applicant the deadline, unless the email about missing documents has already given it.
-    if new_requests and registration.state != "documents":
+    # That also emails the applicant her deadline, unless documents are missing: then ``save_registration`` has emailed it.
+    are_documents_missing = registration.state == "documents"
+    if new_requests and not are_documents_missing:
         await store_emailed_registration_deadline(context, registration)

@@ -5,6 +5,7 @@ For example, a nurse registers as a *delegate*, who will search on behalf of a p
 registration (``decide_as_administrator``). That opens an account with the registration's ID.
 
 Each handler begins with ``load_for_step``, which refuses a decision that is not possible in the registration's state.
+``save_registration`` stores a pending registration with its next state, and ``close_registration`` stores only a final state.
 """
 
 from __future__ import annotations
@@ -117,6 +118,7 @@ async def _approve(context: _AdministratorContext, registration: Registration) -
     role = get_requested_role(context, registration)
     registration = _apply_confirmed_agency(registration, role, agency_name=message.agency_confirmed)
     await check_requirements_met(context, registration)
+    # The NPI and DEA number must be unused. If a closed account had one under another name, the administrator must confirm it.
     await refuse_other_persons_numbers(context, registration, are_confirmed=bool(message.numbers_confirmed))
 
     registration = await _store_confirmations(context, registration)
@@ -144,7 +146,8 @@ def _check_form_unchanged(registration: Registration, *, seen_version: str | Non
 def _apply_confirmed_agency(registration: Registration, role: Role, *, agency_name: str | None) -> Registration:
     """Return the registration with the agency's name that the administrator has confirmed, if any.
 
-    An investigator must be on the staff list of a law enforcement agency (rule 8), but may have entered another name for it.
+    In a role with ``agency_list``, such as an investigator's, the applicant must be on the staff list of a law enforcement
+    agency (rule 8). The applicant may have entered another name for the agency than the list has.
     """
     if not agency_name or not role.agency_list:
         return registration
@@ -156,7 +159,7 @@ async def _store_confirmations(context: _AdministratorContext, registration: Reg
     """Store what the administrator vouches for: the agency, and an NPI or DEA number that a closed account once had."""
     message = context.message
     if message.agency_confirmed:
-        registration = await save_registration(context, registration)  # Closing it does not store a changed form.
+        registration = await save_registration(context, registration)  # Its form has the confirmed name by now.
     if message.numbers_confirmed:
         await numbers.confirm(context.tx, registration.registration_id, by=message.administrator)
     return registration

@@ -38,12 +38,12 @@ async def review_due(context: Context) -> AsyncIterator[None]:
     # This is normally only today. After a downtime, it also has the days without a run.
     covered_days = await sweep_runs.days_since_last_run(context.tx, "review_due", context.today)
     is_weekly_reminder = includes_weekly_reminder(covered_days, policy)
-    due_soon_until = last_announced_due_date(context.today, policy)  # By default, this is 14 days from today.
+    # A review counts as due soon up to this date, which by default is 14 days from today.
+    due_soon_until = last_announced_due_date(context.today, policy)
+    # A review that is due on one of these dates causes an email on any weekday. By default, they are the covered days.
+    triggering_due_dates = list_triggering_due_dates(covered_days, policy)
     counts_by_number = await treatments.count_due_reviews(
-        context.tx,
-        today=context.today,
-        due_by=due_soon_until,
-        triggering_due_dates=list_triggering_due_dates(covered_days, policy),
+        context.tx, today=context.today, due_by=due_soon_until, triggering_due_dates=triggering_due_dates
     )
     if not counts_by_number:
         return
@@ -51,7 +51,7 @@ async def review_due(context: Context) -> AsyncIterator[None]:
         for prescriber in prescribers:
             counts = _sum_counts(prescriber, counts_by_number)
             has_reviews = counts.due + counts.overdue > 0
-            has_triggering_due_date = counts.has_turn  # Such a date, by default today, causes an email on any weekday.
+            has_triggering_due_date = counts.has_turn
             if has_triggering_due_date or (is_weekly_reminder and has_reviews):
                 _send_reminder(context, prescriber, counts)
         yield  # The scheduler can now commit this page's emails.
@@ -69,7 +69,7 @@ def _send_reminder(context: Context, prescriber: Prescriber, counts: ReviewCount
         "review.due_digest",
         prescriber.email,
         {"name": prescriber.name, **build_reminder_variables(counts)},
-        occasion=f"{prescriber.account_id}:{context.occasion}",
+        occasion=f"{prescriber.account_id}:{context.today.isoformat()}",
         is_per_address=False,  # A changed email address does not get a second copy.
         due_at=context.reminders_due_at,  # It is sent at this time, together with the person's other reminders.
     )
