@@ -43,6 +43,14 @@ async def find_lost_commit(
     return None
 
 
+async def find_lost_record_from(
+    store: Store, checkpoints: JournalCheckpoints, keys: Mapping[str, bytes], start_offset: int
+) -> ChangeRecord | None:
+    """Do as ``find_lost_record`` up to the end of the journal. Raise ``NoJournal`` if there is none."""
+    await checkpoints.publish()  # Unlike reading, this tells a missing journal from an unavailable one.
+    return await find_lost_record(store, checkpoints, keys, range(start_offset, await checkpoints.find_end()))
+
+
 async def find_lost_record(
     store: Store, checkpoints: JournalCheckpoints, keys: Mapping[str, bytes], offsets: range
 ) -> ChangeRecord | None:

@@ -22,7 +22,7 @@ from workers.cli.output import print_json, print_line, print_wrapped
 from workers.command_support.errors import WrongUse
 from workers.recovery.journal import JournalSurvey
 from workers.recovery.journal_checkpoints import NoJournal, open_checkpoints
-from workers.recovery.lost_commit_check import find_lost_record
+from workers.recovery.lost_commit_check import find_lost_record_from
 from workers.recovery.recovery_chain import BranchSummary, RecoveryChain
 from workers.settings import Settings
 from workers.startup.process import build_processor
@@ -72,9 +72,7 @@ async def _has_continued_after_loss(settings: Settings, store: Store) -> bool:
     lost = None
     with suppress(NoJournal):
         async with open_checkpoints(require_broker_url(settings)) as checkpoints:
-            await checkpoints.publish()  # Unlike reading, this tells a missing journal from an unavailable one.
-            offsets = range(compared.next_offset, await checkpoints.find_end())
-            lost = await find_lost_record(store, checkpoints, settings.private_keys(), offsets)
+            lost = await find_lost_record_from(store, checkpoints, settings.private_keys(), compared.next_offset)
     return lost is not None and await store.read(lambda tx: comparison.has_used_number(tx, lost.no))
 
 
