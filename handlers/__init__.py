@@ -4,11 +4,17 @@ Work starts in one of two ways: a message arrives, or a scheduled time comes.
 
 A *handler* is a function with ``@handles``. It applies one type of message inside a database transaction, ``context.tx``. For
 example, ``open_ticket`` in ``help_desk/tickets.py`` stores a ticket, requests an email with ``context.notify``, and requests an
-event for other programs with ``context.publish``. Both are sent after the commit. A handler ends in one of three ways:
+event for other programs with ``context.publish``. Both go into the outbox, which drops duplicates by a key, and are
+sent after the commit. The state's settings are in ``context.programme``, and its deadlines and thresholds in ``context.policy``.
+A handler ends in one of three ways:
 
 * It returns ``Done``, and the message takes effect.
-* It raises ``Refuse``, and the sender is told which rule the message breaks.
-* It raises ``Defer``, and the message waits for another one, as an answer waits for a ticket that has not arrived yet.
+* It raises ``Refuse``. The message takes no effect, and the sender is told which rule it breaks.
+* It raises ``Defer``. The message waits in the database for something, as an answer waits for a ticket that has not arrived yet.
+  It is tried again when another handler's ``Done`` says that it ``brings`` that thing.
+
+Slow work, such as hashing a password, is a handler's ``prepare`` function, which runs before the transaction. Its result is
+``context.prepared``. So a handler's argument is a ``HandlerContext[message, prepared]``, and ``AnyContext`` stands for all those.
 
 A *sweep* is a scheduled job. For example, ``password_expiry`` in ``accounts/sweeps.py`` reads the accounts a page at a time, and
 requests a reminder for each password that expires soon. After each page it yields, so that the scheduler can commit the emails.
@@ -30,13 +36,14 @@ The rest builds on those, or serves them:
 * ``switching/`` imports the data of a state's previous system.
 * ``operations/`` has the operators' alerts, bounced emails and the administrators' daily email.
 * ``rights/`` checks permissions, and ``secrets/`` decrypts the passwords and tokens in messages.
-* ``replays/`` keeps a message that is processed late, such as a retried one, from undoing a newer one.
-* ``program/`` has a state's roles, deadlines and thresholds. Handlers get them in ``context.programme``.
+* ``replays/`` keeps a message that is processed late, such as a retry or a replayed dead letter, from undoing a newer one.
+* ``program/`` has a state's roles, deadlines and thresholds.
 * ``digest.py`` lets each feature add a section to the administrators' daily email.
-* ``reminders.py`` checks, just before a job's email is sent, that it is still true.
+* ``reminders.py`` lets the relay drop a job's email that is no longer true when it is about to be sent.
 
-In all folders, "rule 82" cites docs/rules.md. A name that ends in "_on" is a date, and one that ends in "_at" is a time.
-``seq`` is a message's number in the order of arrival. docs/glossary.md explains the terms of the field, such as NPI.
+In all folders, "rule 82" cites docs/rules.md, and "check R21" cites the checks of pharmacies' data in docs/reference/errors.md.
+A name that ends in "_on" is a date, and one that ends in "_at" is a time. ``seq`` is a message's number in the order of arrival.
+docs/glossary.md explains the terms of the field, such as NPI.
 """
 
-from messages import _import_hook  # noqa: F401 - serves the import paths of earlier releases
+from messages import _import_hook  # noqa: F401 - keeps the old names of moved code importable

@@ -8,16 +8,18 @@ these first. Suppose that a portal publishes a help desk ticket:
    that it is a duplicate.
 2. ``relay/`` sends what is in the outbox: the reply to RabbitMQ, and the email to the mail server.
 3. ``scheduler/`` runs the scheduled jobs, such as the one that reminds the help desk if the ticket stays unanswered. The job
-   that emails urgent alerts to the operators also runs in the relay, so that it can report a stopped scheduler.
+   that emails urgent alerts to the operators runs in the relay too, so that it can report a stopped scheduler. Whichever is first
+   does each run.
 
 An error's type (``messages.errors``) decides what happens next. A ``Transient`` error is an outage, so the work is retried until
-it succeeds. A ``Permanent`` one means that the message is wrong, so it is refused. Any other error in a handler is a bug. After a
-few retries, the message is then stored as a *dead letter*, which waits for an operator. ``Misconfigured`` stops the process.
+it succeeds. A ``Permanent`` one means that the message is malformed, so its sender gets a reply that says why. Any other error
+in a handler is a bug. After a few retries, the message is then stored as a *dead letter*, which waits for an operator.
+``Misconfigured`` stops the process.
 
 Those three components rest on these folders:
 
 * ``broker/`` declares and checks RabbitMQ's queues.
-* ``backlog/`` queues pharmacies' submissions in the database, so that one sender cannot hold up the others.
+* ``backlog/`` queues pharmacies' submissions in the database, where senders take turns, so that none holds up the others.
 * ``recovery/`` keeps an optional journal of changes in RabbitMQ, from which a lost database is recovered.
 * ``startup/`` has the steps of ``bootstrap.py``, ``settings/`` reads the settings, and ``infrastructure/`` has logs and metrics.
 
@@ -33,4 +35,4 @@ People and other programs reach the system through these:
 In all folders, the ``store`` is the database, and a *site* is one installation of this system.
 """
 
-from messages import _import_hook  # noqa: F401 - serves the import paths of earlier releases
+from messages import _import_hook  # noqa: F401 - keeps the old names of moved code importable

@@ -40,7 +40,8 @@ class VoidResult:
     counts: Counts
     findings: dict[str, Finding]
     """The findings by dispenser. The key ``""`` means the whole transaction."""
-    differences: Differences = field(default_factory=dict)
+    remaining_fills: Differences = field(default_factory=dict)
+    """The fills that stay in patient reports despite the void, each with its warning."""
 
 
 async def load_finished_void_report(
@@ -206,7 +207,7 @@ async def find_earlier_void(context: AnyContext, read: ParsedSubmission, contact
     return order.sort_by_effect(applicable_voids)[-1] if applicable_voids else None
 
 
-async def finish_earlier_void(context: AnyContext, void: MessageStamp) -> None:
+async def finish_overtaking_void(context: AnyContext, void: MessageStamp) -> None:
     """Close the errors and take back the days that a transaction has just reported, because it was voided in advance."""
     await submissions.close_message_errors(context.tx, context.seq, except_dispensers=(), now=context.now)
     await take_back_days(context, void.seq)

@@ -5,15 +5,19 @@ of pharmacy A and 40 of pharmacy B. But B is not in the *register*, the program'
 be stored for it. A's records are stored, and B's are rejected and become *open errors*, about which the chain is reminded. The
 reply and an email have the *status report*: "partly_accepted", with the counts and errors of each pharmacy.
 
-Once B is registered, the chain sends the same file again. That is a second *attempt*, which stores only B's records.
-``_attempts.py`` works out what remains to be done, so the steps here are the same for every attempt.
+Once B is registered, the chain sends the same file again, which we recognize by the *transaction number* that the chain has given
+it. That is a second *attempt*, which stores only B's records. The steps here are the same for every attempt, and work on these:
 
-The ``form`` of a submission says what it is:
+* ``attempt.submission`` is what the parser has read, without what earlier attempts have stored.
+* ``attempt.registrations`` has the register's entry for each of its pharmacies. Records refer to a pharmacy by its index.
+* ``attempt.checked`` has the records that passed the checks, and collects errors and warnings for the final status report.
 
-* "records" come in *runs*, which are consecutive records (``contents``) with the same pharmacy and status: new, revise or void.
+The parser also finds the submission's type (``report.form``):
+
+* "records" are new, revised or voided fills. Consecutive ones of one pharmacy and status are stored together, as a *run*.
 * A "zero_report" says that a pharmacy dispensed nothing in a period.
-* A "void" cancels a whole earlier submission, which it names by the sender's *transaction number*.
-* A "test" is only checked, and a "failed" submission is rejected as a whole.
+* A "void" cancels the whole submission that had the same transaction number (``attempt.earlier``).
+* A "test" is only checked. A "failed" one is rejected as a whole, for example because it is unreadable.
 """
 
 from __future__ import annotations
@@ -29,7 +33,7 @@ from handlers.dispensing._attempts import (
     email_status_report,
     store_status_report,
 )
-from handlers.dispensing._file_voids import finish_earlier_void, void_transaction
+from handlers.dispensing._file_voids import finish_overtaking_void, void_transaction
 from handlers.dispensing._record_runs import store_records
 from handlers.dispensing.follow_up import update_deadlines, update_open_errors
 from handlers.dispensing.former_numbers import resolve_former_numbers
@@ -48,7 +52,7 @@ from store.messaging import receipts
 
 
 def prepare_file_submitted(message: DispensationFileSubmitted, context: PrepareContext) -> ParsedSubmission:
-    """Read and check the file before any lock is taken. The handler gets the result as ``context.prepared``."""
+    """Read the file, and run the checks that need no database."""
     return read_file(message.body, context.received_at, context.programme.policy)
 
 
@@ -61,7 +65,7 @@ async def file_submitted(context: HandlerContext[DispensationFileSubmitted, Pars
 
 
 def prepare_records_submitted(message: DispensationRecordsSubmitted, context: PrepareContext) -> ParsedSubmission:
-    """Check the records before any lock is taken."""
+    """Do the same for a list of records. An undated list counts as created when it was sent."""
     return parse_record_list(message, context.received_at, context.programme.policy, sent_at=context.envelope.sent_at)
 
 
@@ -81,8 +85,8 @@ async def store_submission(
         submission: The parsed submission.
         file_name: The name of the file, or an empty string.
         body_bytes: The size of the submission as it was received.
-        contact: The email address of the person who sent it through a portal. Pharmacies share the portal as their sender, so
-            each person has separate transaction numbers.
+        contact: The email address of the person who uploaded it through a portal (see ``contacts.py``). A transaction number
+            is then unique for that person, instead of for the portal, which many pharmacies share.
     """
     attempt = await check_attempt(context, submission, file_name=file_name, body_bytes=body_bytes, contact=contact)
     if outcome := await answer_repetition(attempt):  # It was sent before, and nothing remains to be stored.
@@ -97,12 +101,13 @@ async def store_submission(
     await email_status_report(attempt, result.counts)
     summary = {name: value for name, value in reply.items() if name != "faults"}  # Faults are errors and warnings.
     context.publish("submission.processed", summary)
-    return build_outcome(reply)
+    return build_outcome(reply)  # If nothing was accepted, this raises a ``Refuse`` that keeps the writes above.
 
 
 def _defer_if_unregistered(attempt: SubmissionAttempt) -> None:
     """Let the message wait if a pharmacy is not registered yet, and the program prefers that to rejecting its records."""
-    if not attempt.context.policy.unknown_dispenser_holds:
+    waits_for_registration = attempt.context.policy.unknown_dispenser_holds
+    if not waits_for_registration:
         return
     for pharmacy, registration in attempt.pharmacies():
         if registration.is_unknown:
@@ -112,7 +117,7 @@ def _defer_if_unregistered(attempt: SubmissionAttempt) -> None:
 def defer_until_registered(*numbers: str) -> Defer:
     """Return the outcome that waits until the dispenser of these numbers is registered."""
     text = "A dispenser in this submission is not registered yet (check R21)."
-    first_number = next(filter(None, numbers), "")
+    first_number = next(filter(None, numbers), "")  # One is enough, because registering a dispenser brings them all.
     return Defer("dispenser_unknown", text, waits_for=f"dispenser:{first_number}")
 
 
@@ -121,15 +126,16 @@ class _Result:
     """What an attempt has changed."""
 
     counts: Sequence[Counts]
-    """How many records of each pharmacy were stored, voided and so on. The void of a whole submission has only one entry."""
+    """How many records of each pharmacy were stored, voided and so on. Those of an earlier attempt count as duplicates."""
     overtaking_void: MessageStamp | None = None
-    """The message that cancels this submission, if it arrived here first. The records were then stored as already voided."""
+    """Identifies the void of this submission, if that void was processed first. The records were then stored as voided."""
 
 
 async def _apply(attempt: SubmissionAttempt) -> _Result:
     """Do what the submission's form asks for."""
     context, submission = attempt.context, attempt.submission
-    # If two submissions change one record, the one that was created later wins. ``made_at`` is the creation time in the header.
+    # If two submissions change one record, the later ``created_at`` wins. That is the time in the file's header (``made_at``),
+    # but no later than our receipt. Where the two differ, this keeps the header's time too, in case our own clock is behind.
     await receipts.store_header_time(context.tx, context.seq, submission.made_at, received_at=context.received_at)
     form = submission.report.form
     if form == "void":
@@ -146,9 +152,9 @@ async def _store_records(attempt: SubmissionAttempt) -> _Result:
     context, submission, checked = attempt.context, attempt.submission, attempt.checked
     # If a pharmacy has changed its DEA number, a correction gets the former number, under which its record is stored.
     renumbered_runs = await resolve_former_numbers(context.tx, checked.runs, attempt.registrations)
-    checked.relocate(renumbered_runs)
+    checked.relocate(renumbered_runs)  # They replace the runs as they were sent.
 
-    counts = attempt.start_counts()  # The next line adds to them.
+    counts = attempt.start_counts()  # ``store_records`` adds to them.
     overtaking_void = await store_records(context, submission, checked, counts, attempt.contact)
 
     # The records of an opioid treatment program are hidden from law enforcement (rule 98).
@@ -161,11 +167,10 @@ async def _store_records(attempt: SubmissionAttempt) -> _Result:
 async def _void_earlier_submission(attempt: SubmissionAttempt) -> _Result:
     """Void all records of the earlier submission with this transaction number, and add the result to the status report."""
     void = await void_transaction(attempt.context, attempt.submission, attempt.earlier, attempt.contact)
-    attempt.checked.note_void(
-        void.findings, voided=void.counts.voided
-    )  # A finding says why the void failed, if it did.
+    # The findings say why the void has failed, if it has.
+    attempt.checked.note_void(void.findings, voided=void.counts.voided)
     # This warns of each fill that stays in patient reports, for example because another submission has reported it too.
-    attempt.checked.note_remaining(void.differences)
+    attempt.checked.note_remaining(void.remaining_fills)
     return _Result([void.counts])
 
 
@@ -194,6 +199,7 @@ async def _store_pharmacy_details(attempt: SubmissionAttempt) -> None:
     versions = [
         (registrants.read_registrant(pharmacy.fields), attempt.submission.created_at, attempt.context.seq)
         for pharmacy in attempt.submission.pharmacies
+        # ``fields`` are the details as the file has them. They are empty if an earlier attempt has stored them.
         if pharmacy.fields and pharmacy.is_valid and not attempt.is_barred(pharmacy.index)
     ]
     await registrants.update_registrants(attempt.context.tx, versions)
@@ -205,10 +211,9 @@ async def _follow_up(attempt: SubmissionAttempt, result: _Result) -> None:
     await _record_unauthorized(attempt)
     await update_open_errors(context, submission, attempt.registrations, checked, contact=attempt.contact)
     await update_deadlines(context, submission, attempt.registrations, checked, result.counts)
-    if (
-        result.overtaking_void
-    ):  # A canceled submission needs no correction and reports no days, so this undoes both updates.
-        await finish_earlier_void(context, result.overtaking_void)
+    if result.overtaking_void:
+        # The result must be the same as if the void had come second. So it now closes these errors and takes back these days.
+        await finish_overtaking_void(context, result.overtaking_void)
 
 
 async def _record_unauthorized(attempt: SubmissionAttempt) -> None:

@@ -4,14 +4,14 @@ For example, a nurse fills in the *form* (the field ``applicant``), and names a 
 will search. ``register`` stores the registration and emails her a link. When she opens it, ``verify_address`` emails the
 physician a request for approval. A step such as this loads the registration with ``load_for_step``, which refuses a step that is
 not possible in its state, and stores it with ``save_registration``, which computes its next state. The state names the first
-thing that is still missing, such as "documents".
+thing that is still missing. If it becomes "documents", ``save_registration`` also emails her to ask for them.
 
-An unfinished registration expires. Whenever an email gives the applicant that *deadline*, we store it, so that the daily job
-keeps to the day that she was told (``waits.py``).
+A registration expires some days after it has entered its state (``state_since``). Each email that asks the applicant to act or to
+wait gives that *deadline*. We then store the day, so that the daily job keeps to it even if the settings change.
 
 A form is compared with the existing accounts: its address, NPI and DEA number must be unused, and its supervisors must exist. On
-a public page, the result would tell a stranger who has an account. Such a page therefore sets ``hides_accounts``, which postpones
-the comparison until the applicant has verified the address (rule 127). Until then, the registration ``is_unproven``.
+a public page, the result would tell a stranger who has an account. Such a page therefore sets ``hides_accounts``, which keeps the
+result from the applicant until she has verified the address (rule 127). Until then, the registration ``is_unproven``.
 """
 
 from __future__ import annotations
@@ -36,11 +36,10 @@ from handlers.registration.transitions import (
     close_registration,
     get_requested_role,
     load_for_step,
-    name_registration_wait,
     save_registration,
     store_emailed_registration_deadline,
+    store_first_deadline,
 )
-from handlers.registration.waits import store_emailed_deadline
 from handlers.registry import ReplyPolicy, handles
 from handlers.rights.users import check_address_free, check_supervisor
 from handlers.secrets.links import new_link
@@ -68,7 +67,7 @@ _REQUESTS_MAX: Final = 3
 
 
 def hash_password(message: RegistrationSubmitted, context: PrepareContext) -> str:
-    """Hash the password before any lock is taken, for ``context.prepared``. Refuse a weak one (rules 30, 38)."""
+    """Return the hash of the password. Refuse a weak one (rules 30, 38)."""
     return hash_first_password(message.password, context)
 
 
@@ -88,7 +87,7 @@ async def register(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
 
 
 async def _register_from_public_page(context: HandlerContext[RegistrationSubmitted, str]) -> Done:
-    """Give the same reply whichever accounts exist. ``_run_postponed_checks`` compares the form with them later."""
+    """Give the same reply whichever accounts exist. Only the address is compared now; ``_run_postponed_checks`` does the rest."""
     message = context.message
     role, form = await _validate_role_and_form(context, message)
     await check_consent(context, message.consent)
@@ -106,7 +105,7 @@ async def _start_registration(
     """Store a valid registration with its requests to supervisors, and email the verification link."""
     message = context.message
     registration_id = message.registration_id
-    # Only the hash of the verification link's secret is stored. The vault encrypts the secret for the email.
+    # Only the hash of the verification link's secret is stored. The vault has the key that encrypts the secret in the outbox.
     link = new_link(context.programme.vault, page="/verify", link_id=registration_id)
     await registrations.insert(
         context.tx,
@@ -121,22 +120,20 @@ async def _start_registration(
     )
     await _store_supervisor_requests(context, registration_id, supervisors)
     notices.send_registration_received(context, role, link)
-    deadline_key = name_registration_wait(registration_id)  # Other requests have deadlines too, in the same table.
-    await store_emailed_deadline(context, key=deadline_key, since=context.now)
+    await store_first_deadline(context, registration_id)
     context.publish("registration.received", {"registration_id": registration_id, "role": role.name})
-    # This wakes the messages that were deferred until the registration exists.
     return Done(brings=(f"registration_id:{registration_id}",))
 
 
 async def _store_supervisor_requests(
     context: AnyContext, registration_id: str, supervisors: Collection[Account]
 ) -> bool:
-    """Store a request to each supervisor, which ``_ask_supervisors`` emails. Return whether any of them is new."""
-    has_new_request = False
+    """Store a request for a *delegate link* to each supervisor, which ``_ask_supervisors`` emails. Return whether any is new."""
+    is_any_new = False
     for supervisor in supervisors:
         if await delegates.request_link(context.tx, registration_id, supervisor.account_id, now=context.now):
-            has_new_request = True
-    return has_new_request
+            is_any_new = True
+    return is_any_new
 
 
 @handles(RegistrationFormChecked, reply=ReplyPolicy.read_only())
@@ -201,7 +198,8 @@ def require_role(context: AnyContext, name: str) -> Role:
 
 def check_named_supervisors(supervisors: Collection[str], role: Role) -> None:
     """Refuse a form that names no supervisor although the role needs one, or the other way around (rule 7)."""
-    if role.supervisor and not supervisors:
+    needs_supervisor = role.supervisor
+    if needs_supervisor and not supervisors:
         raise Refuse("supervisor_missing", "This role requires at least one supervisor (rule 7).", field="supervisors")
     _refuse_unneeded_supervisors(supervisors, role)
 
@@ -222,7 +220,7 @@ async def verify_address(context: HandlerContext[RegistrationEmailVerified, str]
         )
     registration = await load_for_step(context, step="email_verified")
     emailed_at = _check_verification_link(context, registration, token_hash=context.prepared)
-    # The link has arrived, so the address works, even if an earlier email to it bounced.
+    # The link has arrived, so the address works. If an earlier bounce had stopped all emails to it, they resume.
     await bounces.restore_if_reached(context.tx, registration.email, emailed_at=emailed_at, now=context.now)
     verified = replace(registration, verified_at=context.now)
     if verified.hides_accounts:
@@ -268,7 +266,7 @@ async def _run_postponed_checks(context: AnyContext, registration: Registration)
 async def _report_unknown_supervisors(context: AnyContext, registration: Registration, addresses: list[str]) -> None:
     """Email the applicant the addresses that belong to no supervisor, and her deadline for naming others."""
     notices.send_supervisors_unknown(context, registration, addresses)
-    # Without any supervisor she is *stranded*. The daily job would email her that, unless we store that she already knows.
+    # If no supervisor could be asked at all, she is *stranded*. The flag keeps the daily job from emailing her that again.
     is_stranded = not await delegates.list_supervisors(context.tx, registration.registration_id)
     await store_emailed_registration_deadline(context, registration, is_stranded=is_stranded)
 
@@ -320,7 +318,7 @@ async def send_new_link(context: HandlerContext[RegistrationVerificationRequeste
 
 @handles(RegistrationDocumentReceived)
 async def store_document(context: HandlerContext[RegistrationDocumentReceived]) -> Done:
-    """Store the reference of a document. The last document of each type counts (rules 4, 62)."""
+    """Store which document the portal has received and keeps. The last one of each type counts (rules 4, 62)."""
     message = context.message
     registration = await load_for_step(context, step="document_received")
     if not await documents.insert(context.tx, message, seq=context.seq):
@@ -353,7 +351,7 @@ async def store_information(context: HandlerContext[RegistrationInformationSuppl
     supervisors = await _load_added_supervisors(context, registration, role, message.supervisors)
 
     await _reopen_documents_if_identity_changed(context, registration, form)
-    if step != "supervisors_named":  # A corrected form answers an open question too.
+    if step != "supervisors_named":  # A corrected form closes the open questions too, even without an answer.
         await registrations.answer_questions(context.tx, registration_id, message.answer, now=context.now)
     earlier_requests = await delegates.list_supervisors(context.tx, registration_id)
     if await _store_supervisor_requests(context, registration_id, supervisors):
@@ -426,7 +424,7 @@ async def withdraw(context: HandlerContext[RegistrationWithdrawn]) -> Done:
 async def _ask_supervisors(
     context: AnyContext, registration: Registration, *, earlier_requests: Collection[SupervisorLink] = ()
 ) -> None:
-    """Email the supervisors who must still decide, but only once the address is verified (rule 13).
+    """Email the supervisors who must still decide, and tell the applicant, but only once her address is verified (rule 13).
 
     ``earlier_requests`` are the requests as they were before this message. Those that have not changed were emailed then.
     """
@@ -435,10 +433,9 @@ async def _ask_supervisors(
     requests = await delegates.list_supervisors(context.tx, registration.registration_id)
     undecided = [request for request in requests if request.state == "asked" and request.is_supervisor_active]
     new_requests = [request for request in undecided if request not in earlier_requests]
-    # A supervisor who has refused can be asked again. That email needs another deduplication key than the first.
+    # A supervisor who has refused can be asked again. The outbox must not drop that email as a duplicate of the first.
     asked_before = {request.supervisor_id for request in earlier_requests}
     notices.send_supervisor_requests(context, registration, new_requests, asked_before=asked_before)
-    # That also emails the applicant her deadline, unless documents are missing: then ``save_registration`` has emailed it.
-    are_documents_missing = registration.state == "documents"
-    if new_requests and not are_documents_missing:
+    # While documents are missing, the email that asks for them tells her instead, and its deadline is already stored.
+    if new_requests and registration.state != "documents":
         await store_emailed_registration_deadline(context, registration)

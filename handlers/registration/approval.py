@@ -5,7 +5,7 @@ For example, a nurse registers as a *delegate*, who will search on behalf of a p
 registration (``decide_as_administrator``). That opens an account with the registration's ID.
 
 Each handler begins with ``load_for_step``, which refuses a decision that is not possible in the registration's state.
-``save_registration`` stores a pending registration with its next state, and ``close_registration`` stores only a final state.
+``save_registration`` stores a pending registration with its next state. ``close_registration`` ends it, and writes nothing else.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ async def decide_as_supervisor(context: HandlerContext[ApprovalSupervisorDecided
         text = "This supervisor has no pending request from the applicant, or has already responded (rule 7)."
         raise Refuse("nothing_asked", text, field="supervisor")
     if registration.state != "approved":
-        # This computes the new state, and emails the applicant if every supervisor has refused.
+        # This stores the registration's new state, and emails the applicant if every supervisor has refused.
         await update_applicant(context, registration, message.reason)
     elif (account := await accounts.get(context.tx, registration_id)) is not None:
         # A delegate can have several supervisors, so this one may decide after the account was opened.
@@ -82,8 +82,8 @@ async def judge_document(context: HandlerContext[ApprovalDocumentJudged]) -> Don
         raise Refuse("document_unknown", "This registration has no document with this ID.", field="document_id")
     is_deficient = message.verdict == "deficient"
     if registration.state != "approved":
-        # Saving computes the new state. A new request to the applicant, here for a better document, is emailed, and restarts
-        # the days until the registration expires.
+        # ``has_new_request`` says that we ask the applicant for something, here for a better document. She then gets an email,
+        # and the days until the registration expires begin again.
         await save_registration(context, registration, has_new_request=is_deficient)
     elif is_deficient:
         # An approved user sends documents only for a requested change of role.
@@ -118,17 +118,17 @@ async def _approve(context: _AdministratorContext, registration: Registration) -
     role = get_requested_role(context, registration)
     registration = _apply_confirmed_agency(registration, role, agency_name=message.agency_confirmed)
     await check_requirements_met(context, registration)
-    # The NPI and DEA number must be unused. If a closed account had one under another name, the administrator must confirm it.
+    # The NPI and DEA number must be unused. If another person's closed account had one, the administrator must confirm it.
     await refuse_other_persons_numbers(context, registration, are_confirmed=bool(message.numbers_confirmed))
 
     registration = await _store_confirmations(context, registration)
     await close_registration(context, registration, "approved", by=message.administrator, reason=message.reason)
     await _open_account(context, registration)
 
-    # The email says whether the user has access, so it must see any sanction that the account has just inherited.
+    # The welcome email says whether the user has access, so it must see any sanction that the account has just inherited.
     held_credentials = await credentials.list_for_account(context.tx, account_id)
     await _announce_approval(context, registration, role, held_credentials)
-    # A credential may have expired while the registration waited. Then the account is suspended at once (rule 21).
+    # A credential may have expired while the registration waited. That suspends the account, with an email of its own (rule 21).
     await update_credential_suspensions(context, held_credentials)
     return Done(brings=(f"account_id:{account_id}",))  # This wakes the messages that wait for the account.
 
@@ -158,15 +158,15 @@ def _apply_confirmed_agency(registration: Registration, role: Role, *, agency_na
 async def _store_confirmations(context: _AdministratorContext, registration: Registration) -> Registration:
     """Store what the administrator vouches for: the agency, and an NPI or DEA number that a closed account once had."""
     message = context.message
-    if message.agency_confirmed:
-        registration = await save_registration(context, registration)  # Its form has the confirmed name by now.
+    if message.agency_confirmed:  # This is the agency's name, which the form has by now.
+        registration = await save_registration(context, registration)
     if message.numbers_confirmed:
         await numbers.confirm(context.tx, registration.registration_id, by=message.administrator)
     return registration
 
 
 async def _open_account(context: _AdministratorContext, registration: Registration) -> None:
-    """Open the account. It inherits the license status of the person's earlier one, so registering again ends no sanction."""
+    """Open the account. It inherits the status of its license from earlier accounts, so registering again ends no sanction."""
     await accounts.open_account(
         context.tx,
         registration,

@@ -134,6 +134,11 @@ def name_registration_wait(registration_id: str) -> str:
     return f"registration {registration_id}"
 
 
+async def store_first_deadline(context: Context, registration_id: str) -> None:
+    """Store that the applicant was just emailed the expiration date of a new registration (rule 12)."""
+    await store_emailed_deadline(context, name_registration_wait(registration_id), since=context.now)
+
+
 async def store_emailed_registration_deadline(
     context: Context, registration: Registration, *, is_stranded: bool = False
 ) -> None:

@@ -4,7 +4,7 @@ A prescriber must *review* a patient's prescription history at intervals during 
 review is due on a Thursday. By default, she is reminded on the two Mondays before, on that Thursday, and then each Monday while
 the review is overdue. An email counts all her reviews, and names no patient.
 
-Both jobs have ``catches_up``, which says that a run also covers any days that were missed since the last one.
+Both jobs have ``catches_up``, which tells the scheduler that one run also covers any days that were missed since the last one.
 """
 
 from __future__ import annotations
@@ -35,23 +35,24 @@ async def review_due(context: Context) -> AsyncIterator[None]:
     A reminder that was missed while the site was down is sent on the next run.
     """
     policy = context.policy
-    # This is normally only today. After a downtime, it also has the days without a run.
+    # This list of dates normally has only today. After a downtime, it also has the days without a run.
     covered_days = await sweep_runs.days_since_last_run(context.tx, "review_due", context.today)
     is_weekly_reminder = includes_weekly_reminder(covered_days, policy)
     # A review counts as due soon up to this date, which by default is 14 days from today.
     due_soon_until = last_announced_due_date(context.today, policy)
-    # A review that is due on one of these dates causes an email on any weekday. By default, they are the covered days.
+    # A review that is due on one of these dates causes an email on any weekday. These are the covered days, unless the
+    # program has chosen to send reminders a fixed number of days before each due date.
     triggering_due_dates = list_triggering_due_dates(covered_days, policy)
-    counts_by_number = await treatments.count_due_reviews(
+    counts_by_prescriber_number = await treatments.count_due_reviews(
         context.tx, today=context.today, due_by=due_soon_until, triggering_due_dates=triggering_due_dates
     )
-    if not counts_by_number:
+    if not counts_by_prescriber_number:
         return
     async for prescribers in page_prescribers(context):
         for prescriber in prescribers:
-            counts = _sum_counts(prescriber, counts_by_number)
+            counts = _sum_counts(prescriber, counts_by_prescriber_number)
             has_reviews = counts.due + counts.overdue > 0
-            has_triggering_due_date = counts.has_turn
+            has_triggering_due_date = counts.has_turn  # One of these reviews has such a date.
             if has_triggering_due_date or (is_weekly_reminder and has_reviews):
                 _send_reminder(context, prescriber, counts)
         yield  # The scheduler can now commit this page's emails.
@@ -71,7 +72,7 @@ def _send_reminder(context: Context, prescriber: Prescriber, counts: ReviewCount
         {"name": prescriber.name, **build_reminder_variables(counts)},
         occasion=f"{prescriber.account_id}:{context.today.isoformat()}",
         is_per_address=False,  # A changed email address does not get a second copy.
-        due_at=context.reminders_due_at,  # It is sent at this time, together with the person's other reminders.
+        due_at=context.reminders_due_at,  # A person's reminders of this morning are merged into one email.
     )
 
 
