@@ -9,7 +9,7 @@ sent after the commit. The state's settings are in ``context.programme``, and it
 A handler ends in one of three ways:
 
 * It returns ``Done``, and the message takes effect.
-* It raises ``Refuse``. The message takes no effect, and the sender is told which rule it breaks.
+* It raises ``Refuse``. The sender is told which rule the message breaks, and writes are undone unless it says ``is_kept``.
 * It raises ``Defer``. The message waits in the database for something, as an answer waits for a ticket that has not arrived yet.
   It is tried again when another handler's ``Done`` says that it ``brings`` that thing.
 

@@ -14,7 +14,7 @@ it. That is a second *attempt*, which stores only B's records. The steps here ar
 
 The parser also finds the submission's type (``report.form``):
 
-* "records" are new, revised or voided fills. Consecutive ones of one pharmacy and status are stored together, as a *run*.
+* "records" are new, revised or voided fills. Consecutive ones of one such kind and pharmacy are stored together, as a *run*.
 * A "zero_report" says that a pharmacy dispensed nothing in a period.
 * A "void" cancels the whole submission that had the same transaction number (``attempt.earlier``).
 * A "test" is only checked. A "failed" one is rejected as a whole, for example because it is unreadable.
@@ -101,7 +101,7 @@ async def store_submission(
     await email_status_report(attempt, result.counts)
     summary = {name: value for name, value in reply.items() if name != "faults"}  # Faults are errors and warnings.
     context.publish("submission.processed", summary)
-    return build_outcome(reply)  # If nothing was accepted, this raises a ``Refuse`` that keeps the writes above.
+    return build_outcome(reply)  # If nothing was accepted, this raises ``Refuse`` with ``is_kept``.
 
 
 def _defer_if_unregistered(attempt: SubmissionAttempt) -> None:
@@ -150,14 +150,14 @@ async def _apply(attempt: SubmissionAttempt) -> _Result:
 async def _store_records(attempt: SubmissionAttempt) -> _Result:
     """Store the records that have passed the checks. That can add warnings to the status report, as for a duplicate."""
     context, submission, checked = attempt.context, attempt.submission, attempt.checked
-    # If a pharmacy has changed its DEA number, a correction gets the former number, under which its record is stored.
+    # If a pharmacy has changed its DEA number, a revision or void gets the former number, under which its record is stored.
     renumbered_runs = await resolve_former_numbers(context.tx, checked.runs, attempt.registrations)
     checked.relocate(renumbered_runs)  # They replace the runs as they were sent.
 
     counts = attempt.start_counts()  # ``store_records`` adds to them.
     overtaking_void = await store_records(context, submission, checked, counts, attempt.contact)
 
-    # The records of an opioid treatment program are hidden from law enforcement (rule 98).
+    # The records of a clinic that treats opioid addiction are hidden from law enforcement (rule 98).
     await protect_records(context.tx, ((attempt.registrations[run.pharmacy], run.contents) for run in checked.runs))
     # A background job (the projection) indexes the records by patient. Until it has, searches find the patients in this list.
     await unprojected_patients.add(context.tx, submission.patients, seq=context.seq)
@@ -212,7 +212,7 @@ async def _follow_up(attempt: SubmissionAttempt, result: _Result) -> None:
     await update_open_errors(context, submission, attempt.registrations, checked, contact=attempt.contact)
     await update_deadlines(context, submission, attempt.registrations, checked, result.counts)
     if result.overtaking_void:
-        # The result must be the same as if the void had come second. So it now closes these errors and takes back these days.
+        # The result must be the same as if the void had come second. So those errors close, and the days are unreported again.
         await finish_overtaking_void(context, result.overtaking_void)
 
 

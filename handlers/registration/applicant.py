@@ -128,7 +128,7 @@ async def _start_registration(
 async def _store_supervisor_requests(
     context: AnyContext, registration_id: str, supervisors: Collection[Account]
 ) -> bool:
-    """Store a request for a *delegate link* to each supervisor, which ``_ask_supervisors`` emails. Return whether any is new."""
+    """Store a request to be linked with each supervisor, which ``_ask_supervisors`` emails. Return whether any is new."""
     is_any_new = False
     for supervisor in supervisors:
         if await delegates.request_link(context.tx, registration_id, supervisor.account_id, now=context.now):
