@@ -15,6 +15,8 @@ from store.operations.intake import parse_intake_check
 
 COMPONENT_FAILS: Final = "part_fails"
 """The alert for a failing service, consumer, scheduled job or bulk process. Its name is not part of the stored text."""
+BULK_PROCESS: Final = "bulk process"
+"""The subject of that alert if a worker's child process keeps exiting or hangs."""
 _ENDED: Final = SERVER_ENDED.removeprefix("server_fails ")
 """Begins the subject of a ``server_fails`` alert if the server has exited."""
 
@@ -50,6 +52,11 @@ class AlertKey:
 
 _PREFIXES: Final = {COMPONENT_FAILS: "", "intake_blocked": "intake", "queues_unchecked": "intake"}
 """The alerts whose stored text does not begin with their name."""
+
+
+def name_job_component(job: str) -> str:
+    """Return the text under which the failure of a scheduled job is stored."""
+    return f"sweep {job}"
 
 
 def build_server_exit_key(server: str) -> AlertKey:

@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from handlers.patients.views import record_operator_view
+from handlers.program.schedule import JOBS
 from handlers.secrets import Vault
 from handlers.secrets.stored_bodies import open_body
 from messages.errors import Permanent
@@ -22,7 +23,7 @@ from store.engines.long_reads import long_reads
 from store.messaging import dead_letters, mail_failures, outbox
 from store.messaging.dead_letters import Filter
 from store.messaging.deferred import read_envelope
-from store.operations import unsent
+from store.operations import paused, sweep_progress, unsent
 from store.operations.audit import Operator, record_operator_action
 from store.patients import alerts
 
@@ -241,3 +242,11 @@ async def read_alert(store: Store, alert_id: str, decision: Decision) -> tuple[R
         return await alerts.reveal_alert(tx, alert_id, operator=operator, reason=reason, now=now, changes=changes)
 
     return await store.write(reveal)
+
+
+async def resume_component(tx: Transaction, component: str, *, operator: Operator, reason: str, now: datetime) -> bool:
+    """Do as ``paused.resume``. A scheduled job then counts as under way, so that it is not overdue before it can start."""
+    was_paused = await paused.resume(tx, component, operator=operator, reason=reason, now=now)
+    if was_paused and component in JOBS:
+        await sweep_progress.begin(tx, component, now)
+    return was_paused

@@ -8,7 +8,8 @@ from datetime import UTC, datetime
 from urllib.parse import urlsplit
 
 from handlers.program.roles import list_role_warnings
-from messages.errors import Misconfigured
+from messages.errors import Misconfigured, RecipientRefused
+from notifier.address import normalize_mailbox
 from workers.settings.model import Settings
 from workers.settings.names import warn_of_ignored_names
 from workers.settings.overrides import list_database_warnings, list_mail_folder_warnings
@@ -62,6 +63,11 @@ def _address_warnings(settings: Settings) -> Iterator[str]:
         yield "PMP_OPERATORS_ON_CALL is empty, so urgent alerts will not be emailed."
     elif any(address.endswith(_EXAMPLE_DOMAINS) for address in settings.operators_on_call):
         yield "PMP_OPERATORS_ON_CALL still has an example address, at which urgent alerts will reach no one."
+    for address in settings.operators_on_call:
+        try:
+            normalize_mailbox(address)
+        except RecipientRefused as error:
+            yield f"PMP_OPERATORS_ON_CALL has the entry {address!r}, which urgent alerts cannot reach: {error.text}."
     addresses = {
         "PMP_ADMINISTRATORS": settings.administrators,
         "PMP_MAIL_FROM": (settings.mail_from,),

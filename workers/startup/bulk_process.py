@@ -19,7 +19,7 @@ from typing import Any, Final, Literal, NamedTuple
 
 import structlog
 
-from handlers.operations.alert_keys import COMPONENT_FAILS, AlertKey
+from handlers.operations.alert_keys import BULK_PROCESS, COMPONENT_FAILS, AlertKey
 from messages.errors import Misconfigured, StoreUnusable, Transient
 from workers.consumer.queue_consumer import Consumer
 from workers.infrastructure import metrics
@@ -63,7 +63,7 @@ class BulkProcess:
         self._process = process
         self._roles = tuple(roles)
         self._command = command
-        self._alert_key = AlertKey(alert=COMPONENT_FAILS, subject="bulk process", machine=process.settings.machine).text
+        self._alert_key = AlertKey(alert=COMPONENT_FAILS, subject=BULK_PROCESS, machine=process.settings.machine).text
         self._child: subprocess.Popen[bytes] | None = None
         self._state: State | None = None
         """The last report of the current child."""

@@ -9,13 +9,14 @@ import pytest
 from handlers.operations.status_snapshot import take_snapshot
 from handlers.sweeps import sweeps
 from store.contract import Store, parse_timestamp
-from store.operations import alarms, flow, paused
+from store.operations import alarms, failures, flow, paused
 from store.operations.audit import Operator
 from tests.helpers.databases import change, rows
 from tests.helpers.running import process, runs_well
 from tests.unit.handlers.bench import example_programme
 from workers.infrastructure.clock_check import ClockCheck
 from workers.infrastructure.service_loop import FailureTracker
+from workers.operator_tools.operator_actions import resume_component
 from workers.scheduler.alert_emails import AlertEmails
 from workers.scheduler.scheduler import Scheduler
 
@@ -38,8 +39,8 @@ class Site:
         def clock():
             return self.now + wrong_by
 
-        failures = FailureTracker(self.store, clock, name)
-        clock_check = ClockCheck(failures, machine_clock=lambda: datetime.now(UTC) + wrong_by)
+        tracker = FailureTracker(self.store, clock, name)
+        clock_check = ClockCheck(tracker, machine_clock=lambda: datetime.now(UTC) + wrong_by)
         return AlertEmails(Scheduler(self.store, PROGRAMME, clock, name, paused=lambda: pauses), clock_check)
 
     async def pass_minutes(self, minutes, *relays, **heartbeat):
@@ -104,6 +105,28 @@ async def test_the_job_does_not_report_itself_as_overdue_although_the_status_doe
     await site.pass_minutes(1, site.build_relay())
 
     assert await site.list_emails() == emails
+
+
+@pytest.mark.parametrize(("is_paused", "overdue_after"), [(True, 11), (False, 1)])
+async def test_a_resumed_job_has_ten_minutes_to_start(site, is_paused, overdue_after):
+    decision = {"operator": Operator("kim"), "reason": "Test", "now": START}
+    if is_paused:
+        await site.store.write(lambda tx: paused.pause(tx, "ticket_targets", **decision))
+    await site.store.write(lambda tx: resume_component(tx, "ticket_targets", **decision))
+    await change(site.store, "DELETE FROM interval_runs WHERE sweep = 'ticket_targets'")
+    await site.pass_minutes(11, site.build_relay())
+    assert await site.list_emails() == [("sweep_missed", "now", overdue_after)]
+
+
+@pytest.mark.parametrize(("crashes", "minutes_ago", "is_named"), [(2, 0, True), (1, 0, False), (2, 3, False)])
+async def test_the_effects_of_a_crashing_bulk_process_name_their_cause(site, crashes, minutes_ago, is_named):
+    await change(site.store, "DELETE FROM interval_runs")
+    crashed_at = START - minutes_ago * MINUTE
+    for _ in range(crashes):
+        await site.store.write(lambda tx: failures.record(tx, "bulk process on one:1", "Signal 9.", crashed_at))
+    snapshot = await site.store.read(lambda tx: take_snapshot(tx, PROGRAMME.policy, START))
+    urgent = {alert.name: "Signal 9." in alert.detail for alert in snapshot.needs if alert.urgency == "now"}
+    assert urgent == {"nobody_consumes": is_named, "sweep_missed": is_named}
 
 
 async def test_an_alert_that_a_scheduler_has_emailed_is_not_repeated_and_its_end_is(site):

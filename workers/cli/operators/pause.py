@@ -17,6 +17,7 @@ from workers.broker.topology import plan_topology
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, ReasonOption, WrongUse, load_site_settings, store_to_change
 from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_line
+from workers.operator_tools.operator_actions import resume_component
 
 Part = Annotated[
     str,
@@ -50,7 +51,7 @@ async def _set_paused(component: str, reason: str, *, json: bool, is_pause: bool
         raise WrongUse(f"There is no component {component}. Choose from: {', '.join(sorted(components))}.")
     settings = load_site_settings()
     operator_decision = build_decision(settings, reason)
-    change = paused.pause if is_pause else paused.resume
+    change = paused.pause if is_pause else resume_component
     async with store_to_change(settings) as store:
         was_changed = await store.write(
             lambda tx: change(

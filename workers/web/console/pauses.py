@@ -6,6 +6,7 @@ from starlette.responses import Response
 
 from handlers.sweeps import sweeps
 from store.operations import paused
+from workers.operator_tools.operator_actions import resume_component
 from workers.web.console.request_context import ConsoleContext
 
 
@@ -19,7 +20,7 @@ async def pause(context: ConsoleContext) -> Response:
     if decision is None:  # The operator gave no reason for the audit trail.
         return context.refuse(path)
     is_resuming = context.field("do") == "resume"
-    change = paused.resume if is_resuming else paused.pause
+    change = resume_component if is_resuming else paused.pause
     now = context.now
     was_changed = await context.site.store.write(
         lambda tx: change(tx, component, operator=decision.operator, reason=decision.why, now=now)

@@ -26,6 +26,8 @@ GOOD = {
         ({"ADMINISTRATORS": '["a@example.org"]', "MAIL_FROM": "a@x.example.com"}, ["PMP_ADMINISTRATORS", "PMP_MAIL_FROM"]),
         ({"OPERATORS_ON_CALL": "[]"}, ["PMP_OPERATORS_ON_CALL"]),
         ({"OPERATORS_ON_CALL": '["operator@pmp.example.org"]'}, ["PMP_OPERATORS_ON_CALL"]),
+        ({"OPERATORS_ON_CALL": '["kim@pmp.ct.gov", ""]'}, ["PMP_OPERATORS_ON_CALL"]),
+        ({"OPERATORS_ON_CALL": '["kim@pmp.ct.gov, lee@pmp.ct.gov"]'}, ["PMP_OPERATORS_ON_CALL"]),
         ({"OPERATORS_ON_CALL": "[]", "TRANSPORT": "folder"}, []),
         ({"PORTAL_URL": "https://pmp.example.org"}, ["PMP_PORTAL_URL"]),
         ({"PROGRAMME__INBOX_DAYS": "90", "PROGRAMME__OUTBOX_DAYS": "91"}, ["PMP_PROGRAMME__INBOX_DAYS"]),

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from handlers.sweeps import sweeps
-from store.operations import paused
+from store.operations import failures, paused
 from store.operations.audit import Operator
 from store.reviews import imported_history
 from tests.helpers.console import every_page, site_of
@@ -89,6 +89,16 @@ async def test_the_dead_letters_headline_counts_messages_that_are_being_retried(
     bench.refuse_tickets_like("bad%")
     await bench.process(ticket("bad1"), ticket("bad2"), ticket("good"))
     assert headline(await open_page(bench, "/failures")) == "2 messages are being retried"
+
+
+async def test_a_job_is_not_on_schedule_while_it_fails(bench):
+    await bench.store.write(lambda tx: runs_well(tx, bench.clock()))
+    await bench.store.write(lambda tx: failures.record(tx, "sweep invitations", "KeyError", bench.clock()))
+    page = await open_page(bench, "/schedule")
+    assert (headline(page), page.count("■ Failing")) == ("Some jobs are failing", 1)
+
+    await bench.store.write(lambda tx: failures.end(tx, "sweep invitations", bench.clock()))
+    assert headline(await open_page(bench, "/schedule")) == "All jobs are on schedule"
 
 
 async def test_jobs_are_not_on_schedule_while_a_database_outage_delays_them(bench, monkeypatch):
