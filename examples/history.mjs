@@ -55,4 +55,4 @@ async function main(requester, last_name, first_name, date_of_birth) {
   }
 }
 
-if (process.argv[1] === import.meta.filename) await main(...process.argv.slice(2));
+await main(...process.argv.slice(2));
