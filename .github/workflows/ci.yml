@@ -28,7 +28,7 @@ jobs:
       - &install
         run: |
           apt-get update
-          apt-get install --yes --no-install-recommends ca-certificates curl git make npm procps python3-venv
+          apt-get install --yes --no-install-recommends ca-certificates curl git libatomic1 make npm procps python3-venv
           git config --system safe.directory "$GITHUB_WORKSPACE"
       - &checkout
         uses: actions/checkout@v5
