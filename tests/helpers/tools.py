@@ -57,7 +57,8 @@ def environment_with(program):
     folder = unpacked(program)
     links = folder.parent / f"{program}.bin"  # Debian's own links, such as php -> php8.2, come with the installation
     links.mkdir(exist_ok=True)
-    found = next(path for path in sorted(folder.rglob(f"bin/{program}*")) if os.access(path, os.X_OK))
+    found = next(file for file in sorted(folder.rglob(f"bin/{program}*")) if os.access(file, os.X_OK))
     (links / program).unlink(missing_ok=True)
     (links / program).symlink_to(found)
-    return os.environ | {"PATH": f"{links}:{os.environ['PATH']}", "LD_LIBRARY_PATH": libraries_in(folder)}
+    path = f"{links}:{os.environ['PATH']}:{found.parent}"  # The package can have more programs, as ssh has sftp.
+    return os.environ | {"PATH": path, "LD_LIBRARY_PATH": libraries_in(folder)}
