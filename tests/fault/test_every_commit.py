@@ -31,10 +31,15 @@ def play(tmp_path):
         copy.row_factory = sqlite3.Row
 
         async def play(work, fault=None):
-            with closing(sqlite3.connect(tmp_path / "pmp.db")) as original:
-                original.backup(copy)
-            run = Run(work, copy, threads, fault)
-            return await run.play(), run.describe_end()
+            if not copy.execute("SELECT 1 FROM sqlite_master").fetchall():
+                with closing(sqlite3.connect(tmp_path / "pmp.db")) as original:
+                    original.backup(copy)
+            copy.execute("BEGIN")  # After a new copy instead of a rollback, SQLite would compile every statement again.
+            try:
+                run = Run(work, copy, threads, fault)
+                return await run.play(), run.describe_end()
+            finally:
+                copy.rollback()
 
         yield play
 

@@ -61,7 +61,10 @@ class Injector:
 
 
 class Database:
-    """A store on one SQLite connection. Only a transaction that writes counts as an effect."""
+    """A store on one SQLite connection. Only a transaction that writes counts as an effect.
+
+    Its transactions are savepoints, so that the test can undo a whole run.
+    """
 
     def __init__(self, connection, injector):
         self._connection, self._injector = connection, injector
@@ -72,13 +75,16 @@ class Database:
     async def write(self, unit):
         tx = SqliteTransaction(self._connection)
         commit = self._injector.around(f"commit of {getattr(unit, 'func', unit).__qualname__}", StoreAway("Injected."))
-        self._connection.execute("BEGIN")
+        self._connection.execute("SAVEPOINT unit")
+        is_committed = False
         try:
             result = await unit(tx)
             with commit if tx.writes else nullcontext():
-                self._connection.commit()
+                is_committed = True
         finally:
-            self._connection.rollback()
+            if not is_committed:
+                self._connection.execute("ROLLBACK TO unit")
+            self._connection.execute("RELEASE unit")
         return result
 
 
