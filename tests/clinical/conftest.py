@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import re
-import subprocess
-import sys
 from collections import defaultdict
 from contextlib import ExitStack
 from dataclasses import replace
@@ -19,6 +18,7 @@ import pytest_asyncio
 from handlers.program.policy import Policy
 from tests.clinical.clinic import Clinic
 from tests.helpers.databases import create_tables
+from tests.helpers.forked import run_pmp
 from tests.helpers.histories import OFFICE, SearchOffice
 from tests.helpers.servers import fresh_database
 from workers.factory import open_store, use_patient_secret
@@ -38,8 +38,9 @@ def shared_store(request, tmp_path_factory):
             where = str(create_tables(folder / "pmp.db"))
         else:
             where = stack.enter_context(fresh_database(request.getfixturevalue("postgres")))
-        load = [Path(sys.executable).with_name("pmp"), "drugs", "load", *sorted(_FDA.iterdir(), reverse=True)]
-        subprocess.run(load, env=os.environ | {"PMP_STORE": where}, cwd=folder, check=True)
+        load = ["drugs", "load", *sorted(_FDA.iterdir(), reverse=True)]
+        code, _, errors = asyncio.run(run_pmp(load, os.environ | {"PMP_STORE": where}, cwd=folder))
+        assert code == 0, errors
         yield where
 
 
