@@ -7,7 +7,7 @@ from unittest.mock import patch
 import aiosqlite
 import pytest
 
-RULE_FOLDERS = ("tests/conformance/", "tests/unit/handlers/")
+INLINE_FOLDERS = ("tests/conformance/", "tests/unit/handlers/", "tests/clinical/", "tests/portal/", "tests/fhir/")
 
 
 @contextmanager
@@ -24,7 +24,7 @@ def run_sqlite_inline():
 
 @pytest.fixture(autouse=True, scope="module")
 def _rules_without_threads(request):
-    """Run the tests of rules inline. No two transactions can overlap then, so a file with the mark ``concurrent`` is exempt."""
-    is_inline = request.node.nodeid.startswith(RULE_FOLDERS) and not request.node.get_closest_marker("concurrent")
+    """Run the tests of rules and pages inline. No two transactions can overlap then, so a ``concurrent`` file is exempt."""
+    is_inline = request.node.nodeid.startswith(INLINE_FOLDERS) and not request.node.get_closest_marker("concurrent")
     with run_sqlite_inline() if is_inline else nullcontext():
         yield

@@ -16,7 +16,7 @@ from tests.portal.sign_in_steps import key_of, publish
 from workers.portal import app
 from workers.server_common.broker_logins import RateLimit
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.concurrent]
 
 HOSPITAL, HOME = "192.0.2.44", "2001:db8::7"
 LIMIT = 3

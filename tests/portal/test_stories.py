@@ -16,6 +16,7 @@ from tests.portal.served import pmp_up, served_site
 pytestmark = [
     pytest.mark.server,
     pytest.mark.tool,
+    pytest.mark.concurrent,
     pytest.mark.asyncio(loop_scope="module"),  # Playwright's objects belong to one loop
 ]
 
