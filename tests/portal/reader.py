@@ -17,10 +17,10 @@ class Node:
     attributes: dict
     parent: Node | None = field(default=None, repr=False)
     children: list = field(default_factory=list, repr=False)
+    descendants: list = field(default_factory=list, repr=False)
 
     def all(self, *tags):
-        inner = [child for child in self.children if isinstance(child, Node)]
-        return [one for child in inner for one in ([child] if child.tag in tags else []) + child.all(*tags)]
+        return [one for one in self.descendants if one.tag in tags]
 
     @property
     def raw_text(self):
@@ -47,6 +47,10 @@ class _Parser(HTMLParser):
     def handle_starttag(self, tag, attrs):
         node = Node(tag, dict(attrs), self.at)
         self.at.children.append(node)
+        ancestor = self.at
+        while ancestor is not None:
+            ancestor.descendants.append(node)
+            ancestor = ancestor.parent
         if tag not in _EMPTY:
             self.at = node
 
