@@ -219,6 +219,7 @@ def imported_by(file):
             yield from (f"{node.module}{joint}{alias.name}" for alias in node.names for joint in ".:")
 
 
+@pytest.mark.long
 def test_the_packages_use_no_old_path_and_no_legacy_module():
     """Old methods and keywords need no test, because mypy does not know them."""
     old_paths = {old for old in MOVED if ":" not in old or current_path(old) != old}
@@ -227,6 +228,7 @@ def test_the_packages_use_no_old_path_and_no_legacy_module():
     assert [(file.name, path) for file in files for path in imported_by(file) if path in old_paths] == []
 
 
+@pytest.mark.long
 def test_the_registries_load_no_legacy_module():
     code = "import sys; from handlers.registry import handlers; handlers(); print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], cwd=ROOT, text=True).split()

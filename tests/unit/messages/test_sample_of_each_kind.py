@@ -68,6 +68,7 @@ def test_each_sample_has_a_kind() -> None:
     assert {path.stem for path in SAMPLES.glob("*.json")} == set(JSON_KINDS)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "field"), [(kind, name) for kind in JSON_KINDS for name in kinds()[kind].model_fields]
 )
