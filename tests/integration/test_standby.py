@@ -16,7 +16,7 @@ from handlers.program.policy import Policy
 from messages.errors import Misconfigured, StoreAway
 from store.engines import postgres, standby
 from store.operations import failures
-from tests.helpers.servers import time_passes
+from tests.helpers.servers import time_passes, variables_of
 from tests.helpers.site import Counted, until
 from tests.helpers.web import Browser
 from workers.factory import now, open_store
@@ -128,9 +128,9 @@ async def connected_standby(server, tmp_path):
     """Provide the process of a synchronous standby that only stores the log."""
     primary = Counted(server.facts["url"])
     [(programs,)] = primary.rows("SELECT setting FROM pg_config WHERE name = 'BINDIR'")
-    process = await asyncio.create_subprocess_exec(
-        f"{programs}/pg_receivewal", "--synchronous", "--directory", tmp_path, "--dbname", server.facts["url"]
-    )
+    command = [f"{programs}/pg_receivewal", "--synchronous", "--directory", tmp_path, "--dbname", server.facts["url"]]
+    # The variables of an unpacked server say where its libraries are.
+    process = await asyncio.create_subprocess_exec(*command, env=variables_of(server))
     try:
         await until(lambda: primary.number("SELECT count(flush_lsn) FROM pg_stat_replication"), "it streams")
         await require_standby(server, "pg_receivewal")
