@@ -1,31 +1,26 @@
 """Apply the program's business rules. Each feature has its own folder, whose ``__init__.py`` introduces it and its words.
 
-Work starts in one of two ways: a message arrives, or a scheduled time comes.
-
 A *handler* is a function with ``@handles``. It applies one type of message inside a database transaction, ``context.tx``. For
 example, ``open_ticket`` in ``help_desk/tickets.py`` stores a ticket, requests an email with ``context.notify``, and requests an
-event for other programs with ``context.publish``. Both go into the outbox, which drops duplicates by a key, and are
-sent after the commit. The state's settings are in ``context.programme``, and its deadlines and thresholds in ``context.policy``.
-A handler ends in one of three ways:
+event for other programs with ``context.publish``. Both go into the outbox, which drops duplicates by a key, and are sent after
+the commit. A handler ends in one of three ways:
 
 * It returns ``Done``, and the message takes effect.
 * It raises ``Refuse``. The sender is told which rule the message breaks, and writes are undone unless it says ``is_kept``.
-* It raises ``Defer``. The message waits in the database for something, as an answer waits for a ticket that has not arrived yet.
-  It is tried again when another handler's ``Done`` says that it ``brings`` that thing.
+* It raises ``Defer``, and the message waits in the database until another handler's ``Done`` says that it ``brings`` what is
+  missing. So an answer can wait for a ticket that has not arrived yet.
 
 Slow work, such as hashing a password, is a handler's ``prepare`` function, which runs before the transaction. Its result is
 ``context.prepared``. So a handler's argument is a ``HandlerContext[message, prepared]``, and ``AnyContext`` stands for all those.
 
 A *sweep* is a scheduled job. For example, ``password_expiry`` in ``accounts/sweeps.py`` reads the accounts a page at a time, and
 requests a reminder for each password that expires soon. After each page it yields, so that the scheduler can commit the emails.
-``program/schedule.py`` says when each job runs.
+``program/schedule.py`` says when each job runs, and ``reminders.py`` lets the relay drop a reminder that is no longer true.
 
-Start with the modules in this folder, which all features share: ``outcomes.py``, ``context.py``, ``registry.py`` for handlers,
-and ``sweeps.py`` for jobs. Then read one of the core features:
+Start with the shared modules: ``outcomes.py``, ``context.py``, ``registry.py`` and ``sweeps.py``. Then read a core feature:
 
-* ``registration/`` takes an applicant from the form to an approved account.
+* ``registration/`` takes an applicant from the form to an approved account, and ``help_desk/`` handles tickets.
 * ``dispensing/`` checks and stores the *fills* (dispensed prescriptions) that pharmacies report.
-* ``help_desk/`` handles tickets.
 * ``accounts/`` controls access, and reminds users before their password expires.
 * ``reviews/`` works out when a prescriber must review a patient's prescriptions, and sends the reminders and clinical alerts.
 
@@ -34,12 +29,10 @@ The rest builds on those, or serves them:
 * ``history/`` builds the report of a patient's prescriptions, for which ``patients/`` finds the patient and ``drugs/`` the doses.
 * ``lists/`` has what portals read page by page, and ``measures/`` has the quarterly statistics.
 * ``switching/`` imports the data of a state's previous system.
-* ``operations/`` has the operators' alerts, bounced emails and the administrators' daily email.
+* ``operations/`` has operator alerts, bounces and the administrators' daily email, to which ``digest.py`` lets each feature add.
 * ``rights/`` checks permissions, and ``secrets/`` decrypts the passwords and tokens in messages.
 * ``replays/`` keeps a message that is processed late, such as a retry or a replayed dead letter, from undoing a newer one.
-* ``program/`` has a state's roles, deadlines and thresholds.
-* ``digest.py`` lets each feature add a section to the administrators' daily email.
-* ``reminders.py`` lets the relay drop a job's email that is no longer true when it is about to be sent.
+* ``program/`` has a state's settings, ``context.programme``. Its deadlines and thresholds are also known as ``context.policy``.
 
 In all folders, "rule 82" cites docs/rules.md, and "check R21" cites the checks of pharmacies' data in docs/reference/errors.md.
 A name that ends in "_on" is a date, and one that ends in "_at" is a time. ``seq`` is a message's number in the order of arrival.

@@ -70,7 +70,7 @@ def _send_reminder(context: Context, prescriber: Prescriber, counts: ReviewCount
         "review.due_digest",
         prescriber.email,
         {"name": prescriber.name, **build_reminder_variables(counts)},
-        occasion=f"{prescriber.account_id}:{context.today.isoformat()}",
+        occasion=f"{prescriber.account_id}:{context.occasion}",  # A daily job's own occasion is its date.
         is_per_address=False,  # A changed email address does not get a second copy.
         due_at=context.reminders_due_at,  # A person's reminders of this morning are merged into one email.
     )
