@@ -24,7 +24,16 @@ from store.messaging.held_messages import Hold
 from store.operations.waiting import USUAL_WAIT_MAX
 
 _OUR_FAILURES: Final = frozenset(
-    {"conflict", "delivery_limit", "ends_the_process", "handler_failed", "not_reconciled", "not_routed", "replayed"}
+    {
+        "body_sealed",
+        "conflict",
+        "delivery_limit",
+        "ends_the_process",
+        "handler_failed",
+        "not_reconciled",
+        "not_routed",
+        "replayed",
+    }
 )
 _ARCHIVE_SIGNATURES: Final = (b"PK", b"\x1f\x8b")
 _READ_BYTES_MAX: Final = 256 * 1024

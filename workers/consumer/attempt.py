@@ -7,7 +7,7 @@ pharmacy's registration). A *dead letter* is a message that we have given up on.
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -160,6 +160,17 @@ class PreparedMessage(NamedTuple):
 def build_dead_letter_reason(error: Permanent) -> Reason:
     """Convert a permanent error into the reason for a dead letter."""
     return Reason(error.code, error.text, field=error.field, faults=error.faults, is_senders_mistake=True)
+
+
+def decide_after_unreadable(error: Permanent, envelope: Envelope) -> Dead:
+    """Return the decision about a message that cannot be decrypted or decoded, or that its sender may not send.
+
+    That is the sender's mistake, unless we have encrypted the body ourselves, and this process lacks the key.
+    """
+    is_stored_copy = envelope.whole is not None and not has_encrypted_reply(envelope.kind)
+    is_encrypted_by_us = is_stored_copy and bool(envelope.sealed_with)
+    reason = build_dead_letter_reason(error)
+    return Dead(replace(reason, is_senders_mistake=not is_encrypted_by_us))
 
 
 def check_poison_message(attempt: Attempt, limit_seconds: float | None = None) -> Dead | None:

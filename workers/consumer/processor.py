@@ -34,9 +34,9 @@ from workers.consumer.attempt import (
     Dead,
     PreparedMessage,
     Wait,
-    build_dead_letter_reason,
     check_poison_message,
     decide_after_failure,
+    decide_after_unreadable,
 )
 from workers.consumer.decision_lock import DecisionGate, needs_lock, would_hold_lock_long
 from workers.consumer.journaling import EncryptedChangeRecords, Journal
@@ -50,7 +50,8 @@ Arguments = TypeVarTuple("Arguments")
 Result = TypeVar("Result")
 log = structlog.get_logger("pmp.process")
 
-_UNPACKED_BYTES_MAX = 128 * 1024  # Decompressing this takes under a millisecond. Larger bodies are decoded in a thread.
+_UNPACKED_BYTES_MAX = 128 * 1024
+"""Decompressing this takes under a millisecond. Larger compressed bodies are decoded in a thread."""
 
 
 async def _discard_reply(envelope: Envelope, answer: str) -> None:
@@ -227,9 +228,10 @@ class Processor:
         """Decode one message and run its handler's ``prepare`` function, if it has one."""
         try:
             envelope = open_body(envelope, self.programme.vault)  # A replayed dead letter is encrypted.
-            message = await self._in_thread(self._decode, envelope) if _is_large(envelope) else self._decode(envelope)
+            is_slow = _is_slow_to_unpack(envelope)
+            message = await self._in_thread(self._decode, envelope) if is_slow else self._decode(envelope)
         except Permanent as error:
-            return await self._attach_decision(envelope, Dead(build_dead_letter_reason(error)))
+            return await self._attach_decision(envelope, decide_after_unreadable(error, envelope))
         handler = handlers()[message.kind]
         if handler.prepare is None:
             return PreparedMessage(envelope, message)
@@ -272,6 +274,6 @@ class Processor:
         return asyncio.get_running_loop().run_in_executor(self.threads, function, *arguments)
 
 
-def _is_large(envelope: Envelope) -> bool:
+def _is_slow_to_unpack(envelope: Envelope) -> bool:
     encoding = envelope.content_encoding
     return encoding != "" and unpacked_size(envelope.body, encoding) > _UNPACKED_BYTES_MAX

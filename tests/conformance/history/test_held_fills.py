@@ -1,6 +1,7 @@
 """A patient report warns of fills that our own failure holds, and the operator is told why (rule 90)."""
 
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from datetime import date, timedelta
 
 import pytest
@@ -10,6 +11,7 @@ from handlers.history.completeness import assess_completeness
 from handlers.history.report import ReportRequest, build_report
 from handlers.operations.status_snapshot import take_snapshot
 from handlers.operations.sweeps import dead_letter_owners
+from handlers.secrets import Vault, new_private_key
 from handlers.sweeps import run_in_pages
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationZeroReported
 from messages.dispenser import DispenserRegistered
@@ -71,6 +73,19 @@ async def test_a_dead_letter_is_a_caution_until_its_replay_succeeds(office, work
         assert await DeferredProcessor(worker.processor, 120).run_once() == 1
     assert await count_warnings(office, worker) == (1, 1)
     await worker.run_again(message_id)
+    assert await count_warnings(office, worker) == (0, 0)
+
+
+@pytest.mark.parametrize("message", [FILE, DispensationFileUploaded(contact=PAT, content=BODY)])
+async def test_a_replay_without_the_key_keeps_the_caution_and_can_be_repeated(office, worker, message):
+    message_id = await worker.fail(message)
+    programme = worker.processor.programme
+    worker.processor.programme = replace(programme, vault=Vault({"new": new_private_key()}))
+    reply = await worker.run_again(message_id)
+    assert (reply.status, reply.code) == ("failed", "body_sealed")
+    assert await count_warnings(office, worker) == (1, 1)
+    worker.processor.programme = programme
+    assert (await worker.run_again(message_id)).status == "accepted"
     assert await count_warnings(office, worker) == (0, 0)
 
 

@@ -95,6 +95,12 @@ async def test_a_replay_without_the_key_says_so(bench: ProcessorBench) -> None:
     assert bench.counted.dead() == ["not_authorised", "body_sealed"]
 
 
+@pytest.mark.parametrize("kind", ["history.requested", "ticket.opened"])
+async def test_a_sender_that_seals_with_an_unknown_key_is_refused(bench: ProcessorBench, kind: str) -> None:
+    await bench.process(Envelope("m1", kind, "portal", b"sealed", reply_to="answers", sealed_with="retired"))
+    assert bench.answers() == [("refused", "body_sealed")]
+
+
 def test_without_a_sealing_key_nothing_is_stored_that_may_hold_a_secret() -> None:
     """Only kinds without sealed fields keep their body. Of the others size and digest stay, and who replays them is told."""
     none = Vault({})
