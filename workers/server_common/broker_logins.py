@@ -20,6 +20,7 @@ from yarl import URL
 
 from handlers.secrets import SealingKey
 from messages.errors import BrokerAway, Misconfigured, NotAuthorised, Permanent
+from workers.broker.connection import CertificateUnusable
 from workers.client import Publisher
 
 log = structlog.get_logger("pmp.web")
@@ -132,6 +133,7 @@ class BrokerLogins:
         self._message_limit = RateLimit(_MESSAGES_PER_SECOND, _MESSAGES_BURST, clock)
         self._failed_login_limit = RateLimit(_FAILED_LOGINS_PER_SECOND, _FAILED_LOGINS_BURST, clock)
         self._refusal_line_limit = RateLimit(_REFUSAL_LINES_PER_MINUTE / 60, _REFUSAL_LINES_PER_MINUTE, clock)
+        self._certificate_line_limit = RateLimit(per_second=1 / 60, burst=1, clock=clock)
         self._login_slots = asyncio.Semaphore(_OPENING_MAX)
 
     async def publisher(self, authorization: str, address: str) -> Publisher:
@@ -144,7 +146,7 @@ class BrokerLogins:
         Raises:
             NotAuthorised: no login was given, or RabbitMQ refuses it.
             TooMany: this address gave too many wrong passwords, or this user sends too fast.
-            BrokerAway: RabbitMQ is unavailable.
+            BrokerAway: RabbitMQ is unavailable, or a certificate for the connection to it is unusable.
         """
         publisher = await self._log_in_over_http(authorization, address)
         if wait := self._message_limit.wait_seconds(publisher.user):
@@ -198,11 +200,7 @@ class BrokerLogins:
         connection = self._connections.get(login)
         if connection is None:
             raise BrokerAway("The connection to RabbitMQ was lost.")
-        try:
-            await connection.publisher.connect()
-        except Misconfigured:  # the connection was lost, and the password is no longer right
-            self._retire(login)
-            raise _login_refused() from None
+        await self._connect(connection.publisher, login)  # The connection may have been lost.
         return connection
 
     def _is_fresh(self, login: tuple[str, str]) -> bool:
@@ -229,16 +227,25 @@ class BrokerLogins:
         publisher = Publisher(str(url), app_id=self._app_id, attempts_max=2, sealing_key=self._sealing_key)
         previous = self._connections.get(login)
         opened_at = self._clock()
-        try:
-            await publisher.connect()
-        except Misconfigured:
-            self._retire(login)
-            raise _login_refused() from None
+        await self._connect(publisher, login)
         if login in self._connections and self._connections[login] is not previous:  # another request was faster
             await publisher.close()
         else:
             self._retire(login)
             self._connections[login] = _Connection(publisher, opened_at)
+
+    async def _connect(self, publisher: Publisher, login: tuple[str, str]) -> None:
+        """Connect, unless the connection is open. A bad certificate is our outage, and says nothing about the login."""
+        try:
+            await publisher.connect()
+        except CertificateUnusable as error:
+            if not self._certificate_line_limit.wait_seconds(""):
+                self._certificate_line_limit.count("")
+                log.error("broker_certificate_unusable", reason=str(error))
+            raise BrokerAway("The encrypted connection to RabbitMQ cannot be opened.") from error
+        except Misconfigured:
+            self._retire(login)
+            raise _login_refused() from None
 
     def _retire(self, login: tuple[str, str]) -> None:
         """Stop using a login's connection for new requests. It is closed once running requests must have ended."""
