@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import posixpath
 import stat
+import unicodedata
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from datetime import datetime
@@ -265,7 +266,7 @@ class UploadFolder(asyncssh.SFTPServer):
         if not self._is_state_folder(folder):
             raise self._wrong_folder_error()
         name = _decode_name(raw_name)
-        if len(name) > _NAME_CHARS_MAX or not name.isprintable():
+        if len(name) > _NAME_CHARS_MAX or not all(map(_is_allowed_in_name, name)):
             raise SFTPFailure(
                 f"A file name can have up to {_NAME_CHARS_MAX} characters, all of which must be printable."
             )
@@ -291,6 +292,11 @@ class UploadFolder(asyncssh.SFTPServer):
 def _normalize_path(path: bytes) -> bytes:
     """Return an absolute path without dots. The parent of the root is the root."""
     return posixpath.normpath(b"/" + path.lstrip(b"/"))
+
+
+def _is_allowed_in_name(character: str) -> bool:
+    """Return whether a character is printable or a space. macOS writes times with a space that Python does not call printable."""
+    return character.isprintable() or unicodedata.category(character) == "Zs"
 
 
 def _decode_name(name: bytes) -> str:

@@ -326,3 +326,13 @@ def test_keys_that_cannot_be_used_are_named(tmp_path):
 def test_the_settings_do_not_show_a_clients_password():
     settings = load_settings(sftp_clients={"elm": {"user": "elm", "password": "made-up", "keys": ["ssh-rsa A"]}})
     assert "made-up" not in format_value("sftp_clients", settings.sftp_clients) + repr(settings)
+
+
+async def test_a_name_may_have_any_space_but_no_control_character(tmp_path):
+    broker = Broker()
+    async with served(tmp_path, broker) as server, server.client() as sftp:
+        await put(sftp, "CT/9.41\u202fAM.dat")
+        for character in "\t\x7f\u202e\u2028":
+            with pytest.raises(asyncssh.SFTPFailure, match="printable"):
+                await put(sftp, f"CT/a{character}.dat")
+    assert names(broker) == ["9.41\u202fAM.dat"]
