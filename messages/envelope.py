@@ -89,7 +89,7 @@ class Envelope:
 
     def with_reused_id(self) -> Envelope:
         """Change the ID of a message if another message already has it, so that both can be stored."""
-        return replace(self, message_id=f"{self.message_id}#{self.digest()}", original_id=self.own_id)
+        return replace(self, message_id=derive_reused_id(self.message_id, self.digest()), original_id=self.own_id)
 
     def properties_json(self) -> str:
         """Return all properties as JSON, without the body. ``from_properties`` reads them."""
@@ -127,6 +127,11 @@ class Envelope:
             whole=OriginalBody(*whole) if whole else None,
             **fields,
         )
+
+
+def derive_reused_id(message_id: str, digest: str) -> str:
+    """Return the ID under which a message with this digest is stored, if another message already has its own ID."""
+    return f"{message_id}#{digest}"
 
 
 def compute_digest(body: bytes, kind: str) -> str:

@@ -9,7 +9,6 @@ gets a 202 and polls ``/answers/KEY`` with a receipt, which shows that RabbitMQ 
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import re
 from collections import defaultdict
 from contextlib import AbstractAsyncContextManager, suppress
@@ -45,6 +44,7 @@ from workers.consumer.answers import finalize_stored
 from workers.infrastructure.failure_log import FailureLog
 from workers.server_common.broker_logins import BrokerLogins, TooMany
 from workers.server_common.client_address import get_client_address
+from workers.web._receipts import Receipt
 from workers.web.guide.pages import guide_routes
 from workers.web.request_secrets import RequestSecrets
 
@@ -136,36 +136,39 @@ class HttpApi:
         envelope = await posted.seal_like_first_attempt(self._store)
         async with self.sending(request) as publisher:
             reply = await _publish_and_wait(publisher, envelope, _wait_seconds(request))
-        if reply is None and not handlers()[model.kind].reply.is_recorded:  # There will be no stored reply to poll for.
+        if reply is not None:
+            return _reply_response(reply, key)
+        if not handlers()[model.kind].reply.is_recorded:  # There will be no stored reply to poll for.
             raise Unanswered("No reply was received in time, and replies are not stored for this message type.")
-        return _reply_response(reply, key, _make_receipt(publisher.user, key))
+        return _queued_response(await asyncio.to_thread(Receipt.issue, envelope, self._limits))
 
     async def _get_answer(self, request: Request) -> Response:
         """Return the reply to a message that this client sent earlier."""
         publisher = await self.login(request)
         key = _parse_key(request.path_params["key"])
+        shown_receipt = Receipt.parse(request.query_params.get("receipt", ""), sender=publisher.user, key=key)
+        receipt = shown_receipt or Receipt(publisher.user, key)
 
         async def find_message(tx: Transaction) -> tuple[inbox.InboxEntry | None, bool]:
-            message = await inbox.find_message(tx, publisher.user, key)
+            message = await receipt.find_message(tx)
             is_in_backlog = message is None and await unprocessed.is_in_backlog(tx, publisher.user, key)
             return message, is_in_backlog
 
         message, is_in_backlog = await self._store.read(find_message)
-        receipt = _make_receipt(publisher.user, key)
         if message is None:
-            if is_in_backlog or request.query_params.get("receipt") == receipt:
-                return _reply_response(None, key, receipt)
+            if is_in_backlog or shown_receipt is not None:
+                return _queued_response(receipt)
             text = "No message with this key has been processed yet. Check again later, or resend the message with the same key."
             raise Permanent(text, code="not_received")
         if message.answer is not None:
             reply_json = finalize_stored(message.answer, message.state)
-            return _reply_response(Answer.model_validate_json(reply_json), key, receipt)
+            return _reply_response(Answer.model_validate_json(reply_json), key)
         if message.state == "waiting":
             interim_reply = await self._store.read(lambda tx: _load_interim_reply(tx, message.seq, key))
-            return _reply_response(interim_reply, key, receipt)
+            return _queued_response(receipt) if interim_reply is None else _reply_response(interim_reply, key)
         # The reply to a successful message is stored only if it has a result.
         accepted = Answer(status="accepted", message_id=key, kind="")
-        return _reply_response(accepted if message.state == "done" else None, key, receipt)
+        return _reply_response(accepted, key) if message.state == "done" else _queued_response(receipt)
 
     async def login(self, request: Request) -> Publisher:
         """Authenticate the client with RabbitMQ, and return the connection that uses its login."""
@@ -193,7 +196,8 @@ class HttpApi:
         self, request: Request, model: type[Message], *, sender: str, key: str, bytes_max: int
     ) -> RequestSecrets:
         """Read the request into an envelope. It may have plaintext passwords, because the connection is encrypted or local."""
-        content_type = request.headers.get("content-type", "")
+        # No reader uses the parameters, and AMQP has room for only 255 bytes.
+        content_type = request.headers.get("content-type", "").partition(";")[0].strip()
         if content_type.lower().startswith(BYTES):  # The generic binary type stands for any content type.
             content_type = model.content_type
         envelope = Envelope(
@@ -283,7 +287,10 @@ def parse_file_name(disposition: str) -> str:
     """Return the file name in a Content-Disposition header, or an empty string."""
     headers = Headers()
     headers["content-disposition"] = disposition[:_DISPOSITION_CHARS_MAX]
-    return headers.get_filename() or ""
+    try:
+        return headers.get_filename() or ""
+    except (TypeError, ValueError):  # The header is malformed. The name is only a label, so the file still counts.
+        return ""
 
 
 def _parse_key(text: str) -> str:
@@ -305,27 +312,26 @@ def _wait_seconds(request: Request) -> int:
     return min(int(match[1]), _WAIT_SECONDS_MAX) if match else _WAIT_SECONDS
 
 
-def _make_receipt(user: str, key: str) -> str:
-    """Return a token showing that RabbitMQ confirmed a message. The database does not know the message until a worker takes it.
-
-    The token uses no secret, so it is valid in every process and after a key rotation. Forging one only makes the forger wait.
-    """
-    return hashlib.sha256(f"{user}\0{key}".encode()).hexdigest()[:16]
-
-
-def _reply_response(reply: Answer | None, key: str, receipt: str) -> Response:
+def _reply_response(reply: Answer, key: str) -> Response:
     """Return 200 if the message took effect, 202 if its result is still pending, or an error if it was rejected."""
-    location = _location(key)
-    if reply is None:
-        text = "The message has been queued. Its result will be available later."
-        reply = Answer(status="waiting", message_id=key, kind="", text=text)
-        location += f"?receipt={receipt}"
     body = reply.model_dump(mode="json", exclude_none=True)
     if reply.status == "refused" or reply.code == "not_authorised":
         error = Permanent(reply.text or "", field=reply.field, code=reply.code)
         return _problem_response(error, _STATUS_BY_CODE.get(error.code, 422), body)
     if reply.status in ("accepted", "partly_accepted"):
         return JSONResponse(body)
+    return _pending_response(reply, _location(key))
+
+
+def _queued_response(receipt: Receipt) -> Response:
+    """Return 202 for a message that has no reply yet."""
+    text = "The message has been queued. Its result will be available later."
+    reply = Answer(status="waiting", message_id=receipt.key, kind="", text=text)
+    return _pending_response(reply, f"{_location(receipt.key)}?receipt={receipt.text}")
+
+
+def _pending_response(reply: Answer, location: str) -> Response:
+    body = reply.model_dump(mode="json", exclude_none=True)
     return JSONResponse(body, 202, {"Location": location, "Retry-After": "10"})
 
 
