@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ssl
+from dataclasses import dataclass, field
 from functools import lru_cache
 from pathlib import Path
 
@@ -22,19 +23,69 @@ def client_context(
     return context
 
 
+@dataclass(frozen=True, slots=True)
+class ClientTls:
+    """Everything that a client's TLS context is built from."""
+
+    purpose: str = ""
+    """This keeps equal contexts apart. An HTTP client offers its protocol in the context, which PostgreSQL 17 would refuse."""
+    ca_file: str | Path | None = None
+    ca_folder: str | None = None
+    ca_data: bytes | None = None
+    certificate_file: str | None = None
+    key_file: str | None = None
+    key_password: str | None = field(default=None, repr=False)
+    revocation_file: str | None = None
+    verifies_server: bool = True
+    minimum_version: ssl.TLSVersion | None = None
+    maximum_version: ssl.TLSVersion | None = None
+
+
+def shared_client_context(tls: ClientTls) -> ssl.SSLContext:
+    """Return a shared context, which is rebuilt when one of its files changes. Call this for each connection.
+
+    Do not change the result, because that would affect every other connection that uses it.
+
+    Raises:
+        OSError: a file cannot be read.
+    """
+    if (
+        tls.ca_folder
+    ):  # A context keeps what it has read from a folder. It is small, because it reads only what it needs.
+        return _build_context(tls)
+    files = [tls.ca_file or ssl.get_default_verify_paths().cafile, tls.revocation_file]
+    if tls.certificate_file:
+        files += [tls.certificate_file, tls.key_file]
+    return _build_context_once(tls, tuple(Path(file).read_bytes() for file in files if file))
+
+
 def current_client_context(cafile: str | Path | None = None) -> ssl.SSLContext:
-    """Return a shared ``client_context``, which is rebuilt when the authorities' file changes. Call this for each connection.
+    """Return the ``shared_client_context`` that trusts these authorities, or else the system's.
 
     Raises:
         OSError: an authority cannot be read.
     """
-    file = cafile or ssl.get_default_verify_paths().cafile
-    return _build_shared_context(cafile, Path(file).read_bytes() if file else b"")
+    return shared_client_context(ClientTls(ca_file=cafile))
 
 
-@lru_cache(maxsize=4)  # Parsing the system's authorities takes a thousand times as long as reading them.
-def _build_shared_context(cafile: str | Path | None, _content: bytes) -> ssl.SSLContext:
-    return client_context(cafile)
+@lru_cache(maxsize=8)  # Parsing the system's authorities takes 750 KB, and a thousand times as long as reading them.
+def _build_context_once(tls: ClientTls, _file_contents: tuple[bytes, ...]) -> ssl.SSLContext:
+    return _build_context(tls)
+
+
+def _build_context(tls: ClientTls) -> ssl.SSLContext:
+    context = client_context(tls.ca_file, capath=tls.ca_folder, cadata=tls.ca_data)
+    if tls.certificate_file:
+        context.load_cert_chain(tls.certificate_file, tls.key_file, tls.key_password)
+    if tls.revocation_file:
+        context.load_verify_locations(cafile=tls.revocation_file)
+        context.verify_flags |= ssl.VERIFY_CRL_CHECK_CHAIN
+    if not tls.verifies_server:
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    context.minimum_version = tls.minimum_version or context.minimum_version
+    context.maximum_version = tls.maximum_version or context.maximum_version
+    return context
 
 
 def explain_certificate_error(error: BaseException | None) -> str | None:

@@ -18,7 +18,7 @@ from urllib.parse import urlencode, urlsplit, urlunsplit
 
 from pydantic import BaseModel, Field, ValidationError
 
-from messages.tls import client_context, explain_certificate_error
+from messages.tls import current_client_context, explain_certificate_error
 from notifier.transport import ServerMisconfigured, Temporary
 
 _RESPONSE_BYTES_MAX = 64 * 1024
@@ -117,7 +117,7 @@ class TokenCache:
             form["scope"] = client.scope
         connection: http.client.HTTPConnection
         if url.scheme == "https":
-            ssl_context = self.context or client_context()  # The default trusts the system's certificate authorities.
+            ssl_context = self.context or current_client_context()  # The default trusts the system's authorities.
             connection = http.client.HTTPSConnection(url.netloc, timeout=self._timeout_seconds, context=ssl_context)
         else:
             connection = http.client.HTTPConnection(url.netloc, timeout=self._timeout_seconds)

@@ -13,7 +13,7 @@ from ipaddress import ip_address
 from urllib.parse import parse_qsl, urlsplit
 
 from messages.errors import Misconfigured
-from messages.tls import client_context
+from messages.tls import ClientTls, shared_client_context
 from store.contract import is_postgres
 
 
@@ -61,25 +61,27 @@ def postgres_tls(url: str, exempt: Collection[str]) -> ssl.SSLContext | None:
     if not must_verify:
         return None
     ca_file = options.get("sslrootcert") or os.environ.get("PGSSLROOTCERT")
+    # asyncpg ignores all these parameters when it gets a context.
+    tls = ClientTls(
+        purpose="postgres",
+        ca_file=None if ca_file == "system" else ca_file,
+        certificate_file=options.get("sslcert"),
+        key_file=options.get("sslkey"),
+        key_password=options.get("sslpassword", ""),
+        revocation_file=options.get("sslcrl") or os.environ.get("PGSSLCRL"),
+        minimum_version=_tls_version(options, "ssl_min_protocol_version"),
+        maximum_version=_tls_version(options, "ssl_max_protocol_version"),
+    )
     try:
-        context = client_context(None if ca_file == "system" else ca_file)
-        if certificate := options.get("sslcert"):
-            context.load_cert_chain(certificate, options.get("sslkey"), options.get("sslpassword", ""))
-        if revocation_list := options.get("sslcrl") or os.environ.get("PGSSLCRL"):
-            context.load_verify_locations(cafile=revocation_list)
-            context.verify_flags |= ssl.VERIFY_CRL_CHECK_CHAIN
+        return shared_client_context(tls)
     except OSError as error:
         raise Misconfigured(f"A certificate file in PMP_STORE cannot be used ({type(error).__name__}).") from None
-    # asyncpg ignores these parameters, like those above, when it gets a context.
-    context.minimum_version = _tls_version(options, "ssl_min_protocol_version", context.minimum_version)
-    context.maximum_version = _tls_version(options, "ssl_max_protocol_version", context.maximum_version)
-    return context
 
 
-def _tls_version(options: Mapping[str, str], parameter: str, default: ssl.TLSVersion) -> ssl.TLSVersion:
-    """Return the version that the address names. Nothing before TLS 1.2 is used."""
+def _tls_version(options: Mapping[str, str], parameter: str) -> ssl.TLSVersion | None:
+    """Return the version that the address names, if any. Nothing before TLS 1.2 is used."""
     if not (name := options.get(parameter)):
-        return default
+        return None
     if name.lower() not in {"tlsv1", "tlsv1.1", "tlsv1.2", "tlsv1.3"}:
         raise Misconfigured(f"{parameter} in PMP_STORE must be TLSv1.2 or TLSv1.3.")
     return ssl.TLSVersion.TLSv1_3 if name.endswith("3") else ssl.TLSVersion.TLSv1_2

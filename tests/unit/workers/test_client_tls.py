@@ -7,16 +7,18 @@ from contextlib import suppress
 from io import BytesIO
 
 import pytest
+from yarl import URL
 
 from messages.errors import PmpError
-from messages.tls import client_context, explain_certificate_error
+from messages.tls import ClientTls, client_context, explain_certificate_error, shared_client_context
 from notifier.oauth import NoToken, OAuthClient, TokenCache
 from notifier.smtp import SmtpSettings, SmtpTransport
-from workers.broker.connection import open_connection
+from workers.broker.connection import _build_tls_context, open_connection
 from workers.broker.management import Management
 from workers.cli.program_staff.drug_loads import download
 from workers.factory import open_store
 from workers.settings import load_settings
+from workers.settings.verified_tls import postgres_tls
 
 # PostgreSQL's manual makes a root without keyUsage, and a server certificate without any extension.
 MANUAL = (
@@ -96,6 +98,42 @@ async def test_a_client_trusts_what_psql_trusts_and_names_the_cause(client, fold
 def test_the_flags_do_not_depend_on_the_python():
     flags = client_context().verify_flags
     assert (ssl.VERIFY_X509_STRICT in flags, ssl.VERIFY_X509_PARTIAL_CHAIN in flags) == (False, True)
+
+
+@pytest.mark.parametrize("has_certificate", [False, True])
+def test_connections_share_a_context_until_one_of_its_files_changes(folder, tmp_path, has_certificate):
+    authority, certificate, key = files = [tmp_path / name for name in ("root.crt", "server.crt", "server.key")]
+    for file in files:
+        file.write_bytes((folder / file.name).read_bytes())
+    amqp_url = f"amqps://broker/?cafile={authority}"
+    store_url = f"postgresql://database/pmp?sslrootcert={authority}"
+    if has_certificate:
+        amqp_url += f"&certfile={certificate}&keyfile={key}"
+        store_url += f"&sslcert={certificate}&sslkey={key}"
+
+    def get_contexts():
+        return {_build_tls_context(URL(amqp_url)), postgres_tls(store_url, ())}
+
+    for file in files if has_certificate else [authority]:
+        contexts = get_contexts()
+        assert get_contexts() == contexts
+        file.write_text(file.read_text() + "\n")
+        assert get_contexts().isdisjoint(contexts)
+
+
+def test_the_options_of_one_connection_do_not_change_the_context_of_another(folder):
+    authority = str(folder / "root.crt")
+    amqp_url = f"amqps://broker/?cafile={authority}"
+    store_url = f"postgresql://database/pmp?sslrootcert={authority}"
+    ordinary = {
+        shared_client_context(ClientTls(ca_file=authority)),
+        _build_tls_context(URL(amqp_url)),
+        postgres_tls(store_url, ()),
+    }
+    assert _build_tls_context(URL(f"{amqp_url}&no_verify_ssl=1")).verify_mode == ssl.CERT_NONE
+    assert postgres_tls(f"{store_url}&ssl_min_protocol_version=TLSv1.3", ()).minimum_version == ssl.TLSVersion.TLSv1_3
+    assert [context.verify_mode for context in ordinary] == 3 * [ssl.CERT_REQUIRED]
+    assert ssl.TLSVersion.TLSv1_3 not in [context.minimum_version for context in ordinary]
 
 
 @pytest.mark.timeout(10)
