@@ -85,7 +85,8 @@ class Backlog:
     def identities(self) -> Iterator[list[IdentityRow]]:
         """Yield the name variants that may be new, for one transaction at a time."""
         for batch in _sort_into_batches(self._written, _VARIANTS_MAX):
-            yield [marshal.loads(packed) for packed in batch]  # noqa: S302 - packed by ``add``
+            variants = (marshal.loads(packed) for packed in batch)  # noqa: S302 - packed by ``add``
+            yield list(dict.fromkeys(variants))  # Each of a new patient's fills brings the same variant.
 
     def new(self, *, is_import: bool = False) -> Iterator[tuple[list[PatientRecord], list[Review]]]:
         """Yield the new records and reviews, for one transaction at a time. An import is a large backlog that comes in parts."""

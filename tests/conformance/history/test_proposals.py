@@ -66,7 +66,14 @@ async def test_many_similar_persons_are_compared_in_short_steps(
     while not (await office.store.read(duplicates.compare_new)).found:
         await projection.run_once()
     step = await office.store.read(duplicates.compare_new)
-    assert len(step.sounds) == (1 if pairs_max == 1 else 3)
+    assert len(step.sounds) == (2 if pairs_max == 1 else 3)  # The first name leaves its pairs to the others.
+    assert len(await proposals(office)) == 3
+
+
+async def test_a_long_history_does_not_crowd_out_the_other_patients_of_a_step(office, monkeypatch) -> None:
+    monkeypatch.setattr(duplicates, "_FILLS_MAX", 2)
+    for name in ("Robert", "Bob", "Rob"):
+        await office.fills(name, "Example", BORN, 3)
     assert len(await proposals(office)) == 3
 
 
