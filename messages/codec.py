@@ -14,20 +14,22 @@ from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
 from types import MappingProxyType, NoneType
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails, from_json
 
-from messages.credential import CredentialRosterReceived
-from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationRecordsSubmitted
 from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
 from messages.files.archives import is_archive
 from messages.files.documents import build_json_error, convert_json_to_utf8
 from messages.files.gunzip import gunzip
-from messages.message import Message, field_names, kinds
+from messages.message import Message, field_names, find_model
 from messages.values.field_hints import list_field_hints
+
+if TYPE_CHECKING:  # Every client imports this module, and these two load half of all models.
+    from messages.credential import CredentialRosterReceived
+    from messages.dispensation import DispensationFileSubmitted
 
 __all__ = ["Limits", "decode", "encode", "fault_of", "list_client_bodies", "safe_field_name", "unpacked_size"]
 
@@ -106,10 +108,10 @@ class Limits:
 
     def body_bytes_max(self, kind: str) -> int:
         """Return the largest size of a body of this kind, as it is sent. For unknown kinds it is the limit for JSON."""
-        model = kinds().get(kind)
-        if model is DispensationFileUploaded:
+        model = find_model(kind)
+        if kind == "dispensation.file_uploaded":
             return self.file_bytes_max
-        if model is DispensationRecordsSubmitted:
+        if kind == "dispensation.records_submitted":
             return max(self.json_bytes_max, min(_RECORD_LIST_LIMIT_FACTOR * self.json_bytes_max, self.file_bytes_max))
         return self.json_bytes_max if model is None or model.content_type != ASAP else self.file_bytes_max
 
@@ -128,7 +130,7 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
             field="message_id",
             code="message_id_missing",
         )
-    model = kinds().get(envelope.kind)
+    model = find_model(envelope.kind)
     if model is None:
         raise UnknownKind(
             "There is no message type with this name (type property). Run `pmp kinds list` to see all types.",
@@ -142,8 +144,8 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
             code="wrong_content_type",
         )
     body = _unpack(envelope, limits, model)
-    if model is DispensationFileSubmitted:  # The body is the ASAP file itself, and not JSON.
-        return DispensationFileSubmitted(body=body, file_name=envelope.file_name)
+    if model.content_type == ASAP:  # The body is the ASAP file itself, and not JSON.
+        return model.model_validate({"body": body, "file_name": envelope.file_name})
     return _from_json(model, convert_json_to_utf8(body))
 
 
@@ -174,8 +176,8 @@ def unpacked_size(body: bytes, content_encoding: str) -> int:
 
 def encode(message: Message) -> tuple[bytes, str]:
     """Return the body and its content type."""
-    if isinstance(message, DispensationFileSubmitted):
-        return message.body, ASAP
+    if message.content_type == ASAP:
+        return cast("DispensationFileSubmitted", message).body, ASAP
     later_field = _LATER_FIELDS.get(message.kind)
     omitted = {later_field} if later_field and not getattr(message, later_field) else None
     return message.model_dump_json(exclude_none=True, exclude=omitted).encode(), JSON
@@ -186,8 +188,9 @@ def list_client_bodies(message: Message) -> list[bytes]:
 
     A sender may be upgraded between a message and its retry, which is then still a duplicate.
     """
-    if isinstance(message, CredentialRosterReceived):  # Before 0.9.0, the client sent each holder's default status.
-        holders = tuple(holder.model_copy(update={"status": holder.status}) for holder in message.holders)
+    if message.kind == "credential.roster_received":  # Before 0.9.0, the client sent each holder's default status.
+        roster = cast("CredentialRosterReceived", message)
+        holders = tuple(holder.model_copy(update={"status": holder.status}) for holder in roster.holders)
         return [encode(message.model_copy(update={"holders": holders}))[0]]
     if message.kind in _LATER_FIELDS:
         return [encode(message)[0], message.model_dump_json(exclude_none=True).encode()]

@@ -406,25 +406,39 @@ def normalize_address(email: str) -> str:
 @cache
 def kinds() -> Mapping[str, type[Message]]:
     """Return the model class of each kind. New classes in this package's modules are discovered automatically."""
-    models_by_kind: dict[str, type[Message]] = {}
-    for module in pkgutil.iter_modules(messages.__path__, "messages."):
-        if module.ispkg or module.name.startswith("messages._"):
-            continue
-        for value in vars(importlib.import_module(module.name)).values():
-            if (
-                isinstance(value, type)
-                and issubclass(value, Message)
-                and value.__module__ == module.name
-                and value.kind
-            ):
-                models_by_kind[value.kind] = value
-    return MappingProxyType(dict(sorted(models_by_kind.items())))
+    models = [model for family in _list_modules() for model in _load_models(family)]
+    return MappingProxyType(dict(sorted({model.kind: model for model in models}.items())))
+
+
+def find_model(kind: str) -> type[Message] | None:
+    """Return the model class of a kind. For a known kind this imports only its family, so clients start faster."""
+    return _find_in_family(kind) or kinds().get(kind)
+
+
+@lru_cache(maxsize=1024)  # This is room for all our kinds, but senders can make up others.
+def _find_in_family(kind: str) -> type[Message] | None:
+    family, _, _ = kind.partition(".")
+    models = _load_models(family) if family in _list_modules() else ()
+    return next((model for model in models if model.kind == kind), None)
+
+
+@cache
+def _list_modules() -> Mapping[str, str]:
+    """Return the modules that may define messages, by family."""
+    names = (module.name for module in pkgutil.iter_modules(messages.__path__) if not module.ispkg)
+    return {name.removesuffix("_"): name for name in names if not name.startswith("_")}
+
+
+def _load_models(family: str) -> list[type[Message]]:
+    module = importlib.import_module(f"messages.{_list_modules()[family]}")
+    classes = (value for value in vars(module).values() if isinstance(value, type) and issubclass(value, Message))
+    return [model for model in classes if model.__module__ == module.__name__ and model.kind]
 
 
 @lru_cache(maxsize=1024)  # This is room for all our kinds, but senders can make up others.
 def has_encrypted_reply(kind: str) -> bool:
     """Return whether this kind requests an encrypted reply. Its body may name a patient, so it is never stored (rule 111)."""
-    model = kinds().get(kind)
+    model = find_model(kind)
     return kind.startswith("history.") if model is None else "answer_key" in model.model_fields
 
 

@@ -39,3 +39,15 @@ def test_a_program_keeps_its_own_modules(tmp_path, files, is_client_first):
     (tmp_path / "main.py").write_text(CLIENT + own_imports if is_client_first else own_imports + CLIENT)
     environment = os.environ | {"PYTHONPATH": str(ROOT)}
     assert subprocess.check_output([sys.executable, tmp_path / "main.py"], env=environment, text=True).split() == files
+
+
+@pytest.mark.long
+def test_a_client_loads_only_the_family_that_it_sends():
+    program = (
+        "import sys, workers.client; from messages.codec import Limits; "
+        "Limits().body_bytes_max('ticket.opened'); print(*sys.modules)"
+    )
+    modules = set(subprocess.check_output([sys.executable, "-c", program], cwd=ROOT, text=True).split())
+    assert modules & {"messages.ticket", "messages.dispensation", "messages.list", "messages.history"} == {
+        "messages.ticket"
+    }
