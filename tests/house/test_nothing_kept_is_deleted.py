@@ -108,7 +108,7 @@ def test_rule_62_no_statement_and_no_migration_empties_a_table(engine: Engine) -
 
 @pytest.mark.long
 def test_rule_62_no_code_holds_a_deletion_of_its_own() -> None:
-    """SQL stands in store/sql; the exceptions are a transaction's staging table and the integrity check's temporary file."""
+    """SQL stands in store/sql; the exception is the integrity check's temporary file."""
     found = set()
     for path in committed("*.py"):
         if path.relative_to(ROOT).parts[0] not in FLOORS:
@@ -116,10 +116,7 @@ def test_rule_62_no_code_holds_a_deletion_of_its_own() -> None:
         for node in ast.walk(ast.parse(path.read_text())):
             if isinstance(node, ast.Constant) and isinstance(node.value, str) and _is_deletion(node.value):
                 found.add((path.name, node.value.strip()))
-    assert found <= {
-        ("postgres.py", "TRUNCATE"),
-        ("cross_check.py", "DELETE FROM items WHERE bucket >= ? AND bucket < ?"),
-    }
+    assert found <= {("cross_check.py", "DELETE FROM items WHERE bucket >= ? AND bucket < ?")}
 
 
 def _is_deletion(text: str) -> bool:

@@ -7,7 +7,7 @@ from importlib import resources
 
 import pytest
 
-from store.statements import Engine, migrations, split_script, statements
+from store.statements import Engine, _statement, migrations, split_script, statements
 
 ENGINES: list[Engine] = ["sqlite", "postgres"]
 
@@ -46,16 +46,25 @@ def test_one_statement_locks_rows_only_on_postgresql() -> None:
     )
 
 
+@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize(("new_value", "table"), [("excluded.b", "t"), (":b", None)])
+def test_rows_are_combined_only_if_no_parameter_follows_the_values(engine, new_value, table) -> None:
+    """Such a parameter would have the first row's value for all rows."""
+    sql = "INSERT INTO t (a, b) VALUES (:a, :b) ON CONFLICT (a) DO UPDATE SET b = "
+    assert _statement("t.put", sql + new_value, engine).table == table
+
+
 def test_a_simple_insert_has_a_variant_for_many_rows() -> None:
-    """Its rows can come from a staging table. The text after VALUES stays."""
+    """Its rows can come from arrays. The text after VALUES stays."""
     stage = statements("postgres")["outbox.stage"]
     assert stage.table == "outbox"
     assert stage.columns[:3] == ("channel", "name", "destination")
     assert stage.columns == stage.parameters
-    sql = stage.from_staging("staging_outbox")
-    assert "FROM staging_outbox WHERE true" in sql
+    sql = stage.from_arrays()
+    assert "SELECT unnest(" in sql
     assert sql.endswith("ON CONFLICT DO NOTHING")
     assert "VALUES" not in sql
+    assert stage.from_staging("staged").endswith("FROM staged WHERE true\nON CONFLICT DO NOTHING")
     assert statements("postgres")["outbox.settle"].table is None
 
 
