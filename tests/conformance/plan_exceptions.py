@@ -14,7 +14,7 @@ OWNERS = {
     "on_behalf_of prescriber registration_id requester_email requester_id supervisor_id dea_number institution_dea_number "
     "npi number_key match_key prescriber_numbers.dea",
     "one pharmacy, gateway or agency": "agency_key dispenser dispenser_submitters.sender open_errors.sender submissions.sender "
-    "login_passwords.name number_holders.number",
+    "login_passwords.name number_holders.number other_sites.number",
     "one birth date": "born_on date_of_birth",
 }
 """Columns that select the rows of one owner. Those of a log grow for years, so they count as few only in `FEW_PER_OWNER`."""
