@@ -93,12 +93,14 @@ async def add_dea_number(tx: Transaction, account_id: str, number: str, *, field
     await flag_patients_for_recount(tx, account_id)
 
 
-async def flag_patients_for_recount(tx: Transaction, account_id: str) -> None:
+async def flag_patients_for_recount(tx: Transaction, account_id: str, *, former_npi: str | None = None) -> None:
     """Flag this prescriber's patients for recalculation, after the account's numbers or approved name have changed.
 
     A prescriber must regularly review the patients under their treatment, and fills are attributed to them by number
-    and name.
+    and name. ``former_npi`` is the NPI before the change, which may be the only number in some fills.
     """
     await prescriber_numbers.rematch_account(tx, account_id)
     # Earlier reviews count for a new number too.
     await additional_dea_numbers.recount(tx, await reviews.load_prescriber_numbers(tx, account_id))
+    if former_npi:
+        await additional_dea_numbers.recount(tx, [former_npi])

@@ -235,7 +235,7 @@ async def _change_role(
     await credentials.set_numbers(context.tx, account.account_id, other_numbers)
     await registrations.amend(context.tx, replace(registration, role=role.name, applicant=form))
     # The numbers decide which prescriptions are this user's, so the reviews that are due must be recalculated.
-    await flag_patients_for_recount(context.tx, account.account_id)
+    await flag_patients_for_recount(context.tx, account.account_id, former_npi=approved.npi)
     await accounts.set_role(context.tx, account.account_id, role.name)
     await _update_profile(context, account, requested, newer_data)
     await _end_incompatible_links(context, account, role)

@@ -162,7 +162,7 @@ async def apply_correction(context: Context, account: Account, message: AccountC
             await _replace_credential_number(tx, account.account_id, kind, new_number, old_number=plan.old[field])
             changed_kinds.append(kind)
     # The name and numbers decide which prescriptions are this user's, so the reviews that are due must be recalculated.
-    await flag_patients_for_recount(tx, account.account_id)
+    await flag_patients_for_recount(tx, account.account_id, former_npi=plan.registration.applicant.npi)
     if account.is_open:  # the address of a closed account may be another person's by now
         corrected_account = await lock_account(context, account.account_id)
         template_vars = {"name": corrected_account.name, "changes": "\n".join(plan.lines), "reason": message.reason}
