@@ -136,8 +136,7 @@ async def _find_patient(
     """Return the candidates, and those of them to audit. The second is None if the administrator must choose first."""
     matches = (await search.persons(message.patient))[:LISTED_MAX]
     exact = [match for match in matches if match.is_exact]
-    # Two exact matches count as one person if they differ only because one of them lacks the sex.
-    is_unambiguous = len(exact) == 1 or search.differ_only_in_sex(exact)
+    is_unambiguous = await search.are_one_patient(exact)
     if is_unambiguous:  # Also offer the other persons who may be the same patient.
         listed_ids = {match.patient_id for match in matches}
         # ``beside`` finds the same people under other patient IDs. With the birth date, it also reads records that are not

@@ -109,14 +109,20 @@ async def release(
     )
 
 
-def _choose_additional_review_key(patient: ReportedPatient | None, similar: Iterable[ListedPerson]) -> str:
+def _choose_additional_review_key(patient: ReportedPatient | None, similar: Sequence[ListedPerson]) -> str:
     """Return the key of the records that lack the patient's sex. The review counts for them, unless they may be another's."""
     # A person's ``likeness`` says how sure the match is: "weak", "probable" or "same".
     has_close_match = any(person.likeness != "weak" for person in similar)
     if patient is None or patient.animal_name is not None or has_close_match:
         return ""
-    born_on = patient.date_of_birth.isoformat()
-    return key_without_sex(Person(patient.last_name, patient.first_name, born_on, patient.gender, patient.zip))
+    key = key_without_sex(_build_person(patient, patient.zip))
+    # The key may be that of a weak match, for example one that an administrator has declined.
+    is_another_persons = any(patient_key(_build_person(person, patient.zip)) == key for person in similar)
+    return "" if is_another_persons else key
+
+
+def _build_person(person: ReportedPatient | ListedPerson, zip_code: str) -> Person:
+    return Person(person.last_name, person.first_name, person.date_of_birth.isoformat(), person.gender, zip_code)
 
 
 async def build_report_request(

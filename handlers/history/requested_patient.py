@@ -42,9 +42,22 @@ async def find_patient(context: HandlerContext[Any], asker: Asker, request: Requ
     else:
         matches = await search.find_by_names(names, animal)
     exact = [match for match in matches if match.is_exact]
-    # Two exact matches count as one patient if they are separate only because one of them lacks the sex.
-    is_one_patient = len(exact) == 1 or (asker.sees != "investigator" and search.differ_only_in_sex(exact))
-    return SearchResult(search, matches, certain=exact if is_one_patient else ())
+    if asker.sees == "investigator":
+        is_certain = len(exact) == 1
+    else:
+        is_certain = await search.are_one_patient(exact) and not _omits_searched_name(search, names, matches)
+    return SearchResult(search, matches, certain=exact if is_certain else ())
+
+
+def _omits_searched_name(search: Search, names: Sequence[Criteria], matches: Sequence[Match]) -> bool:
+    """Return whether only inexact matches have one of the searched names, such as a maiden name at a former address.
+
+    The user says that the name is the patient's, which a comparison of the records cannot show (rule 82).
+    """
+    if len(names) == 1:
+        return False
+    exact = [match for match in matches if match.is_exact]
+    return any(search.has_name(matches, name) and not search.has_name(exact, name) for name in names)
 
 
 async def find_approved_patient(search: Search, criteria: Criteria, animal: Animal | None) -> list[Match]:

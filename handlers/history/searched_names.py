@@ -11,7 +11,6 @@ from handlers.history.release import keys_without_fills, record_review
 from handlers.history.review_status import is_for_prescriber
 from handlers.patients.keys import Person
 from handlers.patients.matches import Match
-from handlers.patients.matching import Names
 from handlers.patients.search import Search, resolve_patient_ids
 from handlers.reviews.similar_names import record_searched_names
 from messages.history import Criteria
@@ -20,22 +19,12 @@ from messages.history import Criteria
 async def find_names_without_fills(
     search: Search, names: Sequence[Criteria], matches: Iterable[Match]
 ) -> list[Criteria]:
-    """Return the searched names that none of the matching persons has together with the searched birth date.
-
-    A person has the name even if the match is not exact, for example because of another ZIP code, middle name or sex.
-    """
-    persons = [search.known[match.patient_id] for match in matches if match.animal_name is None]
-    recorded_names = set()
-    for person in persons:
-        for entry in person.entries:
-            name = Names.written(entry.row["patient_last_name"], entry.row["patient_first_name"])
-            recorded_names.add((name.both, entry.row["patient_born_on"]))
-    patient_ids = {person.decided_id for person in persons}
+    """Return the searched names that none of the matching persons has together with the searched birth date."""
+    persons = [match for match in matches if match.animal_name is None]
+    patient_ids = {search.known[match.patient_id].decided_id for match in persons}
     without_fills = []
     for criteria in names:
-        name = Names.written(criteria.last_name, criteria.first_name)
-        is_recorded = (name.both, criteria.date_of_birth.isoformat()) in recorded_names
-        if not is_recorded and not await _is_merged_into(search, criteria, patient_ids):
+        if not search.has_name(persons, criteria) and not await _is_merged_into(search, criteria, patient_ids):
             without_fills.append(criteria)
     return without_fills
 

@@ -41,7 +41,7 @@ from handlers.patients.value_frequencies import load_value_frequencies
 from messages.history import Animal, Criteria
 from store.contract import Row, Transaction
 from store.fill_rows import read_fill_patient
-from store.patients import patients
+from store.patients import patients, proposals
 from store.patients.identities import Identity
 
 _MIDDLE_NAME_BITS: Final = 5
@@ -220,6 +220,24 @@ class Search:
         entries = select_patient_records(people, [*self.known.values()])
         rows_by_fill_key = {entry.record: entry.row for entry in entries}
         return [*rows_by_fill_key.values()]
+
+    def has_name(self, matches: Iterable[Match], criteria: Criteria) -> bool:
+        """Return whether one of these people has a record with the searched name and birth date.
+
+        The match need not be exact, because the ZIP code, the middle name and the sex do not count.
+        """
+        query = PatientQuery(Names.written(criteria.last_name, criteria.first_name), criteria.date_of_birth.isoformat())
+        people = [self.known[match.patient_id] for match in matches if match.animal_name is None]
+        identities = (identity for person in people for identity in collect_identities(person.entries))
+        return any(is_exact_match(query, identity) for identity in identities)
+
+    async def are_one_patient(self, exact: Sequence[Match]) -> bool:
+        """Return whether the exact matches are one, or two that differ only in the sex and were not kept apart (rule 117)."""
+        if not self.differ_only_in_sex(exact):
+            return len(exact) == 1
+        first, second = exact
+        possible_matches = await proposals.load_by_patients(self.tx, first.patient_id, second.patient_id)
+        return not any([await proposals.was_declined(self.tx, match) for match in possible_matches])
 
     def differ_only_in_sex(self, found: Sequence[Match]) -> bool:
         """Return whether two exact matches are the same by the model, and have two keys only because one lacks the sex.
