@@ -61,17 +61,24 @@ async def _link_similar(tx: Transaction, candidates: Iterable[tuple[Identity, Na
         if not identity.is_animal and _is_similar(identity, name):
             # Every sex is linked, so that a twin brother's records are seen too.
             people = (Person(name.last_name, name.first_name, name.born_on, sex, identity.zip) for sex in "FMU")
-            links.update(Link(identity.patient_key, patient_key(person)) for person in people)
+            searched_keys = set(map(patient_key, people)) - {identity.patient_key}
+            links.update(Link(identity.patient_key, key) for key in searched_keys)
     if links:
         await similar_names.add_links(tx, links)
         await treatments.mark_for_recount(tx, {link.patient_key for link in links})
 
 
 def _is_similar(identity: Identity, name: Name) -> bool:
-    """Return whether two of last name, first name and birth date are equal, and the third nearly so."""
+    """Return whether two of last name, first name and birth date are equal, and the third nearly so.
+
+    If the patient's sex is unknown, all three may be equal. The key then has the ZIP code, which a search need not give.
+    """
+    has_zip_in_key = identity.gender not in ("F", "M")
     if (identity.born_on, identity.last_name, identity.first_name) == (name.born_on, name.last_name, name.first_name):
-        return False  # This is the usual candidate, and comparing is slow.
+        return has_zip_in_key  # This is the usual candidate, and comparing is slow.
     searched = build_name_variant(name.last_name, name.first_name, name.born_on, sex="", zip_code="")
     last, first, birth, *_ = compare(searched, build_index_variant(identity), ValueFrequencies()).levels
     differences = [level for level in (last, first, birth) if level != "equal"]
+    if not differences:
+        return has_zip_in_key
     return len(differences) == 1 and differences[0] in _SIMILAR_LEVELS

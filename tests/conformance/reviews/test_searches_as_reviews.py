@@ -5,6 +5,7 @@ import pytest
 from messages.patient import PatientMerged
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
+from tests.helpers.merges import repeat_migration
 from tests.helpers.people import DELEGATE, link, open_account
 from tests.helpers.records import know_drugs
 
@@ -24,10 +25,10 @@ async def office(store):
     return office
 
 
-async def is_prescription_reviewed(office, patient=PATIENT):
+async def is_prescription_reviewed(office, patient=PATIENT, **details):
     """Report a prescription that was written today, and return whether a review was found for it."""
     today = office.now.date()
-    await office.fills(*patient, filled_on=today)
+    await office.fills(*patient, filled_on=today, patient=details)
     await office.read_all()
     return not await rows(office.store, f"SELECT patient_id FROM missed_reviews WHERE written_on = '{today}'")
 
@@ -36,6 +37,32 @@ async def is_prescription_reviewed(office, patient=PATIENT):
 async def test_a_list_of_strangers_counts_for_the_searched_name(office, facts):
     assert (await office.ask("SAM", *PATIENT, **facts)).outcome == "choose"
     assert await is_prescription_reviewed(office)
+
+
+@pytest.mark.parametrize(
+    ("facts", "reported"),
+    [({}, PATIENT), ({"gender": "F"}, PATIENT), ({"zip": "06810"}, PATIENT), ({}, ("Linda M", "Tansy", BORN_ON))],
+)
+async def test_a_search_for_a_new_patient_counts_if_the_pharmacy_reports_no_sex(office, facts, reported):
+    await office.ask("SAM", *PATIENT, **facts)
+    assert await is_prescription_reviewed(office, reported, gender="U")
+
+
+async def test_a_namesakes_report_does_not_count_for_a_patient_without_a_sex(office):
+    await office.fills(*PATIENT, patient={"middle_name": "MAY"})
+    assert (await office.ask("SAM", *PATIENT)).outcome == "complete"
+    assert not await is_prescription_reviewed(office, gender="U", middle_name="ROSE", address="9 FAR RD", zip="06810")
+
+
+async def test_the_upgrade_withdraws_the_missed_review_of_a_patient_without_a_sex(office, monkeypatch):
+    await office.ask("SAM", *PATIENT)
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr("handlers.reviews.similar_names._is_similar", lambda *_: False)
+        assert not await is_prescription_reviewed(office, gender="U")
+    await repeat_migration(office, "0840", skipped_statements=0)
+    await office.ask("SAM", "Kim", "Other", "1990-01-01")
+    await office.read_all()
+    assert not await rows(office.store, f"SELECT 1 FROM missed_reviews WHERE written_on = '{office.now.date()}'")
 
 
 async def test_a_list_of_strangers_does_not_count_for_the_strangers(office):
