@@ -34,6 +34,7 @@ from handlers.history.visibility import select_visible_fills
 from handlers.outcomes import Done, Refuse
 from handlers.program.roles import History
 from handlers.registry import ReplyPolicy, handles
+from handlers.reviews.attribution import read_number_pair
 from handlers.reviews.projection import read_patient_record
 from handlers.reviews.treatments import DAY
 from handlers.rights.patients import load_report_reader
@@ -162,6 +163,10 @@ async def _check_own_numbers(context: _Context, dispensed: Sequence[Dispensed]) 
     for fill, has_own_name in zip(dispensed, name_matches, strict=True):
         reported_number = read_patient_record(fill.row).prescriber  # Each number is judged alone, as it was reported.
         votes[reported_number] += 1 if has_own_name else -1
+        # The fill is under its NPI too. Another name counts only against its DEA number, which made the fill the user's.
+        dea, npi = read_number_pair(fill.row)
+        if has_own_name and dea and npi:
+            votes[npi] += 1
     if min(votes.values(), default=0) < 0:
         text = (
             "Pharmacies have reported a different prescriber's name under your DEA number or NPI. "

@@ -95,6 +95,14 @@ async def test_rule_102_the_number_of_another_prescriber_opens_nothing(office: S
     assert len(prescriptions(await listed(office, "ADA"))) == 3
 
 
+@pytest.mark.parametrize(("own_npi", "is_served"), [("1234567893", True), (None, False)])
+async def test_rule_102_a_fill_with_both_numbers_counts_for_the_npi_too(office, own_npi, is_served):
+    await office.fills(*ROBIN, 3, prescriber=SAM | {"dea": "AS1234563", "npi": own_npi})
+    await office.fills(*ROBIN, prescriber=SAM | {"npi": "1234567893", "last_name": "FORMER"})
+    outcome = await office.send(HistoryActivityRequested(requester="ADA", request_id="P-1", answer_key=a_key()))
+    assert isinstance(outcome, Refuse) is not is_served
+
+
 async def test_rule_102_a_long_list_ends_with_a_whole_day(
     office: SearchOffice, monkeypatch: pytest.MonkeyPatch
 ) -> None:
