@@ -10,6 +10,7 @@ import sys
 from collections import defaultdict
 from collections.abc import Callable, Container, Sequence
 from datetime import date, datetime, timedelta
+from itertools import product
 from typing import Final
 
 from handlers.context import HandlerContext
@@ -19,7 +20,7 @@ from handlers.history.people import build_identities, build_prescribers, load_ph
 from handlers.history.supplies import Dispensed, load_patient_fills
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.keys import hash_id_suffix, split_patient_id
-from handlers.patients.model import ValueFrequencies, compare_patients
+from handlers.patients.model import ValueFrequencies, compare, compare_patients
 from handlers.patients.namesakes import collect_name_variants, group_by_traits, parse_records
 from handlers.patients.search import Search
 from handlers.patients.value_frequencies import load_value_frequencies
@@ -37,6 +38,8 @@ _PAGE: Final = 20
 _RECENT: Final = timedelta(days=90)
 _PATIENT_PHONE: Final = "PAT17"
 """The code of the phone number in ASAP, the format in which pharmacies report."""
+_CORRECTABLE_FIELDS: Final = frozenset({"identity number", "street", "ZIP code"})
+"""The fields in a match's evidence that can change while both patients keep their keys."""
 
 
 @handles(PatientMixReported)
@@ -131,9 +134,7 @@ async def describe(tx: Transaction, one: proposals.Proposal, policy: Policy, *, 
         fills_by_person = await _group_as_before_merge(tx, one, merged_fills=fills_by_person[0])
 
     persons = [await _describe_person(tx, fills, policy, now) for fills in fills_by_person if fills]
-    evidence = list(one.evidence)
-    if not one.is_mix:
-        evidence += await _compare_persons(tx, fills_by_person, one.evidence)
+    evidence = one.evidence if one.is_mix else await _compare_persons(tx, fills_by_person, one.evidence)
     if one.state == "told_apart":
         persons = await _add_patient_ids(tx, one.patient_id, persons)
     is_decided = one.state != "open"  # A reopened proposal still stores its earlier decision.
@@ -193,23 +194,29 @@ async def _add_patient_ids(tx: Transaction, key: str, persons: Sequence[Proposed
 
 async def _compare_persons(
     tx: Transaction, fills_by_person: Sequence[Sequence[Dispensed]], stored_evidence: Sequence[str]
-) -> list[str]:
-    """Return what differs between two persons, and whether they share a phone number.
+) -> Sequence[str]:
+    """Return the stored evidence that still holds for two persons, what differs, and whether they share a phone number.
 
     This is only displayed. If it were stored, it would count as new evidence.
     """
     if len(fills_by_person) != 2 or not all(fills_by_person):
-        return []
+        return stored_evidence
     first_fills, second_fills = fills_by_person
     first_variants = collect_name_variants(parse_records(fill.row for fill in first_fills))
     second_variants = collect_name_variants(parse_records(fill.row for fill in second_fills))
     value_frequencies = ValueFrequencies()
     await load_value_frequencies(tx, first_variants | second_variants, value_frequencies)
+    pairs = product(first_variants, second_variants)
+    agreeing_fields = {name for one, other in pairs for name in compare(one, other, value_frequencies).agrees}
+    # A pharmacy may have corrected a record since the evidence was stored.
+    outdated = {f"same {name}" for name in _CORRECTABLE_FIELDS - agreeing_fields}
+    evidence = [fact for fact in stored_evidence if fact not in outdated]
     # The result describes the closest pair of name variants, and names the fields that agree and those that differ.
     comparison = compare_patients(first_variants, second_variants, value_frequencies)
-    evidence = ["same phone"] if "phone" in comparison.agrees else []
+    if "phone" in comparison.agrees:
+        evidence.append("same phone")
     for attribute in comparison.differs:
-        if f"similar {attribute}" not in stored_evidence and f"same {attribute}" not in stored_evidence:
+        if f"similar {attribute}" not in evidence and f"same {attribute}" not in evidence:
             evidence.append(f"different {attribute}")
     return evidence
 

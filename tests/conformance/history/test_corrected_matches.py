@@ -6,6 +6,7 @@ from handlers.outcomes import Done
 from messages.patient import PatientMergeDeclined
 from store.patients import proposals
 from tests.helpers.databases import rows
+from tests.helpers.patient_matches import proposals as list_proposals
 from tests.helpers.records import bring, record
 from workers.scheduler.projection import TreatmentsProjection
 
@@ -41,6 +42,21 @@ async def test_a_match_ends_when_the_id_number_that_joined_two_patients_is_corre
     await report(office, "1", NORA | LICENSE)
     assert await report(office, "2", other | LICENSE) == ["open"]
     assert await report(office, "2", other | LICENSE | {"id": "731902584"}, status="revise") == ["ended"]
+
+
+@pytest.mark.parametrize(
+    ("correction", "field"), [({"id": "731902584"}, "identity number"), ({"address": "77 HARBOR RD"}, "street")]
+)
+async def test_the_comparison_of_a_pending_match_follows_a_correction(office, correction, field):
+    await report(office, "1", NORA | LICENSE)
+    await report(office, "2", MISTYPED | LICENSE)
+    (match,) = await list_proposals(office)
+    assert f"same {field}" in match.evidence
+    await report(office, "2", MISTYPED | LICENSE | correction, status="revise")
+    (match,) = await list_proposals(office)
+    assert [fact for fact in match.evidence if fact.endswith(field)] == [f"different {field}"]
+    stored = await office.store.read(lambda tx: proposals.get(tx, match.no))
+    assert f"same {field}" in stored.evidence, "Otherwise it could count as new evidence later."
 
 
 async def test_a_match_ends_when_two_patients_no_longer_share_a_prescription(office):

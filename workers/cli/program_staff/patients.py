@@ -120,9 +120,8 @@ async def show(no: No, /, *, why: ReasonOption, json: AsJson = False) -> None:
         print_json(comparison.model_dump(mode="json", exclude_none=True))
         return
     print_line(f"Item {no}: {_describe_type(proposal)}")
-    print_wrapped(
-        f"Evidence: {_format_evidence(proposal.evidence) or 'none. An administrator merged these records manually'}."
-    )
+    valid_evidence = _format_evidence([fact for fact in comparison.evidence if fact in proposal.evidence])
+    print_wrapped(f"Evidence: {valid_evidence or 'none. An administrator merged these records manually'}.")
     additional_evidence = _format_evidence([fact for fact in comparison.evidence if fact not in proposal.evidence])
     if additional_evidence:
         print_wrapped(f"Also compared: {additional_evidence}.")
