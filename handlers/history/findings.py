@@ -17,6 +17,8 @@ from handlers.digest import TASK_DAYS, DigestContext
 from store.operations import digest_sections, follow_ups
 
 _FOLLOW_UP: Final = "unusual-use"
+NO_TREATMENT_PATTERN: Final = "no treatment"
+"""The only pattern whose count covers a whole period, and so includes the counts of the earlier emails."""
 
 
 class Finding(NamedTuple):
@@ -26,7 +28,7 @@ class Finding(NamedTuple):
     pattern: str
     occurrences: int
     newest: str
-    """The ISO time of the last occurrence. It is empty for a pattern that covers a whole period."""
+    """The ISO time of the last occurrence. It is empty if that was before the previous email."""
     found_on: str
     """The ISO date of the email."""
 
@@ -48,10 +50,14 @@ async def add_open_findings(context: DigestContext, new_findings: Sequence[Findi
     context.writes.append(partial(_store, findings=open_findings))
     totals: dict[str, Finding] = {}
     for finding in open_findings:
-        # The count of a pattern that covers a whole period includes the earlier ones already.
-        earlier_count = totals[finding.task].occurrences if finding.newest and finding.task in totals else 0
-        totals[finding.task] = finding._replace(occurrences=earlier_count + finding.occurrences)
+        earlier = totals.get(finding.task)
+        totals[finding.task] = _add_up(earlier, finding) if earlier else finding
     return list(totals.values())
+
+
+def _add_up(earlier: Finding, later: Finding) -> Finding:
+    earlier_count = 0 if later.pattern == NO_TREATMENT_PATTERN else earlier.occurrences
+    return later._replace(occurrences=earlier_count + later.occurrences, newest=max(earlier.newest, later.newest))
 
 
 async def _load_earlier(context: DigestContext) -> list[Finding]:

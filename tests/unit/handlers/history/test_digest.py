@@ -16,6 +16,7 @@ from messages.history import HistoryPatientAudited
 from messages.patient import PatientProposalsListed
 from messages.review import ReviewCaseOpened
 from store.contract import Transaction
+from store.operations import follow_ups
 from store.patients import proposals
 from store.registration import agencies
 from tests.helpers.histories import SearchOffice
@@ -129,6 +130,41 @@ async def test_rule_115_a_user_who_treats_few_of_the_patients_is_listed(bench: H
                 await office.ask(user, "Robin", "Example", "1980-01-31")
         office.now += timedelta(minutes=11)
     assert await rows(office) == ("DR1: no treatment (20 searches)",)
+
+
+async def test_rule_11_only_another_untreated_patient_brings_a_finished_task_back(bench, monkeypatch):
+    monkeypatch.setattr("handlers.history.treating._UNTREATED_LOOKS_MIN", 1)
+    monkeypatch.setattr("handlers.history.treating._TIMES_USUAL", 1)
+    office = SearchOffice(bench.store)
+    await open_account(bench.store, "DR0", PRESCRIBER, dea="AS1234563")
+    await office.fills("Robin", "Example", "1980-01-31")
+    await office.fills(
+        "Kim", "Other", "1990-01-31", prescriber={"dea": "BT1234563", "last_name": "B", "first_name": "T"}
+    )
+    await office.read_all()
+
+    async def write_email(tx):
+        context = digest(office, tx, office.now.date())
+        entries = (await unusual_use(context)).entries
+        for write in context.writes:
+            await write(context)
+        return entries
+
+    async def search_and_list(*patient):
+        await office.ask("DR0", *patient)
+        office.now += timedelta(days=1)
+        return await bench.store.write(write_email)
+
+    (task,) = await search_and_list("Kim", "Other", "1990-01-31")
+    await bench.store.write(
+        lambda tx: follow_ups.record(tx, "unusual-use", task.task, task.newest, by="a@example.org", now=office.now)
+    )
+    assert not await search_and_list("Robin", "Example", "1980-01-31")
+    assert len(await search_and_list("Kim", "Other", "1990-01-31")) == 1
+    (task,) = await search_and_list("Kim", "Other", "1990-01-31")
+    assert task.sentence() == "DR0: no treatment (3 searches)"
+    (unchanged,) = await search_and_list("Robin", "Example", "1980-01-31")
+    assert unchanged.newest == task.newest
 
 
 async def test_rule_96_a_request_of_an_investigator_waits_in_the_list(bench: HandlerBench) -> None:
