@@ -1,11 +1,12 @@
 """Decide which account a record belongs to (rule 21).
 
 1. If an open account has the record's DEA number, the record is that account's, whatever its NPI and name are.
-2. Otherwise it is the account's that has the record's NPI, if the last name matches too.
+2. Otherwise it is the account's that has the record's NPI, if the last name matches too. The record needs no DEA number for that.
 3. Otherwise it is the account's whose NPI other records have under this DEA number, if both names match. So a mistyped or
    missing NPI does not take one fill out of a treatment.
 
-Any other record stays under the number that was reported. ``shared_numbers.py`` tells apart the people who share such a number.
+Any other record stays under the number that was reported. Among one patient's records, ``shared_numbers.py`` then tells apart
+the people who share such a number, and recognizes a prescriber whom some of the records name only by the NPI.
 """
 
 from __future__ import annotations
@@ -52,10 +53,10 @@ async def attribute_records(tx: Transaction, records: Sequence[PatientRecord]) -
 
 async def attribute_by_npi(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
     """Return the records in the same order. Those that are an account's only by NPI have that account's main number."""
-    matches = await prescriber_numbers.load_npi_matches(tx, {record.prescriber for record in records})
+    matches = await _load_matches(tx, records)
     if not matches:
         return records
-    matched_numbers = {match.dea for match in matches}
+    matched_numbers = set(map(_get_record_number, matches))
     texts = await supplies.load_original_texts(
         tx, [record.key for record in records if record.prescriber in matched_numbers]
     )
@@ -68,7 +69,7 @@ async def attribute_rows(
     """Return the records of these rows like ``attribute_records``, also if the projection has not read them yet."""
     # Only a record with both a DEA number and an NPI can link the two.
     pairs = {pair for pair in map(read_number_pair, rows) if all(pair)}
-    matches = await prescriber_numbers.load_npi_matches(tx, {record.prescriber for record in records})
+    matches = await _load_matches(tx, records)
     if pairs:
         # These are the pairs that the projection has not matched with accounts yet.
         unseen = await prescriber_numbers.find_unseen(tx, pairs)
@@ -81,12 +82,23 @@ async def attribute_rows(
     return await additional_dea_numbers.apply_main_numbers(tx, records)
 
 
+async def _load_matches(tx: Transaction, records: Iterable[PatientRecord]) -> list[AccountMatch]:
+    """Return the matches by NPI for these records, both under their DEA numbers and for those that have only an NPI."""
+    numbers = {record.prescriber for record in records}
+    return await prescriber_numbers.load_npi_matches(tx, numbers) + await prescriber_numbers.match_npis(tx, numbers)
+
+
+def _get_record_number(match: AccountMatch) -> str:
+    """Return the number that the records of a match have as their ``prescriber``."""
+    return match.dea or match.npi
+
+
 def _apply_matches(
     records: Sequence[PatientRecord], texts: Mapping[RecordKey, str], matches: Iterable[AccountMatch]
 ) -> list[PatientRecord]:
     matches_by_number: dict[str, list[AccountMatch]] = defaultdict(list)
     for match in matches:
-        matches_by_number[match.dea].append(match)
+        matches_by_number[_get_record_number(match)].append(match)
     attributed = list(records)
     for position, record in enumerate(records):
         if record.prescriber in matches_by_number and (text := texts.get(record.key)):

@@ -47,11 +47,9 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
     unknown_keys = [record.key for record in duty_records if record.product_id in unknown_products]
     # Only the record as it was submitted has the schedule that the pharmacy reported.
     original_texts = await supplies.load_original_texts(tx, unknown_keys)
-    # This gives all records of one prescriber's account the same prescriber number.
-    attributed = await attribute_records(tx, duty_records)
 
     scheduled = []
-    for (patient, _), record in zip(with_duty, attributed, strict=True):
+    for patient, record in with_duty:
         schedule = schedule_by_product[record.product_id]
         reported_schedules: Collection[str] = ()
         if original_texts and (text := original_texts.get(record.key)):
@@ -59,7 +57,9 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
             schedule = _choose_strictest({schedule, *reported_schedules})
         if schedule:
             scheduled.append((patient, _limit_days_supply(record, drug_table, reported_schedules), schedule))
-    return scheduled
+    # This gives all records of one prescriber's account the same prescriber number.
+    attributed = await attribute_records(tx, [record for _, record, _ in scheduled])
+    return [(patient, record, schedule) for (patient, _, schedule), record in zip(scheduled, attributed, strict=True)]
 
 
 def _limit_days_supply(

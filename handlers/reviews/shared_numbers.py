@@ -2,6 +2,9 @@
 
 Two records are by different prescribers only if both the NPI and the name differ. A number that an account has is never
 split.
+
+Conversely, a drug that is not controlled needs no DEA number. A record with only an NPI is by the same prescriber as the
+patient's other records with that NPI and a similar last name, even if that prescriber has no account.
 """
 
 from __future__ import annotations
@@ -10,7 +13,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from handlers.patients.matching import is_same_full_name
+from handlers.patients.matching import is_same_full_name, is_similar_name
 from handlers.patients.originals import read_original
 from handlers.reviews.attribution import ReportedPrescriber, read_number_pair, read_prescriber
 from messages.values.identifiers import DEA_LENGTH
@@ -78,18 +81,52 @@ async def separate_prescribers(
 ) -> list[dict[RecordKey, str]]:
     """Return for each group of records, such as a patient's, the records whose prescriber gets another identifier.
 
-    This needs one query at most, and none unless a group has several NPIs under one DEA number.
+    This needs no query unless a group has a record with only an NPI, or a disputed DEA number: one with several NPIs, or only
+    some of whose records belong to an account.
     """
-    disputed_by_group = [_find_disputed_numbers(group) for group in groups]
+    records_by_group = [list(group) for group in groups]
+    disputed_by_group = [_find_disputed_numbers(records) for records in records_by_group]
     # These are the disputed DEA numbers that an account has.
     registered = await prescriber_numbers.find_dea_holders(tx, set[str]().union(*disputed_by_group))
     results = []
-    for disputed in disputed_by_group:
+    for records, disputed in zip(records_by_group, disputed_by_group, strict=True):
         identifiers: dict[RecordKey, str] = {}
         for dea in disputed.keys() - registered.keys():
             identifiers |= _separate_number(dea, disputed[dea])
-        results.append(identifiers)
+        results.append(identifiers | await _join_by_npi(tx, records, identifiers))
     return results
+
+
+async def _join_by_npi(
+    tx: Transaction, records: Sequence[AttributedRow], separated: Mapping[RecordKey, str]
+) -> dict[RecordKey, str]:
+    """Return for each record that is still under its NPI the identifier of the same prescriber's other records, if any."""
+    joined: list[tuple[AttributedRow, str]] = []
+    for record in records:
+        if record.prescriber.isdigit() and (other := _find_same_prescriber(record, records)):
+            joined.append((record, separated.get(other.key, other.prescriber)))
+    # The others may be under a supervisor's DEA number. A prescriber with an account must not lose her own alerts to that.
+    matches = await prescriber_numbers.match_npis(tx, {record.prescriber for record, _ in joined})
+    main_numbers = {match.npi: match.counts_as for match in matches}
+    return {
+        record.key: identifier
+        for record, identifier in joined
+        if main_numbers.get(record.prescriber, identifier) == identifier
+    }
+
+
+def _find_same_prescriber(record: AttributedRow, records: Iterable[AttributedRow]) -> AttributedRow | None:
+    """Return the latest record that has this record's NPI and a similar last name, but counts under another number."""
+    npi = record.prescriber
+    candidates = [other for other in records if other.prescriber != npi and read_number_pair(other.row)[1] == npi]
+    for other in sorted(candidates, key=_filling_order, reverse=True):
+        if is_similar_name(_read_reported(record).last_name, _read_reported(other).last_name):
+            return other
+    return None
+
+
+def _read_reported(record: AttributedRow) -> ReportedPrescriber:
+    return read_prescriber(read_original(record.row["original"]))
 
 
 def _find_disputed_numbers(records: Iterable[AttributedRow]) -> Mapping[str, Sequence[AttributedRow]]:
@@ -109,7 +146,7 @@ def _separate_number(dea: str, records: Iterable[AttributedRow]) -> dict[RecordK
     number = SharedNumber(dea)
     without_account: dict[RecordKey, ReportedPrescriber] = {}
     for record in sorted(records, key=_filling_order):
-        reported = read_prescriber(read_original(record.row["original"]))
+        reported = _read_reported(record)
         if record.prescriber == dea:
             without_account[record.key] = reported
         else:

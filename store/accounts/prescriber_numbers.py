@@ -2,7 +2,8 @@
 
 The projection adds the pairs of DEA number and NPI that it finds in new records. Whatever opens or closes an account,
 or changes its numbers or its approved name, must call ``rematch_account``. So the projection needs only one query for a
-whole batch of records, which usually returns nothing.
+whole batch of records, which usually returns nothing. A record without a DEA number has no stored pair, so ``match_npis`` looks
+up its account each time.
 
 A prescriber can have several DEA numbers, and their records are all counted under one main number. When that assignment changes
 for a DEA number, ``additional_dea_numbers.recount`` marks the affected patients to be counted again.
@@ -27,7 +28,7 @@ class AccountMatch(NamedTuple):
     """A pair of numbers and its account, in the order of the table's columns."""
 
     dea: str
-    """The DEA number as records have it."""
+    """The DEA number as records have it. It is empty in a result of ``match_npis``."""
     npi: str
     """The NPI that was reported with it."""
     account_id: str = ""
@@ -58,6 +59,8 @@ async def rematch_account(tx: Transaction, account_id: str) -> None:
     """Update the pairs that a change of this account may affect, and mark the patients whose prescriber changes."""
     own_numbers = await reviews.load_prescriber_numbers(tx, account_id)
     await _rematch(tx, await _load_with_numbers(tx, own_numbers, account_id))
+    if own_numbers.npi:  # Some records may have no other number.
+        await additional_dea_numbers.recount(tx, [own_numbers.npi])
 
 
 async def list_pairs(tx: Transaction, *, after: NumberPair, limit: int) -> list[NumberPair]:
@@ -98,6 +101,12 @@ async def load_npi_matches(tx: Transaction, dea_numbers: Collection[str]) -> lis
     return sorted(AccountMatch._make(row) for row in rows)
 
 
+async def match_npis(tx: Transaction, record_numbers: Iterable[str]) -> list[AccountMatch]:
+    """Return a match for each of these numbers that is the NPI of an open account. DEA numbers are ignored."""
+    pairs = sorted({("", number) for number in record_numbers if number.isdigit()})
+    return [match for match in await match_accounts(tx, pairs) if match.counts_as]
+
+
 async def find_unregistered_numbers(tx: Transaction, own_numbers: Collection[str]) -> set[str]:
     """Return the DEA numbers that no account has, and that were reported with the NPI among a prescriber's numbers."""
     stored = await _load_with_numbers(tx, own_numbers)
@@ -122,7 +131,7 @@ async def _load_with_numbers(tx: Transaction, own_numbers: Iterable[str], accoun
 
 async def match_accounts(tx: Transaction, pairs: Collection[NumberPair]) -> list[AccountMatch]:
     """Return the account that each pair identifies now, in the same order. The pairs need not be stored."""
-    dea_holders = await find_dea_holders(tx, {dea for dea, _ in pairs})
+    dea_holders = await find_dea_holders(tx, {dea for dea, _ in pairs if dea})
     npi_holders = await _find_npi_holders(tx, {npi for dea, npi in pairs if dea not in dea_holders})
     main_numbers = {npi: await _find_main_number(tx, holder["account_id"]) for npi, holder in npi_holders.items()}
     matches = []

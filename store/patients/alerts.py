@@ -18,6 +18,7 @@ from typing import Literal, NamedTuple
 
 from messages.patient import PatientAlertPosted
 from messages.values.alert_gaps import is_short_gap
+from store.accounts import prescriber_numbers
 from store.contract import Row, Transaction, format_db_timestamp
 from store.fields import build_from_row, read_one, run_with_attribute_parameters
 from store.operations.audit import Change, Operator, record_operator_action
@@ -283,21 +284,27 @@ async def _group_by_current_series(
 ) -> dict[_Series, list[StoredAlert]]:
     """Return the stored alerts under the patient and the prescriber that they belong to now.
 
-    That way, neither a merge of patients nor an additional DEA number makes an old alert look new.
+    That way, neither a merge of patients nor another number of the same prescriber makes an old alert look new.
     """
-    vanished = [crossing for crossing in stored if _get_series(crossing) not in current]
-    # This maps each additional DEA number to the main number of the same prescriber.
-    main_numbers = await additional_dea_numbers.load_main_numbers(tx, {crossing.prescriber for crossing in vanished})
+    vanished = {crossing for crossing in stored if _get_series(crossing) not in current}
+    main_numbers = await _load_main_numbers(tx, {crossing.prescriber for crossing in vanished})
     alerted_prescribers = {(rule, prescriber) for _, rule, prescriber in current}
     grouped: dict[_Series, list[StoredAlert]] = defaultdict(list)
     for crossing, notice in stored.items():
         patient_id, rule, prescriber = _get_series(crossing)
-        prescriber = main_numbers.get(prescriber, prescriber)
+        if crossing in vanished:
+            prescriber = main_numbers.get(prescriber, prescriber)
         if (patient_id, rule, prescriber) not in current and (rule, prescriber) in alerted_prescribers:
             # The patient may have been merged into another.
             patient_id = await patients.find_patient_id(tx, patient_id)
         grouped[patient_id, rule, prescriber].append(StoredAlert(date.fromisoformat(crossing.raised_on), notice))
     return grouped
+
+
+async def _load_main_numbers(tx: Transaction, numbers: Collection[str]) -> dict[str, str]:
+    """Return the main number for each of these numbers that is an account's additional DEA number or its NPI."""
+    by_npi = {match.npi: match.counts_as for match in await prescriber_numbers.match_npis(tx, numbers)}
+    return by_npi | await additional_dea_numbers.load_main_numbers(tx, numbers)
 
 
 def _get_series(crossing: Crossing) -> _Series:

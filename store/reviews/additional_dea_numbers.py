@@ -30,8 +30,9 @@ async def add(tx: Transaction, account_id: str, number: str, *, counts_as: str) 
 
 async def remove(tx: Transaction, account_id: str, number: str) -> None:
     """Remove an additional number from an account."""
-    await tx.run("further_numbers.remove", account_id=account_id, number_key=normalize_identifier(number))
-    await recount(tx, [number])
+    number_key = normalize_identifier(number)
+    await tx.run("further_numbers.remove", account_id=account_id, number_key=number_key)
+    await recount(tx, [format_reported_number(number_key)])
 
 
 async def set_main_number(tx: Transaction, account_id: str, number: str) -> None:
@@ -49,8 +50,7 @@ async def load_account_numbers(tx: Transaction, account_id: str) -> list[str]:
 async def recount(tx: Transaction, numbers: Iterable[str]) -> None:
     """Queue the patients with records under these numbers for recalculation, because their prescriber has changed."""
     for number in numbers:
-        for month in await treatments.load_record_months(tx):
-            rows = await tx.rows("further_numbers.patients", month=month, number=number)
+        if rows := await tx.rows("further_numbers.patients", number=number):
             await treatments.mark_for_recount(tx, (row["patient_key"] for row in rows))
 
 

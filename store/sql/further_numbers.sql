@@ -27,11 +27,10 @@ WHERE f.number_key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers A
     AND f.is_removed = 0 AND a.state IN ('active', 'suspended')
 
 -- name: patients sqlite
--- Who has a record of a month under a prescriber's number.
-SELECT patient_key FROM patient_records INDEXED BY patient_records_by_prescriber
-WHERE month = :month AND prescriber = :number AND prescriber <> ''
+-- Who has a record under a prescriber's number.
+SELECT DISTINCT patient_key FROM patient_records INDEXED BY patient_records_by_prescriber
+WHERE month IN (SELECT month FROM record_months) AND prescriber = :number AND prescriber <> ''
 
 -- name: patients postgres
--- The subquery hides the month from the planner, as in fills.of_prescriber.
-SELECT patient_key FROM patient_records
-WHERE month = (SELECT CAST(:month AS bigint)) AND prescriber = :number AND prescriber <> ''
+SELECT DISTINCT r.patient_key FROM record_months AS m CROSS JOIN LATERAL
+    (SELECT patient_key FROM patient_records WHERE month = m.month AND prescriber = :number AND prescriber <> '' OFFSET 0) AS r

@@ -1,4 +1,4 @@
-"""After an upgrade from 0.5.0, earlier fills reach their prescriber by NPI without a burst of emails (rule 21)."""
+"""After an upgrade, earlier fills reach their prescriber by NPI without a burst of emails (rule 21)."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from datetime import timedelta
 
 import pytest
 
+from handlers.reviews import threshold_crossings
+from store.accounts import prescriber_numbers
 from tests.helpers.databases import change, rows
 from tests.releases.stores import copies, story
 from tests.unit.handlers.bench import HandlerBench
@@ -71,3 +73,57 @@ async def test_the_next_fill_brings_the_alert_that_never_reached_the_prescriber(
         body = {"transaction": "RX50", "created_at": site.clock.now.isoformat(), "records": [fill]}
         await site.send("dispensation.records_submitted", body, sender="gateway")
         assert [email.facts["alert_count"] for email in await run_morning_jobs(site)] == [1]
+
+
+UNLISTED = "99901000999"
+"""A product that the drug table lacks is accepted without a DEA number."""
+ONLY_NPI = {"npi": NPI, "last_name": "BIRCH", "first_name": "KIM"}
+WITH_DEA = {"dea": story.PRESCRIBER, "last_name": "BIRCH", "first_name": "KIM"}
+COLLEAGUE = {"dea": SECOND_DEA, "last_name": "ASH", "first_name": "AL"}
+
+
+async def report_fill(site, number, last_name, ndc, prescriber):
+    today = site.clock.now.date().isoformat()
+    patient = story.patient(last_name, "LEE", "1961-04-17")
+    fill = story.record(number, patient, ndc, written_on=today, filled_on=today, prescriber=prescriber)
+    body = {"transaction": number, "created_at": site.clock.now.isoformat(), "records": [fill]}
+    assert (await site.send("dispensation.records_submitted", body, sender="gateway"))["status"] == "accepted"
+
+
+async def email_alerts(site):
+    """Return the number of alerts in each email of the next morning."""
+    await site.project()
+    site.clock.now += timedelta(days=1)
+    today = site.clock.now.date()
+    emails = await HandlerBench(site.store, site.processor.programme).sweep(today, "clinical_alerts")
+    await change(site.store, f"INSERT INTO sweep_runs VALUES ('clinical_alerts', '{today}', '{today}', 'one', 0)")
+    return [email.facts["alert_count"] for email in emails]
+
+
+@pytest.mark.parametrize(("was_emailed", "emails_after"), [(True, []), (False, [1])])
+async def test_alerts_of_0_14_0_under_an_npi_are_recounted_and_emailed_once(
+    was_emailed, emails_after, empty_store_url, tmp_path, monkeypatch
+):
+    async def match_nothing(_tx, _numbers):
+        return []
+
+    policy = {"mails_per_recipient_hour": 1000, "alert_prescribers": 2}
+    alerted = "SELECT prescriber FROM clinical_alerts WHERE rule = 'prescribers_and_dispensers' ORDER BY 1"
+    async with copies.upgraded("format15", empty_store_url, tmp_path, programme=policy) as site:
+        with monkeypatch.context() as release_14:  # The frozen database has no such fills.
+            release_14.setattr(threshold_crossings, "_SCHEDULES_EDITION", "4")
+            release_14.setattr(threshold_crossings, "_ALERTS_EDITION", "8")
+            release_14.setattr(prescriber_numbers, "match_npis", match_nothing)
+            await report_fill(site, "RX50", "HAZEL", story.LORAZEPAM, WITH_DEA)
+            await report_fill(site, "RX51", "HAZEL", UNLISTED, ONLY_NPI)  # She counts twice, so this alert is false.
+            await report_fill(site, "RX52", "QUINCE", story.LORAZEPAM, COLLEAGUE)
+            await report_fill(site, "RX53", "QUINCE", UNLISTED, ONLY_NPI)
+            await site.project()
+            if was_emailed:
+                assert await email_alerts(site) == [3]
+            assert await site.rows(alerted) == [(NPI,), (NPI,), (story.PRESCRIBER,), (SECOND_DEA,)]
+            missed = await site.rows(MISSED)
+        assert await email_alerts(site) == emails_after
+        assert await site.rows(alerted) == [(story.PRESCRIBER,), (SECOND_DEA,)]
+        assert await site.rows(MISSED) == missed
+        assert await email_alerts(site) == []

@@ -43,7 +43,7 @@ async def fill(office, number, reported=LINDEN, *, days_ago=0, patient=ROBIN):
     dea, _, suffix = number.partition("-")
     npi, last_name, first_name = reported
     prescriber = {
-        "dea": dea,
+        "dea": dea or None,
         "dea_suffix": suffix or None,
         "npi": npi,
         "last_name": last_name,
@@ -239,8 +239,7 @@ async def test_a_fill_under_a_hospital_number_shows_that_the_prescriber_treats_t
     ],
 )
 async def test_reports_and_alerts_count_the_prescribers_under_one_number_alike(office, number, prescribers, expected):
-    policy = OFFICE.policy.model_copy(update={"alert_prescribers": 2, "alert_dispensers": 1})
-    office.programme = replace(office.programme, policy=policy)
+    count_two_prescribers(office)
     await open_linden(office)
     for position, reported in enumerate(prescribers):
         await fill(office, number, reported, days_ago=40 - 10 * position)
@@ -268,3 +267,54 @@ async def test_quarterly_measures_have_one_row_for_each_prescriber(office):
     figures = await measure(office.store.read, Quarter(2026, 2), OFFICE.policy, office.now + timedelta(days=40))
     reviews = {row.name: (row.reviews_needed, row.reviews_made) for row in figures.prescribers}
     assert reviews == {"Sam Linden": (1, 1), "AL ASH": (2, 0), "BO BEECH": (1, 0)}
+
+
+def count_two_prescribers(office):
+    policy = OFFICE.policy.model_copy(update={"alert_prescribers": 2, "alert_dispensers": 1})
+    office.programme = replace(office.programme, policy=policy)
+
+
+@pytest.mark.parametrize(
+    ("has_account", "first", "last_name", "expected"),
+    [
+        pytest.param(True, (MAIN, LINDEN), "LINDEN", 1, id="account"),
+        pytest.param(True, (MAIN, (None, "LINDEN", "SAM")), "LINDENN", 1, id="only the account links the numbers"),
+        pytest.param(True, (MAIN, LINDEN), "ASH", 2, id="other last name"),
+        pytest.param(True, (MAIN, (NPI, "OAK", "SAM")), "OAK", 1, id="name that the account lacks"),
+        pytest.param(True, (SECOND, LINDEN), "LINDEN", 2, id="a colleague's DEA number"),
+        pytest.param(False, (MAIN, LINDEN), "LINDEN", 1, id="no account"),
+        pytest.param(False, (MAIN, LINDEN), "ASH", 2, id="no account and other last name"),
+        pytest.param(False, (MAIN, (OTHER_NPI, "LINDEN", "SAM")), "LINDEN", 2, id="no account and other NPI"),
+    ],
+)
+async def test_a_prescriber_who_is_named_only_by_the_npi_counts_once(office, has_account, first, last_name, expected):
+    count_two_prescribers(office)
+    await open_account(office.store, "KIM", dea=SECOND)
+    if has_account:
+        await open_linden(office)
+    await fill(office, *first, days_ago=10)
+    await fill(office, "", (NPI, last_name, "SAM"))
+    assert (await office.ask("KIM", *ROBIN)).report.summary.prescribers == expected
+    await office.read_all()
+    alerts = await rows(office.store, "SELECT DISTINCT prescriber FROM clinical_alerts")
+    assert len(alerts) == (2 if expected == 2 else 0)
+
+
+async def test_fills_with_only_an_npi_follow_the_account(office):
+    await fill(office, MAIN, days_ago=30)
+    await fill(office, "")
+    assert await load_treatments(office) == [(NPI, 1), (MAIN, 1)]
+    await open_linden(office)
+    await office.ask("SAM", *ROBIN)
+    assert await load_treatments(office) == [(MAIN, 2)]
+    assert await rows(office.store, "SELECT written_on, prescriber FROM missed_reviews") == [("2026-05-16", MAIN)]
+    await office.send(AccountDeactivated(account_id="SAM", ground="other", **ADMIN))
+    assert await load_treatments(office) == [(NPI, 1), (MAIN, 1)]
+
+
+async def test_fills_with_only_an_npi_leave_an_account_whose_npi_is_corrected(office):
+    await open_linden(office)
+    await fill(office, "")
+    assert await load_treatments(office) == [(MAIN, 1)]
+    await correct_account(office, npi=OTHER_NPI)
+    assert await load_treatments(office) == [(NPI, 1)]
