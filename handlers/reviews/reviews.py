@@ -6,8 +6,10 @@ which an account may request histories.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from operator import attrgetter
+from typing import NamedTuple
 
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
@@ -33,6 +35,17 @@ _NO_FILLS = (
 )
 
 
+class _Credit(NamedTuple):
+    """The keys under which a review counts besides the patient's own, because pharmacies may report another sex."""
+
+    also_key: str = ""
+    """The result of ``find_alternate_key``."""
+    future_keys: Sequence[str] = ()
+    """The keys of both sexes for a new patient of unknown sex, whose first fill may have either (rule 106)."""
+    may_have_fills: bool = True
+    """Whether the review counts for a fill, or for one that cannot be searched yet. A misspelled name has none."""
+
+
 @handles(ReviewRecorded)
 async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
     """Store a review for its prescriber. It counts from its own day on (rules 51, 52, 56)."""
@@ -50,10 +63,11 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
     patient = await resolve_patient(context.tx, message.patient)
     # A message identifies the patient either by ID or by name and birth date (``facts``).
     demographics = message.patient.facts
-    await reviews.insert(
+    person = build_person(demographics) if demographics else None
+    credit = await _decide_credit(context.tx, patient.key, person) if person else _Credit()
+    store_review = partial(
+        reviews.insert,
         context.tx,
-        patient.key,
-        part=patient.part,
         reviewer_id=actor.account_id,
         prescriber_id=actor.acts_for,
         # These are the prescriber's DEA numbers and National Provider Identifier.
@@ -61,16 +75,33 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         reviewed_on=context.policy.local_date(message.reviewed_at),
         reviewed_at=message.reviewed_at,
         seq=context.seq,  # This is the message's sequence number.
-        also_key=await find_alternate_key(context.tx, build_person(demographics)) if demographics else "",
     )
-    if demographics:
-        await record_searched_names(context, [build_person(demographics)])
+    await store_review(patient.key, part=patient.part, also_key=credit.also_key)
+    for key in credit.future_keys:
+        await store_review(key, part="")
+    if person:
+        await record_searched_names(context, [person])
     await last_uses.record(context.tx, actor.account_id, context.policy.local_date(message.reviewed_at))
     # The review is accepted in any case. If the patient has no fills, the reply adds a warning.
     result = {"patient_id": patient.patient_id}
-    if demographics is None or await _has_fills(context.tx, patient.key, build_person(demographics)):
+    if credit.may_have_fills:
         return Done(result)
     return Done(result, code="no_fills_yet", text=_NO_FILLS)
+
+
+async def _decide_credit(tx: Transaction, key: str, person: Person) -> _Credit:
+    """Decide for which fills a review of this person counts. Without a sex, it counts for neither of two namesakes."""
+    also_key = await find_alternate_key(tx, person)
+    unprojected = UnprojectedRecords(tx)
+    if await _has_fills(unprojected, filter(None, (key, also_key)), person):
+        return _Credit(also_key)
+    keys_of_sexes = [] if key_without_sex(person) else sorted(_build_keys_of_sexes(person) - {key})
+    has_namesakes = await _has_fills(unprojected, keys_of_sexes, person)
+    return _Credit(
+        also_key,
+        future_keys=() if has_namesakes else keys_of_sexes,
+        may_have_fills=unprojected.complete_to is not None,  # It is set if some records could not be searched.
+    )
 
 
 def key_without_sex(person: Person) -> str:
@@ -97,19 +128,21 @@ async def find_alternate_keys(tx: Transaction, people: Iterable[Person]) -> dict
 
 async def _find_keys_of_only_sex(tx: Transaction, people: Iterable[Person]) -> dict[Person, str]:
     """Return the key of the sex that has fills, for each person who has fills under exactly one."""
-    candidates = {person: {patient_key(person._replace(gender=sex)) for sex in "FM"} for person in people}
+    candidates = {person: _build_keys_of_sexes(person) for person in people}
     birth_dates = {key: person.born_on for person, keys in candidates.items() for key in keys}
     keys_with_fills = await _find_keys_with_fills(UnprojectedRecords(tx), birth_dates)
     found = {person: keys & keys_with_fills for person, keys in candidates.items()}
     return {person: keys.pop() for person, keys in found.items() if len(keys) == 1}
 
 
-async def _has_fills(tx: Transaction, key: str, person: Person) -> bool:
-    """Return whether this patient has a fill, or may have one that cannot be searched yet. A misspelled name has none."""
-    unprojected = UnprojectedRecords(tx)
-    if await _find_keys_with_fills(unprojected, {key: person.born_on}):
-        return True
-    return unprojected.complete_to is not None  # It is set if some records could not be searched.
+def _build_keys_of_sexes(person: Person) -> set[str]:
+    return {patient_key(person._replace(gender=sex)) for sex in "FM"}
+
+
+async def _has_fills(unprojected: UnprojectedRecords, keys: Iterable[str], person: Person) -> bool:
+    """Return whether a fill is found under one of these keys of a person."""
+    birth_dates = dict.fromkeys(keys, person.born_on)
+    return bool(birth_dates and await _find_keys_with_fills(unprojected, birth_dates))
 
 
 async def _find_keys_with_fills(unprojected: UnprojectedRecords, birth_dates: Mapping[str, str]) -> set[str]:

@@ -8,6 +8,8 @@ from typing import Any
 import pytest
 
 from handlers.outcomes import Done, Outcome, Refuse
+from handlers.patients.keys import patient_key
+from handlers.patients.lookup import build_person
 from messages.delegate import DelegateLinked
 from messages.patient import NamedPatient, PatientToldApart
 from messages.review import ReviewCaseClosed, ReviewCaseOpened, ReviewRecorded, ReviewRequested
@@ -82,6 +84,34 @@ async def test_rule_106_the_sender_notices_a_misspelt_patient(clinic: HandlerBen
     await know_drugs(clinic.store)
     await bring(clinic.store, record(patient={"date_of_birth": "1980-01-31"}))
     assert await clinic.send(review("DR-1")) == Done({"patient_id": (outcome.result or {})["patient_id"]})
+
+
+@pytest.mark.parametrize(
+    ("reviewed_sex", "sexes_with_fills", "counts_for", "warning"),
+    [
+        ("U", "", "FMU", "no_fills_yet"),
+        ("F", "", "FU", "no_fills_yet"),
+        ("U", "F", "FU", None),
+        ("F", "U", "FU", None),
+        ("U", "U", "U", None),
+        ("U", "FM", "U", "no_fills_yet"),
+        ("F", "M", "FU", "no_fills_yet"),
+    ],
+)
+async def test_rule_106_a_review_counts_for_the_sexes_that_a_pharmacy_may_report(
+    clinic: HandlerBench, reviewed_sex: str, sexes_with_fills: str, counts_for: str, warning: str | None
+) -> None:
+    """Without a sex, it counts for neither of two namesakes."""
+    await know_drugs(clinic.store)
+    for sex in sexes_with_fills:
+        await bring(clinic.store, record(f"RX{sex}", patient={"date_of_birth": "1980-01-31", "gender": sex}))
+    assert ROBIN.facts is not None
+    facts = ROBIN.facts.model_copy(update={"gender": reviewed_sex})
+    outcome = await clinic.send(review("DR-1", patient=NamedPatient(facts=facts)))
+    assert isinstance(outcome, Done)
+    assert (outcome.code or None) == warning
+    keys = {sex: patient_key(build_person(facts)._replace(gender=sex)) for sex in "FMU"}
+    assert [sex for sex, key in keys.items() if await reviewed(clinic, key)] == list(counts_for)
 
 
 async def test_rule_51_a_review_is_of_its_own_local_day(clinic: HandlerBench) -> None:
