@@ -9,7 +9,7 @@ from typing import Final
 
 from handlers.drugs.derived_fields import complete_drug
 from handlers.drugs.forms import infer_quantity_unit
-from handlers.drugs.ingredients import compute_mme_per_unit, load_mme_factors
+from handlers.drugs.ingredients import load_mme_factors, parse_ingredient_strengths
 from handlers.drugs.table import normalize_package_or_product_code
 from messages.errors import FieldFault, Invalid
 from messages.files.tables import Layout, Row, Table
@@ -30,7 +30,7 @@ def parse_strengths_table(table: Table, *, ndc_digits: int = NDC_DIGITS) -> dict
 def apply_strengths(
     monitored_drugs: Mapping[str, Drug], strengths: Mapping[str, Composition]
 ) -> tuple[list[Drug], list[str]]:
-    """Return the drugs that get a new strength, and the NDCs that match no drug.
+    """Return the drugs to which the table applies, even if their strength stays the same, and the NDCs that match no drug.
 
     ``monitored_drugs`` has the monitored drugs by NDC. A package's strength takes precedence over its product's.
     """
@@ -40,7 +40,7 @@ def apply_strengths(
         if product is not None:  # the package needs an entry of its own, to hold its strength
             drugs[ndc] = replace(product, ndc=ndc)
 
-    changed_drugs = []
+    listed_drugs = []
     for ndc, drug in drugs.items():
         product_ndc = ndc[:-PACKAGE_DIGITS]
         new_composition = strengths.get(ndc)
@@ -49,11 +49,11 @@ def apply_strengths(
         if new_composition is not None:
             composition = _merge_compositions(drug.composition, new_composition)
             # Without ``amounts``, everything that depends on the composition is derived again.
-            changed_drugs.append(complete_drug(replace(drug, composition=composition, amounts=None)))
+            listed_drugs.append(complete_drug(replace(drug, composition=composition, amounts=None)))
 
     product_ndcs = {ndc[:-PACKAGE_DIGITS] for ndc in drugs}
     unmatched_ndcs = strengths.keys() - drugs.keys() - product_ndcs
-    return changed_drugs, sorted(unmatched_ndcs)
+    return listed_drugs, sorted(unmatched_ndcs)
 
 
 def _has_own_strength(package: Drug, product: Drug | None) -> bool:
@@ -64,16 +64,23 @@ def _has_own_strength(package: Drug, product: Drug | None) -> bool:
 def _merge_compositions(old: Composition, new: Composition) -> Composition:
     """Return the new composition, but keep the label's wording (``10/325 mg``) if it means the same amount of the same opioid."""
     old_opioid, _, _ = old.ingredient.partition("/")
-    if old_opioid == new.ingredient:
-        old_mme = compute_mme_per_unit(old.ingredient, old.strength)  # morphine milligram equivalents
-        new_mme = compute_mme_per_unit(new.ingredient, new.strength)
-        if old_mme == new_mme:
-            return old
+    if old_opioid == new.ingredient and _has_same_amount(old, new):
+        return old
     strength = new.strength
     # The table gives a bare number of milligrams. For a liquid, that is the amount in one milliliter.
     if infer_quantity_unit(old.form) == "mL" and strength.endswith("mg"):
         strength += "/mL"
     return Composition(new.ingredient, strength, old.form)
+
+
+def _has_same_amount(old: Composition, new: Composition) -> bool:
+    """Compare the milligrams of the new composition's opioid. The MME would not do, because buprenorphine has none."""
+    opioid = new.ingredient
+    old_strength = parse_ingredient_strengths(old.ingredient, old.strength).get(opioid)
+    new_strength = parse_ingredient_strengths(new.ingredient, new.strength).get(opioid)
+    if old_strength is None or new_strength is None or old_strength.is_hourly != new_strength.is_hourly:
+        return False
+    return old_strength.amount(opioid).mg == new_strength.amount(opioid).mg
 
 
 def _parse_row(row: Row, column_count: int, ndc_digits: int) -> tuple[str, Composition]:

@@ -7,6 +7,7 @@ domain), with their errors and without some columns. Expected values are from th
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 from decimal import Decimal
 
 import pytest
@@ -238,6 +239,25 @@ def test_a_loaded_strength_replaces_the_amounts():
     syrup = judged(COUGH_SYRUP).drug
     (changed,), _ = apply_strengths({syrup.ndc: syrup}, {syrup.ndc: Composition("codeine", "1 mg")})
     assert (changed.schedule, daily_dose(changed, "200", "02", 10).mme) == ("V", 3)
+
+
+@pytest.mark.parametrize(
+    ("ingredient", "label", "form", "loaded", "expected"),
+    [
+        ("buprenorphine/naloxone", "8/2 mg", "film", "2 mg", "2 mg"),
+        ("buprenorphine/naloxone", "8/2 mg", "film", "8 mg", "8/2 mg"),
+        ("buprenorphine", "20 mcg/h", "patch", "5 mcg/h", "5 mcg/h"),
+        ("buprenorphine", "0.02 mg", "patch", "20 mcg/h", "20 mcg/h"),
+        ("buprenorphine", "", "film", "2 mg", "2 mg"),
+        ("fentanyl", "0.025 mg/h", "patch", "25 mcg/h", "0.025 mg/h"),
+        ("oxycodone", "5 mg/5 mL", "solution", "1 mg", "5 mg/5 mL"),
+    ],
+)
+def test_a_loaded_strength_keeps_the_label_only_if_the_amount_is_the_same(ingredient, label, form, loaded, expected):
+    listed = replace(judged(PATCH).drug, composition=Composition(ingredient, label, form))
+    strength = Composition(ingredient.partition("/")[0], loaded)
+    (changed,), _ = apply_strengths({listed.ndc: listed}, {listed.ndc: strength})
+    assert changed.composition.strength == expected
 
 
 def test_damaged_cells_never_make_a_scheduled_product_harmless():
