@@ -107,7 +107,10 @@ async def assess_report(
             return ReportReview(status, is_withheld=True)  # It would postpone the namesake's review.
     next_due_on = await _find_next_due_date(context, own_ids, numbers)
     status = await _warn_of_missing_npi(context, asker) or ReviewStatus(is_complete=True)
-    status = status.model_copy(update={"next_due_on": next_due_on, "still_due": still_due})
+    covers_until = context.today + timedelta(days=context.policy.review_window_days) if status.is_complete else None
+    status = status.model_copy(
+        update={"covers_until": covers_until, "next_due_on": next_due_on, "still_due": still_due}
+    )
     viewed_alerts = []
     for patient_id in own_ids:
         unaware = await work_lists.list_prescribers_with_unviewed_alerts(context.tx, patient_id)

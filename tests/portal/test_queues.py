@@ -36,10 +36,10 @@ async def test_each_click_completes_one_review_and_a_double_click_skips_nobody(p
     assert "3 patients to review" in (await browser.open("/reviews")).text
     await browser.press("View report")
     next_due_on = portal.today + timedelta(days=90)
-    assert (
-        f"review complete for {doctor.name}. If treatment continues, the next review is due by {next_due_on:%B} {next_due_on.day}"
-        in browser.text
-    )
+    tomorrow = portal.today + timedelta(days=1)
+    assert f"review complete for {doctor.name}." in browser.text
+    assert f"covers only prescriptions written through {tomorrow:%B} {tomorrow.day}" in browser.text
+    assert f"the next periodic review is due by {next_due_on:%B} {next_due_on.day}" in browser.text
     click = browser.filled("Next patient (2 left)")
     await browser.send(click)
     await browser.send(click)
