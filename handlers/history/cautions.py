@@ -35,7 +35,7 @@ _ANIMAL: Final = Caution(
     "The daily MME and opioid/benzodiazepine overlap indicators apply only to humans and were not assessed.",
 )
 _REVISED: Final = (
-    "The pharmacy revised a quantity but has not voided the original record (see {fills}). "
+    "The pharmacy revised a fill but has not voided the original record (see {fills}). "
     "Doses are calculated from the revised record. Contact the pharmacy to verify."
 )
 _TEXT_BY_FLAG: Final = {

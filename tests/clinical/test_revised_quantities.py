@@ -6,6 +6,7 @@ import pytest
 
 from messages.dispensation import DispensationFileSubmitted
 from tests.clinical import products as p
+from tests.clinical.clinic import day
 from tests.clinical.reading import MME, OVERLAP, assessed, says, today
 from tests.helpers.pharmacy_files import CREATED, dispensing, file
 from workers.patient_report.view import build_view
@@ -147,3 +148,33 @@ async def test_a_revision_back_to_the_first_quantity_counts(clinic):
     await revise(clinic, number, 90)
     assert "Void the record with quantity 900." in duplicate_warnings(clinic)[0]
     assert assessed(await clinic.report(), MME) == ("cannot_tell", 45)
+
+
+@pytest.mark.parametrize(("on", "section"), [(-3, "Active today"), (-10, "Supply ended")])
+async def test_a_supply_ends_with_the_revision(clinic, on, section):
+    number = await clinic.fill(OXYCODONE, 180, 30, on)
+    await revise(clinic, number, 42, 7, on=on)
+    report = await clinic.report()
+    view = build_view(report)
+    (lane,) = view.lanes
+    ends_on = view.active[0].until if section == "Active today" else view.last_supply_on
+    assert ends_on == lane.until == day(on + 6)
+    assert [(title, len(rows)) for title, rows in view.groups] == [(section, 2)]
+    assert not says(report, r"through Jul")
+
+
+async def test_a_superseded_record_is_not_active_in_a_report_without_its_revision(clinic):
+    number = await clinic.fill(OXYCODONE, 180, 30, -20)
+    await revise(clinic, number, 42, 7, on=-20)
+    report = await clinic.report(last_days=5)
+    assert "Active today" not in dict(build_view(report).groups)
+    assert not says(report, r"through Jul|May be active")
+
+
+async def test_a_revision_under_another_form_of_the_number_is_not_said_to_change_the_quantity(clinic):
+    await clinic.fill(OXYCODONE, 90, 30, -5, prescription_number="0070017")
+    await clinic.fill(OXYCODONE, 90, 30, -5, prescription_number="70017")
+    await revise(clinic, "70017", 90, 28)
+    report = await clinic.report()
+    assert says(report, "not counted because it was later revised")
+    assert not says(report, "revised a quantity")

@@ -9,6 +9,8 @@ In FHIR, a key with a leading underscore carries the extensions of the element o
 from __future__ import annotations
 
 import re
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import date
 from functools import cached_property
@@ -31,7 +33,9 @@ from messages.history_report import (
 from messages.values.date_display import format_date
 from messages.values.identifier_systems import DEA, NPI
 from messages.values.identifiers import npi_is_valid
+from store.fill_rows import normalize_prescription_number
 from workers.fhir.elements import ANIMAL
+from workers.patient_report.assessments import describe_provider_threshold
 from workers.patient_report.fills import describe_daily_dose, drug_name, has_unknown_mme, remarks
 from workers.patient_report.gaps import has_mme
 from workers.patient_report.wording import count, format_number
@@ -62,7 +66,7 @@ _NDC: Final = re.compile(r"(?!99999)[0-9]{11}")
 _ORIGINS: Final = frozenset({"01", "02", "03", "04", "05", "06", "99"})
 """The codes for how a prescription was transmitted (field DSP12 of the ASAP format) that PMIX has too."""
 _STATE_AND_ZIP: Final = re.compile(r"(?P<state>[A-Za-z]{2})(?: (?P<zip>[0-9-]{5,10}))?|(?P<only_zip>[0-9-]{5,10})")
-_GENDERS: Final = {"F": "female", "M": "male", "U": "unknown"}
+_GENDERS: Final = {"F": "female", "M": "male", "U": "unknown", "": "unknown"}
 _PAYMENT_CODES: Final = {text: code for code, text in PAYMENTS.items()}
 _OTHER_PAYMENT: Final = "99"
 
@@ -108,16 +112,18 @@ class BundleBuilder:
         entries = [self._patient(identity) for identity in identities]
         entries += [self._pharmacy(pharmacy) for pharmacy in report.pharmacies]
         entries += [self._prescriber(prescriber) for prescriber in report.prescribers]
-        entries += [self._prescription(fill) for fill in self._prescriptions.values()]
+        entries += [self._prescription(fill) for fill in report.fills if self._prescriptions[fill.no] is fill]
         entries += [self._dispense(fill) for fill in report.fills]
         for position, indicator in enumerate(report.indicators or (), start=1):
             entries.append(self._indicator(position, indicator))
         return {"resourceType": "Bundle", "meta": self._meta("Bundle"), "type": "collection", "entry": [*entries]}
 
     @cached_property
-    def _prescriptions(self) -> dict[tuple[int, str], Fill]:
-        """Return one fill of each prescription."""
-        return {(fill.pharmacy, fill.prescription_number): fill for fill in self.report.fills}
+    def _prescriptions(self) -> dict[int, Fill]:
+        """Return for each fill's number the fill that stands for its prescription."""
+        return {
+            fill.no: _choose_prescription(fill, fills) for fills in _group_alike(self.report.fills) for fill in fills
+        }
 
     def _resource_url(self, resource_type: str, resource_number: int) -> str:
         return uuid5(NAMESPACE_URL, f"{self.source}/{self.report.report_id}/{resource_type}/{resource_number}").urn
@@ -182,7 +188,6 @@ class BundleBuilder:
 
     def _prescription(self, fill: Fill) -> Json:
         refills = fill.refills_authorized
-        written_on = None if "written_on_unknown" in fill.marks else fill.written_on
         return self._entry(
             "MedicationRequest",
             fill.no,
@@ -190,7 +195,7 @@ class BundleBuilder:
             intent="order",
             medicationCodeableConcept=_drug(fill),
             subject=self._reference("Patient", fill.identity),
-            authoredOn=_format_date(written_on),
+            authoredOn=_format_date(_get_date_written(fill)),
             requester=self._reference("Practitioner", fill.prescriber),
             dispenseRequest={} if refills is None else {"numberOfRepeatsAllowed": refills},
         )
@@ -198,7 +203,7 @@ class BundleBuilder:
     def _dispense(self, fill: Fill) -> Json:
         """Return the MedicationDispense of a fill."""
         # All fills of a prescription share one MedicationRequest, which has the number of one of them.
-        prescription_fill = self._prescriptions[fill.pharmacy, fill.prescription_number]
+        prescription_fill = self._prescriptions[fill.no]
         rx_identifier: Json = {"value": fill.prescription_number}
         prescription = self._reference("MedicationRequest", prescription_fill.no) | {"identifier": rx_identifier}
         days: Json = (
@@ -275,13 +280,35 @@ class BundleBuilder:
             pharmacies = len({fill.pharmacy for fill in report.fills if fill.no in indicator.fills})
             text = f"{count(int(indicator.value), 'prescriber')} and {count(pharmacies, 'pharmacy', 'pharmacies')}"
             if limits := report.thresholds:
-                text += (
-                    f" within {limits.window_days} days. "
-                    f"The threshold is {limits.prescribers} prescribers and {limits.pharmacies} pharmacies."
-                )
+                text += f" within {limits.window_days} days. The threshold is {describe_provider_threshold(limits)}."
         else:
             text = f"{count(int(indicator.value), 'day')} with both an opioid and a benzodiazepine."
         return text if is_exact else f"At least {text}"
+
+
+def _group_alike(fills: Iterable[Fill]) -> Iterable[list[Fill]]:
+    """Group the fills that only the date written can tell apart. A dispenser may use one number for several prescriptions."""
+    groups: dict[tuple[object, ...], list[Fill]] = defaultdict(list)
+    for fill in fills:
+        number = normalize_prescription_number(fill.prescription_number)
+        groups[fill.pharmacy, number, fill.prescriber, fill.drug, fill.strength].append(fill)
+    return groups.values()
+
+
+def _choose_prescription(fill: Fill, alike: Sequence[Fill]) -> Fill:
+    """Return the oldest fill of a fill's prescription. ``alike`` is the fill's group, newest first.
+
+    A fill without a date written belongs to the latest prescription that had been written by then, if there is one.
+    """
+    written_on = _get_date_written(fill)
+    if written_on is None:
+        earlier = [other for other in alike if _get_date_written(other) and other.written_on <= fill.filled_on]
+        written_on = max((other.written_on for other in earlier), default=None)
+    return next(other for other in reversed(alike) if _get_date_written(other) == written_on)
+
+
+def _get_date_written(fill: Fill) -> date | None:
+    return None if "written_on_unknown" in fill.marks else fill.written_on
 
 
 def _fill_extensions(fill: Fill) -> list[Json]:

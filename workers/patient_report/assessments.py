@@ -8,9 +8,11 @@ is only a lower bound, so only a complete assessment may say "no" or give a maxi
 
 from __future__ import annotations
 
-from messages.history_report import Assessment, HistoryReport, Thresholds
+from messages.history_report import Assessment, Fill, HistoryReport, Thresholds
 from workers.patient_report.fills import is_treatment_methadone
 from workers.patient_report.wording import count, format_number
+
+_NOT_IN_MME = "is an opioid but is not included in the MME calculation."
 
 
 def describe_not_reached(report: HistoryReport) -> list[str]:
@@ -36,6 +38,13 @@ def describe_undetermined(report: HistoryReport) -> list[str]:
     return sentences
 
 
+def describe_provider_threshold(thresholds: Thresholds) -> str:
+    """Return the threshold for prescribers and pharmacies in words. A site may count only one of the two."""
+    prescribers = count(thresholds.prescribers, "prescriber") if thresholds.prescribers else ""
+    pharmacies = count(thresholds.pharmacies, "pharmacy", "pharmacies") if thresholds.pharmacies else ""
+    return " and ".join(filter(None, (prescribers, pharmacies)))
+
+
 def _describe_upper_bound(assessment: Assessment, report: HistoryReport, thresholds: Thresholds) -> str:
     """Describe an indicator that is known to have stayed below its threshold."""
     if assessment.rule == "prescribers_and_dispensers":
@@ -55,16 +64,17 @@ def _describe_upper_bound(assessment: Assessment, report: HistoryReport, thresho
         sentences.append(
             f"The peak dose was {format_number(assessment.highest)} MME/day (threshold: {thresholds.daily_mme})."
         )
-    # The assessment is complete, so an opioid without an MME can only be one of these two.
-    drugs_without_mme = {
-        "Methadone from a treatment program" if is_treatment_methadone(fill) else "Buprenorphine"
-        for fill in opioids
-        if not fill.mme_per_day
-    }
-    sentences += [
-        f"{name} is an opioid but is not included in the MME calculation." for name in sorted(drugs_without_mme)
-    ]
+    if any(map(_is_buprenorphine, opioids)):
+        sentences.append(f"Buprenorphine {_NOT_IN_MME}")
+    if any(map(is_treatment_methadone, opioids)):
+        sentences.append(f"Methadone from a treatment program {_NOT_IN_MME}")
     return " ".join(sentences) or "No days with an opioid supply so far."
+
+
+def _is_buprenorphine(fill: Fill) -> bool:
+    """Recognize an injection too, which has no daily dose. Its MME is 0, whereas that of an unknown dose is None."""
+    has_zero_mme = fill.mme_per_day == 0 and not is_treatment_methadone(fill)
+    return has_zero_mme or (not fill.mme_per_day and "buprenorphine" in fill.drug.casefold())
 
 
 def _describe_lower_bound(assessment: Assessment, thresholds: Thresholds) -> str:
@@ -86,5 +96,5 @@ def _describe_providers(assessment: Assessment, thresholds: Thresholds, determin
     prescribers = count(int(assessment.highest), "prescriber")
     pharmacies = count(assessment.pharmacies or 0, "pharmacy", "pharmacies")
     providers = f"{prescribers} and {pharmacies}"
-    threshold = f"{thresholds.prescribers} prescribers and {thresholds.pharmacies} pharmacies"
+    threshold = describe_provider_threshold(thresholds)
     return f"{providers} in {determiner} {thresholds.window_days}-day period (threshold: {threshold})"

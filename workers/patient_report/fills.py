@@ -83,7 +83,7 @@ def latest_possible_end(fill: Fill) -> date:
 
 def find_last_supply_end(fills: Iterable[Fill]) -> date | None:
     """Return the day on which the last of these supplies ends, or None if there are none or the day is unknown."""
-    last = max(fills, key=latest_possible_end, default=None)
+    last = max((fill for fill in fills if not is_superseded(fill)), key=latest_possible_end, default=None)
     return last.ends_on if last is not None and has_known_end(last) else None
 
 
@@ -115,7 +115,7 @@ def list_unmatched(report: HistoryReport) -> list[Fill]:
 
 
 def is_superseded(fill: Fill) -> bool:
-    """Return whether a revision with another quantity counts instead of this record."""
+    """Return whether a revision, which usually has another quantity, counts instead of this record."""
     return "superseded" in fill.marks
 
 
@@ -174,7 +174,7 @@ def describe_duplicate(fill: Fill) -> str:
     if "possible_duplicate" not in fill.marks:
         return ""
     text = "possible duplicate" + (f" of fill\u00a0{fill.same_as}" if fill.same_as else "")
-    return f"{text}, not counted because the quantity was later revised" if is_superseded(fill) else text
+    return f"{text}, not counted because it was later revised" if is_superseded(fill) else text
 
 
 def format_mme_cell(fill: Fill) -> str:

@@ -49,6 +49,7 @@ _FILTERS: Final[dict[str, Callable[..., object]]] = {
     "dose": fills.format_mme_cell,
     "has_days": fills.has_days,
     "has_end": fills.has_known_end,
+    "is_superseded": fills.is_superseded,
     "is_treatment": fills.is_treatment_methadone,
     "is_doubted": fills.has_questionable_days,
     "kind": fills.describe_product_type,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
@@ -29,6 +29,7 @@ from workers.patient_report.fills import (
     has_known_end,
     has_questionable_days,
     has_unknown_mme,
+    is_superseded,
     is_treatment_methadone,
     latest_possible_end,
     remarks,
@@ -47,7 +48,7 @@ from workers.patient_report.timeline import (
     build_mme_steps,
     find_overlaps,
 )
-from workers.patient_report.wording import format_number
+from workers.patient_report.wording import format_number, readable
 
 _END_UNKNOWN: Final = "End date unknown"
 
@@ -89,9 +90,14 @@ class Finding:
 
     @property
     def by_prescriber(self) -> Mapping[str, int]:
-        """Return the number of fills of each prescriber, the most first."""
-        names = [row.prescriber.name for row in self.causes]
-        return {name: names.count(name) for name in sorted(set(names), key=lambda name: (-names.count(name), name))}
+        """Return the number of fills of each prescriber, the most first. Equal names are followed by the DEA number and NPI."""
+        names = {row.prescriber.no: row.prescriber.name.casefold() for row in self.causes}
+        shared_names = {name for name, prescribers in Counter(names.values()).items() if prescribers > 1}
+        fill_counts = Counter(
+            _name_with_numbers(row.prescriber) if names[row.prescriber.no] in shared_names else row.prescriber.name
+            for row in self.causes
+        )
+        return {name: fill_counts[name] for name in sorted(fill_counts, key=lambda name: (-fill_counts[name], name))}
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +130,8 @@ class ActiveDrug:
     """The early refills that have not started yet and that extend these fills."""
     uncounted: Collection[int] = ()
     """The numbers of the fills that do not count toward the dose, because they may be duplicates."""
+    shows_mme: bool = True
+    """Whether the report shows MME. If it does not, as for an animal, a missing MME does not mean an unknown dose."""
 
     @property
     def fill(self) -> Fill:
@@ -134,7 +142,7 @@ class ActiveDrug:
     @property
     def until(self) -> date:
         """Return the day on which the last supply ends."""
-        return max(until for _, until in self.rows)
+        return max(until for row, until in self.rows if not is_superseded(row.fill))
 
     @property
     def counted(self) -> list[Fill]:
@@ -157,7 +165,9 @@ class ActiveDrug:
         fills = [row.fill for row, _ in self.rows]
         lacks_mg = self.mg > 0 and any(fill.mg_per_day is None for fill in fills)
         lacks_doses = len({bool(fill.daily_doses) for fill in fills}) > 1
-        return lacks_mg or lacks_doses or any(has_unknown_mme(fill) or has_questionable_days(fill) for fill in fills)
+        lacks_mme = self.shows_mme and any(map(has_unknown_mme, fills))
+        is_doubtful = any(fill.is_unknown or has_questionable_days(fill) for fill in fills)
+        return lacks_mg or lacks_doses or lacks_mme or is_doubtful
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,7 +214,7 @@ class View:
     @property
     def active(self) -> list[ActiveDrug]:
         """Return the products that the patient is taking today, opioids first. Early refills extend a supply."""
-        future_rows = [row for row in self._drug_rows if row.fill.starts_on > self.today]
+        future_rows = [row for row in self._supply_rows if row.fill.starts_on > self.today]
         future_rows.sort(key=lambda row: row.fill.starts_on)
         ordered_rows = sorted(
             self._drug_rows, key=lambda row: (row.fill.drug_class != "opioid", not row.fill.is_sedative)
@@ -214,7 +224,7 @@ class View:
         for row in ordered_rows:
             # Without a reported days' supply, it is unknown whether a fill is active.
             if has_days(row.fill) and row.fill.starts_on <= self.today <= row.fill.ends_on:
-                refills = _take_consecutive_refills(row.fill, future_rows)
+                refills = [] if is_superseded(row.fill) else _take_consecutive_refills(row.fill, future_rows)
                 last_row = refills[-1] if refills else row
                 product = _product_key(row.fill)
                 rows_by_product[product].append((row, last_row.fill.ends_on))
@@ -224,7 +234,10 @@ class View:
         # A fill that may have been reported twice (a repeat) counts toward the dose only once.
         counted_fills = select_counted_fills(current_fills, find_repeat_numbers(self.report.fills))
         uncounted = {fill.no for fill in current_fills} - {fill.no for fill in counted_fills}
-        drugs = [ActiveDrug(rows, refills_by_product[product], uncounted) for product, rows in rows_by_product.items()]
+        drugs = [
+            ActiveDrug(rows, refills_by_product[product], uncounted, shows_mme=self.is_clinical)
+            for product, rows in rows_by_product.items()
+        ]
         return [drug for drug in drugs if drug.counted]
 
     @property
@@ -243,7 +256,7 @@ class View:
         """Return the fills with an unknown or doubted days' supply that the patient may still use."""
         return [
             row
-            for row in self._drug_rows
+            for row in self._supply_rows
             if self._choose_section(row.fill) == _END_UNKNOWN and latest_possible_end(row.fill) >= self.today
         ]
 
@@ -255,6 +268,11 @@ class View:
     @property
     def _drug_rows(self) -> list[Row]:
         return [row for row in self.rows if not row.fill.is_device]
+
+    @property
+    def _supply_rows(self) -> list[Row]:
+        """Return the rows of drugs without the superseded records, which count on no day (rule 93)."""
+        return [row for row in self._drug_rows if not is_superseded(row.fill)]
 
     @property
     def earlier(self) -> list[EarlierFinding]:
@@ -297,6 +315,10 @@ class View:
         yield from ((title, rows) for title, rows in sections.items() if rows)
 
     def _choose_section(self, fill: Fill) -> str:
+        if is_superseded(fill):
+            # It is listed with its revision. The report lacks a revision whose supply ended before the period.
+            revision = next((other for other in self.report.fills if other.no == fill.same_as), None)
+            return self._choose_section(revision) if revision else "Supply ended"
         if has_days(fill) and self.is_active(fill):
             return "Active today"
         return "Supply ended" if has_known_end(fill) else _END_UNKNOWN
@@ -410,7 +432,8 @@ def build_view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> Vi
         Row(fill, prescribers[fill.prescriber], pharmacies[fill.pharmacy], _build_note(fill, report, overlaps))
         for fill in report.fills
     ]
-    drugs = [fill for fill in report.fills if not fill.is_device]  # A device is a diabetes supply.
+    # The timeline shows neither diabetes supplies (devices) nor the records that a revision has replaced.
+    drugs = [fill for fill in report.fills if not fill.is_device and not is_superseded(fill)]
     active_until = [fill.ends_on for fill in drugs if fill.ends_on >= today and period.to_on >= today]
     last_supply_day = max([period.to_on, *active_until])
     scale = Scale(first=period.from_on, last=min(last_supply_day, period.to_on + _FUTURE_DAYS_MAX * DAY))
@@ -428,6 +451,12 @@ def build_view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> Vi
         both=overlaps,
         lanes=build_lanes(drugs, scale),
     )
+
+
+def _name_with_numbers(prescriber: Prescriber) -> str:
+    numbers = {"DEA": prescriber.dea, "NPI": prescriber.npi}
+    labels = [f"{kind} {number}" for kind, number in numbers.items() if number]
+    return f"{readable(prescriber.name)} [{', '.join(labels)}]" if labels else prescriber.name
 
 
 def _product_key(fill: Fill) -> tuple[object, ...]:
@@ -459,7 +488,7 @@ def _build_note(fill: Fill, report: HistoryReport, overlaps: Sequence[DayRange])
     notes = list(remarks(fill, report))
     if high_doses and max(high_doses) != fill.mme_per_day:
         notes.append(f"contributes to a total of {format_number(max(high_doses))} MME/day")
-    can_overlap = fill.drug_class in ("opioid", "benzodiazepine")
+    can_overlap = fill.drug_class in ("opioid", "benzodiazepine") and not is_superseded(fill)
     if can_overlap and any(fill.starts_on <= run.last and run.first <= fill.ends_on for run in overlaps):
         notes.append("opioid/benzodiazepine overlap")
     if fill.payment == "Private pay":

@@ -102,7 +102,8 @@ def count(number: int, singular: str, plural: str = "") -> str:
 
 def format_number(value: float | None, *, digits: int = 1) -> str:
     """Format a number without trailing zeros, such as "45" or "22.5"."""
-    return "" if value is None else f"{value:,.{digits}f}".rstrip("0").removesuffix(".")
+    text = "" if value is None else f"{value:,.{digits}f}"
+    return text.rstrip("0").removesuffix(".") if "." in text else text
 
 
 def attribute_label(name: str) -> str:

@@ -72,7 +72,8 @@ def test_a_history_has_the_resources_that_the_guide_names() -> None:
     """Refills share a prescription. Every reference leads to a resource of the bundle."""
     danger = Indicator(rule="daily_mme", day=TODAY, last_day=TODAY, value=95, threshold=90, fills=(1, 2))
     refill = fill(1, 2, **OXYCODONE, prescription_number="7", fill_number=1, refills_authorized=1, payment="Medicaid")
-    fills = refill, fill(2, 30, **OXYCODONE, prescription_number="7", sold_on=TODAY), fill(3, 40, **ALPRAZOLAM)
+    original = fill(2, 30, **OXYCODONE, prescription_number="7", sold_on=TODAY)
+    fills = changed(refill, written_on=original.written_on), original, fill(3, 40, **ALPRAZOLAM)
     pharmacies = (Pharmacy(no=1, name="ELM STREET PHARMACY", dea="BE1234563", phone="8605550100", address="1 ELM ST"),)
     made = report(*fills, indicators=(danger,), pharmacies=pharmacies, notices=("Ask the pharmacy.",))
     answer = answered("complete", report=changed(made, cautions=(Caution(code="records_pending", text="Files wait."),)))
@@ -157,6 +158,38 @@ def test_a_choice_between_equal_names_says_what_differs():
         for no in (1, 2)
     )
     assert "differ in ID number" in json.dumps(answered("choose", persons=persons))
+
+
+WRITTEN_ON = TODAY - timedelta(days=40)
+UNDATED = {"marks": ("written_on_unknown",)}
+
+
+@pytest.mark.parametrize(
+    ("older", "newer", "is_shared"),
+    [
+        ({}, {}, True),
+        ({}, {"prescription_number": "0100"}, True),
+        ({}, UNDATED | {"written_on": TODAY}, True),
+        (UNDATED, UNDATED | {"written_on": TODAY}, True),
+        ({}, {"prescriber": 2}, False),
+        ({}, {"written_on": TODAY}, False),
+        ({}, {"drug": "Morphine"}, False),
+        ({}, {"strength": "30 mg"}, False),
+    ],
+)
+def test_fills_under_one_number_share_a_prescription_only_if_it_is_the_same(older, newer, is_shared):
+    same = OXYCODONE | {"prescription_number": "100", "prescriber": 1, "written_on": WRITTEN_ON}
+    made = report(changed(fill(1, 0, **OXYCODONE), **same | newer), changed(fill(2, 35, **OXYCODONE), **same | older))
+    answer = answered("complete", report=made)
+    references = {one["authorizingPrescription"][0]["reference"] for one in resources(answer, "MedicationDispense")}
+    assert len(references) == len(resources(answer, "MedicationRequest")) == (1 if is_shared else 2)
+
+
+@pytest.mark.parametrize(("code", "gender"), [("", "unknown"), ("U", "unknown"), ("N", "other")])
+def test_a_missing_sex_is_unknown(code, gender):
+    made = report(fill(1, 5, **OXYCODONE))
+    answer = answered("complete", report=changed(made, patient=changed(made.patient, gender=code)))
+    assert resources(answer, "Patient")[0]["gender"] == gender
 
 
 def test_an_animal_is_its_own_patient():
