@@ -74,7 +74,8 @@ def _row(ours: Sequence[Reading], others: Sequence[Reading] = ()) -> Row:
     comparison = f"the other version: {summary(others)}"
     pairs = [(our.value, other.value) for our, other in zip(ours, others, strict=True)]
     if kind == "ratio":
-        comparison += f"; this ÷ other {median(our / other for our, other in pairs):.2f}"
+        ratios = [our / other for our, other in pairs]
+        comparison += f"; this ÷ other {median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
     elif kind == "difference":
         comparison += f"; this - other {median(our - other for our, other in pairs):+z.0f}"
     return f"  {name}", summary(ours), comparison

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from datetime import date, timedelta
 from functools import cache
 from itertools import accumulate, count, islice
+from math import ceil
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -27,6 +28,7 @@ _DAYS: Final = 5 * 365
 _COURSE_FILLS: Final = (1, 1, 1, 2, 2, 3, 6, 12, 22)
 """The lengths of courses of treatment, which are equally likely."""
 _COURSE_COUNTS: Final = (1, 1, 1, 2, 4)
+_AGE_RANGE_DAYS: Final = 70 * 365
 _SECOND_SPELLING_SHARE: Final = 0.04
 _RELATIVE_SHARE: Final = 0.1
 _COMMON_LAST_NAMES: Final = """SMITH JOHNSON WILLIAMS BROWN JONES GARCIA MILLER DAVIS RODRIGUEZ MARTINEZ HERNANDEZ LOPEZ GONZALEZ
@@ -63,6 +65,8 @@ class OldSystem:
     prescribers: int = 200
     pharmacies: int = 50
     seed: int = 1
+    birth_dates: int = _AGE_RANGE_DAYS
+    """The number of different birth dates, which are spread evenly over the patients' ages."""
 
     def list_visits(self) -> list[Visit]:
         """Return the fills, oldest first."""
@@ -82,7 +86,7 @@ class OldSystem:
     def _make_visits(self) -> Iterator[Visit]:
         chance = random.Random(self.seed)
         numbers = count(self.seed * 10**9)
-        for spellings in _make_patients(chance):
+        for spellings in _make_patients(chance, self.birth_dates):
             pharmacy = chance.randrange(self.pharmacies)
             for _ in range(chance.choice(_COURSE_COUNTS)):
                 prescriber, ndc = chance.randrange(self.prescribers), chance.choice(self.ndcs)
@@ -136,17 +140,18 @@ def _describe_patient(patient: Record) -> Row:
     }  # fmt: skip
 
 
-def _make_patients(chance: random.Random) -> Iterator[list[Record]]:
+def _make_patients(chance: random.Random, birth_dates: int) -> Iterator[list[Record]]:
     """Yield the spellings of each patient."""
     first_names, last_names = _rank_names()
     first_weights, last_weights = (
         list(accumulate(1 / (rank + 10) for rank in range(len(names)))) for names in (first_names, last_names)
     )
+    days_between_births = ceil(_AGE_RANGE_DAYS / birth_dates)
     previous = None
     while True:
         (first_name,) = chance.choices(first_names, cum_weights=first_weights)
         (last_name,) = chance.choices(last_names, cum_weights=last_weights)
-        born_on = date(1935, 1, 1) + timedelta(days=chance.randrange(70 * 365))
+        born_on = date(1935, 1, 1) + timedelta(days=chance.randrange(0, _AGE_RANGE_DAYS, days_between_births))
         details = (last_name, first_name, str(born_on), chance.choice("FM"), chance.choice(ZIP_CODES))
         patient = stranger(chance.randrange(10**9), *details)
         if previous and chance.random() < _RELATIVE_SHARE:

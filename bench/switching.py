@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from statistics import mean
 from typing import Final, NamedTuple
@@ -21,6 +22,7 @@ from aio_pika.abc import AbstractIncomingMessage
 
 from bench import usage
 from bench.catch_up import time_alert
+from bench.comparison import Reading, compare
 from bench.extracts import OldSystem, describe_fill, describe_review, write_table
 from bench.figures import Row, Size, print_rows
 from bench.installation import Installation, Template, build_site_settings, templates
@@ -38,6 +40,8 @@ _LEASE_SECONDS: Final = 8
 _WAITS: Final = 12
 _WAIT_FILLS_MAX: Final = 20_000
 """The waits need an import of their own. A new fill waits for one step of it, however many steps remain."""
+_FILLS_PER_BIRTH_DATE: Final = 1300
+"""A state of three million patients has about 130 for each birth date, and the average patient has ten fills."""
 _SETTINGS: Final = {"PMP_PROGRAMME__BEGINS_ON": str(now().date() - timedelta(days=1))}
 _IS_STARTED: Final = "SELECT numbers <> '' AND numbers NOT LIKE 'flagging %' FROM projections WHERE name = 'treatments'"
 _HAS_PASSED = """(SELECT passed_seq FROM projections WHERE name = '{}')
@@ -50,7 +54,6 @@ _IS_DONE: Final = f"""SELECT {_HAS_PASSED.format("proposals")} AND NOT EXISTS (S
     AND NOT EXISTS (SELECT 1 FROM patient_proposals WHERE state = 'merged' AND is_checked = 0 AND merge_seq < 0)"""
 _PROJECTION: Final = {"index": _IS_INDEXED, "treatments": _IS_COMPUTED, "duplicates and merges": _IS_DONE}
 """The stages of the projection, each with the condition that ends it."""
-_FIRST_IMPORT: Final = ("fills", "reviews", *_PROJECTION)
 
 
 class _Cost(NamedTuple):
@@ -65,15 +68,17 @@ _Costs = dict[str, _Cost]
 
 
 async def switching(stage: Stage, size: Size) -> list[Row]:
-    """Migrate the full size and a tenth of it. Another version migrates only the tenth.
+    """Migrate the full size and a tenth of it. With another version, only compare the two versions on the tenth.
 
     This can take hours, so each stage's figures are printed as soon as they are known.
     """
     small_size, full_size = size.switching_fills // 10, size.switching_fills
-    async with templates(stage.as_installed(), "postgres", drugs=size.drugs) as (template, *others):
+    async with templates(stage.as_installed(), "postgres", drugs=size.drugs) as versions:
+        if stage.other:
+            measure = partial(_measure_first_import, size, small_size)
+            return await compare(f"{small_size:,} fills", versions, size.rounds, measure)
+        (template,) = versions
         small = await _migrate(template, size, small_size, tenth={})
-        for other in others:
-            print_rows(_compare_versions(small, await _migrate_other(other, size, small_size), small_size))
         print_rows([await _compare_waits(template, size, min(small_size, _WAIT_FILLS_MAX))])
         await _migrate(template, size, full_size, tenth=small)
     return []
@@ -164,6 +169,7 @@ async def _start_migration(template: Template, size: Size, fills: int) -> AsyncI
             last_on=now().date() - timedelta(days=4),
             prescribers=size.switching_accounts,
             pharmacies=size.switching_pharmacies,
+            birth_dates=max(1, round(fills / _FILLS_PER_BIRTH_DATE)),
         )
         [(session_pid,)] = await rows(site.store, "SELECT pg_backend_pid()")
         migration = _Migration(site, old_system, usage.parent_pid(session_pid))
@@ -199,10 +205,12 @@ async def _migrate(template: Template, size: Size, fills: int, *, tenth: _Costs)
         return migration.costs
 
 
-async def _migrate_other(template: Template, size: Size, fills: int) -> _Costs:
+async def _measure_first_import(size: Size, fills: int, template: Template, _round_no: int) -> list[Reading]:
     async with _start_migration(template, size, fills) as migration:
         await _run_first_import(migration, migration.measure)
-        return migration.costs
+    cpu_ms = {name: cost.cpu_ms for name, cost in migration.costs.items()}
+    cpu_ms["all"] = sum(cpu_ms.values())
+    return [Reading(f"CPU ms per fill, {name}", value) for name, value in cpu_ms.items()]
 
 
 async def _run_first_import(migration: _Migration, measure: Callable[[str, Awaitable[None]], Awaitable[None]]) -> Path:
@@ -252,13 +260,3 @@ def _describe(name: str, cost: _Cost, fills: int, tenth: _Cost | None) -> Iterat
     if tenth:
         memory = f"memory {cost.peak_mb / tenth.peak_mb:.2f}x"
         yield f"CPU time per fill ÷ that of a tenth, {name}", f"{cost.cpu_ms / tenth.cpu_ms:.2f}", memory
-
-
-def _compare_versions(costs: _Costs, other: _Costs, fills: int) -> list[Row]:
-    groups = {name: [name] for name in _FIRST_IMPORT} | {"projection": [*_PROJECTION], "all": [*_FIRST_IMPORT]}
-    found = []
-    for label, names in groups.items():
-        own_ms, other_ms = (sum(version[name].cpu_ms for name in names) for version in (costs, other))
-        name = f"{fills:,} fills: CPU time ÷ other version, {label}"
-        found.append((name, f"{own_ms / other_ms:.2f}", f"{own_ms:.3f} ms ÷ {other_ms:.3f} ms"))
-    return found
