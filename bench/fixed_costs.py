@@ -24,6 +24,7 @@ from unittest.mock import patch
 
 from bench.comparison import in_turn
 from bench.load import FILE_KIND, RECORD_KIND, file_bodies, record_bodies
+from bench.stage import Stage
 from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import Misconfigured
 from messages.message import GROUPS
@@ -141,9 +142,9 @@ def _compare_all(other: Path) -> None:
     _compare(f"CPU seconds for {_BATCH_RECORDS} single records on SQLite", time_records, other)
     with postgres_server(print) as server:
         _compare(f"Round trips to PostgreSQL for a file of {_FILE_RECORDS} records", count_round_trips, other)
-    with private_rabbitmq(print) as broker:
-        declare = [Path(sys.executable).with_name("pmp"), "topology", "declare"]
-        subprocess.run(declare, env=os.environ | {"PMP_AMQP_URL": broker.amqp_url}, check=True, capture_output=True)
+    with private_rabbitmq(print) as broker, tempfile.TemporaryDirectory() as folder:
+        stage = Stage(broker.amqp_url, broker.management_url or "", Path(folder))
+        asyncio.run(stage.complete("no-store", "topology", "declare"))
         _compare("Seconds until a new client has sent a message", partial(_time_client, broker.amqp_url), other)
 
 
