@@ -41,9 +41,10 @@ def read_miss(request: Request) -> Miss | None:
 
 def find_guessing_hours(misses: Iterable[Miss]) -> Iterator[datetime]:
     """Yield each clock hour in which one user tried many birth dates for a name, or many names for a birth date."""
-    misses_by_hour: dict[datetime, list[Miss]] = defaultdict(list)
+    misses_by_hour: dict[datetime, set[Miss]] = defaultdict(set)
     for miss in misses:
-        misses_by_hour[miss.asked_at.replace(minute=0, second=0, microsecond=0)].append(miss)
+        hour = miss.asked_at.replace(minute=0, second=0, microsecond=0)
+        misses_by_hour[hour].add(miss._replace(asked_at=hour))  # Repeats of a search count once.
     for hour, in_hour in misses_by_hour.items():
         names = Counter(miss.name for miss in in_hour)
         birth_dates = Counter(miss.born_on for miss in in_hour)

@@ -8,9 +8,10 @@ does a user who opens a patient from the prescriber's own due reviews or clinica
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
+from itertools import chain, product
 from typing import Final
 
 from handlers.digest import DigestContext
@@ -18,9 +19,10 @@ from handlers.patients.keys import KEY_DIGITS
 from handlers.reviews.attribution import attribute_by_npi
 from store.accounts import accounts
 from store.contract import Transaction
-from store.dispensing import dispensers
+from store.dispensing import dispensers, pharmacy_numbers
 from store.history import requests
 from store.history.requests import PatientAccess
+from store.patients import patients
 from store.registration import registrations
 from store.reviews import reviews, treatments
 from store.reviews.reviews import Numbers
@@ -52,14 +54,14 @@ class TreatmentChecker:
     async def among(self, looks: Iterable[PatientAccess]) -> set[PatientAccess]:
         """Return the looks at patients whom the user treats."""
         numbers_by_look = {look: await self._load_numbers(look.acts_for) for look in looks}
+        if not numbers_by_look:
+            return set()
+        keys_by_patient = await _load_record_keys(self.context.tx, {look.patient_id for look in numbers_by_look})
         since = self.context.today - timedelta(days=_LOOKS_DAYS + _TREATED_DAYS)
         # Records are stored by month, which is written as a number such as 202607.
         first_month = to_month_number(since.isoformat())
-        # Fills are stored under the patient key, which is the beginning of a patient ID.
-        first_month_by_key = {look.patient_id[:KEY_DIGITS]: first_month for look in numbers_by_look}
-        records = (
-            await treatments.load_patient_records(self.context.tx, first_month_by_key) if first_month_by_key else []
-        )
+        first_month_by_key = {key: first_month for keys in keys_by_patient.values() for key in keys}
+        records = await treatments.load_patient_records(self.context.tx, first_month_by_key)
         # A fill also counts for the prescriber whose National Provider Identifier it has.
         records = [*records, *await attribute_by_npi(self.context.tx, records)]
         relationships = {
@@ -67,8 +69,7 @@ class TreatmentChecker:
         }
         treated_looks = set()
         for look, numbers in numbers_by_look.items():
-            patient_key = look.patient_id[:KEY_DIGITS]
-            if look.is_required or any((patient_key, number) in relationships for number in numbers):
+            if look.is_required or not relationships.isdisjoint(product(keys_by_patient[look.patient_id], numbers)):
                 treated_looks.add(look)
         return treated_looks
 
@@ -78,8 +79,20 @@ class TreatmentChecker:
         return self._numbers[account_id]
 
 
+async def _load_record_keys(tx: Transaction, patient_ids: Collection[str]) -> dict[str, set[str]]:
+    """Return the keys under which each patient's fills are stored, including those of the IDs that were merged with it."""
+    # An ID begins with a key. Either may have been merged, because namesakes are merged together until they are separated.
+    mergeable_ids = {patient_id: (patient_id, patient_id[:KEY_DIGITS]) for patient_id in patient_ids}
+    current_ids = await patients.find_patient_ids(tx, chain.from_iterable(mergeable_ids.values()))
+    merged_ids = await patients.load_keys(tx, current_ids.values())
+    return {
+        patient_id: {merged_id[:KEY_DIGITS] for one in ids for merged_id in merged_ids[current_ids[one]]}
+        for patient_id, ids in mergeable_ids.items()
+    }
+
+
 async def numbers_in_fills(tx: Transaction, account_id: str) -> Numbers:
-    """Return the numbers that identify this user in a fill. The number of the user's pharmacy is added to ``others``."""
+    """Return the numbers that identify this user in a fill. The numbers of the user's pharmacy are added to ``others``."""
     registration = await registrations.get(tx, account_id)
     # The NCPDP (National Council for Prescription Drug Programs) number identifies a pharmacy.
     pharmacy_number = registration.applicant.ncpdp if registration else None
@@ -87,8 +100,8 @@ async def numbers_in_fills(tx: Transaction, account_id: str) -> Numbers:
     numbers = await reviews.load_prescriber_numbers(tx, account_id)
     if pharmacy is None:
         return numbers
-    pharmacy_numbers = {dispensers.choose_public_number(pharmacy), pharmacy.numbers[0], *pharmacy.former_numbers}
-    return replace(numbers, others=(*numbers.others, *sorted(pharmacy_numbers)))
+    record_numbers = await pharmacy_numbers.list_record_numbers(tx, pharmacy)
+    return replace(numbers, others=(*numbers.others, *record_numbers))
 
 
 async def has_many_looks(context: DigestContext) -> bool:

@@ -8,6 +8,7 @@ import pytest
 
 from handlers.history import audits
 from messages.delegate import DelegateUnlinked
+from messages.dispenser import DispenserRegistered
 from messages.history import (
     HistoryActivityRequested,
     HistoryPatientAudited,
@@ -155,6 +156,17 @@ async def test_no_fill_is_ruled_out_while_a_file_waits(office, is_in_broker):
     prescriber = {"dea": "BT1234563", "last_name": "SAMPLE", "first_name": "SAM"}
     await office.fills(*MARIA, prescriber=prescriber)  # the projection has not read it
     assert (await by_user(office, "CY")).searches[0].own_fills == "some"
+
+
+@pytest.mark.parametrize("reported", [{"dea": "AB1234563"}, {"npi": "1234567893"}, {"ncpdp": "0700004"}])
+async def test_a_pharmacist_has_the_fills_under_each_number_of_the_pharmacy(office, reported):
+    numbers = {"dea": "AB1234563", "npi": "1234567893", "ncpdp": "0700004"}
+    contact = {"submitters": ("portal",), "contact_email": "elm@example.org"}
+    await office.send(DispenserRegistered(name="ELM STREET PHARMACY", dispenser_kind="pharmacy", **numbers, **contact))
+    await open_account(office.store, "RX", "Pharmacist", ncpdp="0700004")
+    await office.fills(*MARIA, dispenser=reported)
+    await office.ask("RX", *MARIA)
+    assert (await by_user(office, "RX")).searches[0].own_fills == "some"
 
 
 async def test_a_patient_is_found_under_merged_names_and_in_searches_without_a_report(office):

@@ -54,8 +54,8 @@ async def test_an_administrators_other_searches_by_command_are_the_operators_too
 async def test_an_operators_guesses_add_up_across_accounts(office):
     await open_account(office.store, "BEN", PRESCRIBER)
     for day in range(10, 20):
-        for account_id in ("ADA", "BEN"):
-            await office.ask(account_id, "Nobody", "Known", f"1950-01-{day}", envelope=COMMAND)
+        for account_id, year in (("ADA", 1950), ("BEN", 1951)):
+            await office.ask(account_id, "Nobody", "Known", f"{year}-01-{day}", envelope=COMMAND)
     assert await list_rows(office, unusual_use) == ("operator:olga: guessing (1 occurrence)",)
 
 

@@ -10,16 +10,18 @@ import pytest
 
 from handlers.digest import DigestContext
 from handlers.history.digest import duplicates_found, mixes_reported, requests_waiting, unusual_use
+from handlers.patients.keys import Person, patient_key
 from handlers.program.roles import load_roles
 from messages.dispenser import DispenserRegistered
 from messages.history import HistoryPatientAudited
-from messages.patient import PatientProposalsListed
+from messages.patient import PatientMerged, PatientProposalsListed
 from messages.review import ReviewCaseOpened
 from store.contract import Transaction
 from store.operations import follow_ups
 from store.patients import proposals
 from store.registration import agencies
 from tests.helpers.histories import SearchOffice
+from tests.helpers.patient_matches import ADMINISTRATOR
 from tests.helpers.people import OFFICER, PRESCRIBER, open_account
 from tests.helpers.records import NOW, know_drugs
 from tests.unit.handlers.bench import HandlerBench
@@ -53,8 +55,8 @@ async def test_rule_115_unusual_use_is_listed_by_user_and_pattern(bench: Handler
     await office.ask("DR1", "Kim", "Sample DR1", "1980-01-31")
     for user in users:
         await office.ask(user, "Robin", "Example", "1980-01-31")
-    for _ in range(20):
-        await office.ask("DR2", "Nobody", "Known", "1980-01-31")
+    for year in range(1960, 1980):
+        await office.ask("DR2", "Nobody", "Known", f"{year}-01-31")
     assert await rows(office) == (
         "DR0: own record (1 search)",
         "DR2: guessing (1 occurrence)",
@@ -63,6 +65,39 @@ async def test_rule_115_unusual_use_is_listed_by_user_and_pattern(bench: Handler
     await open_account(bench.store, "DR5", PRESCRIBER)
     await office.ask("DR5", "Robin", "Example", "1980-01-31")
     assert "DR5: many users for one person (1 search)" in await rows(office), "five of them never treated Robin"
+
+
+OWN_NAME = {"first_name": "Sam", "last_name": "Quintrell"}
+
+
+@pytest.mark.parametrize(
+    ("name", "other_names", "pattern"),
+    [
+        (("Sam", "Maiden"), (OWN_NAME,), "own record"),
+        (("Sam", "Quintrell"), (OWN_NAME,), "own record"),
+        (("Quintrell", "Sam"), (), "own record"),
+        (("Kim", "Maiden"), (OWN_NAME | {"first_name": "Kim"},), "same last name"),
+        (("Quintrell", "Other"), (), None),
+    ],
+)
+async def test_rule_115_each_searched_name_is_compared_with_the_users(bench, name, other_names, pattern):
+    office = SearchOffice(bench.store)
+    await open_account(bench.store, "DR0", PRESCRIBER, last_name="Quintrell")
+    await office.ask("DR0", *name, "1980-01-31", other_names=other_names)
+    assert await rows(office) == ((f"DR0: {pattern} (1 search)",) if pattern else ())
+
+
+async def test_rule_115_a_prescriber_still_treats_a_patient_who_was_merged_into_another_spelling(bench):
+    office = SearchOffice(bench.store)
+    await open_account(bench.store, "DR0", PRESCRIBER, last_name="Fennelly", dea="AS1234563")
+    colleague = {"dea": "BT1234563", "last_name": "OTHER", "first_name": "LOU"}
+    await office.fills("Nora", "Fennelly", "1961-04-09")
+    await office.fills("Nora", "Fenelly", "1961-04-09", prescriber=colleague)
+    own, other = (patient_key(Person(name, "Nora", "1961-04-09", "F", "")) for name in ("Fennelly", "Fenelly"))
+    await office.send(PatientMerged(patient_id=other, same_as=(own,), **ADMINISTRATOR))
+    await office.read_all()
+    assert (await office.ask("DR0", "Nora", "Fennelly", "1961-04-09")).outcome == "complete"
+    assert await rows(office) == ()
 
 
 async def test_rule_115_administrators_who_search_for_a_namesake_are_listed(

@@ -24,6 +24,8 @@ def different(count):
         (different(30) * 2, False),  # The schedule was checked twice.
         ([(f"{number} {spelling}", number) for number in range(10) for spelling in range(4)], False),
         ([(0, born_on) for born_on in range(19)] + different(50)[20:], False),
+        ([(0, 0)] * 20, False),
+        ([(0, born_on) for born_on in range(5)] * 4, False),
         ([(0, born_on) for born_on in range(20)], True),
         ([(name, 0) for name in range(20)], True),
         ([(name, f"{name} {born_on}") for name in range(4) for born_on in range(5)], True),
