@@ -89,6 +89,9 @@ async def check_may_ask(context: HandlerContext[HistoryRequested], *, checks_lim
         if not getattr(message, name):
             raise Refuse("field_missing", f"The field {name} is required for your role (rules 94–100).", field=name)
     _check_patient_details(context)
+    if message.date_of_death and not message.patient.date_of_birth <= message.date_of_death <= context.today:
+        text = "The date of death cannot be in the future or before the date of birth."
+        raise Refuse("period_not_possible", text, field="date_of_death")
     period = await validate_request(context, last_day=message.date_of_death, checks_limit=checks_limit)
     return Asker(actor, access_level, period, await reviews.load_prescriber_numbers(context.tx, actor.acts_for))
 
@@ -137,7 +140,7 @@ async def check_may_audit(context: HandlerContext[Any]) -> None:
 async def validate_request(
     context: HandlerContext[Any], last_day: date | None = None, *, days: int = 0, checks_limit: bool = True
 ) -> Period:
-    """Return the days of the report. ``days`` is how many it covers if the request names none.
+    """Return the days of the report. If the request names none, the report reaches back ``days`` days from its last day.
 
     With ``days=0``, the program's default applies. ``last_day``, such as a date of death, is the latest day that the report
     may include, and defaults to today.

@@ -458,14 +458,25 @@ async def record_foreign_request(context: HandlerContext[Any], text: str) -> Ref
 async def find_existing_request(context: HandlerContext[Any], new: Request) -> Request | None:
     """Return the stored request that ``new`` repeats, if any. Reusing an ID for a different search is refused."""
     existing = await requests.get(context.tx, new.request_id)
-    # The ``question`` has the values that must be equal for two requests to count as the same.
-    if existing is not None and existing.question != new.question:
+    if existing is None:
+        return None
+    if existing.question != new.question or not _has_same_period(context, existing, new):
         raise Refuse(
             "request_exists",
             "This request_id has already been used for a different request. Use a new ID.",
             field="request_id",
         )
     return existing
+
+
+def _has_same_period(context: HandlerContext[Any], existing: Request, new: Request) -> bool:
+    """Return whether a request asks for the period that an earlier one asked for."""
+    if existing.decided_at is not None:  # The administrator's decision may have replaced the period.
+        return True
+    shift = timedelta()
+    if context.message.period is None and new.to_on == context.today:  # The default period moves at midnight.
+        shift = context.today - context.policy.local_date(existing.asked_at)
+    return (existing.from_on, existing.to_on) == (new.from_on - shift, new.to_on - shift)
 
 
 async def store_new_request(context: HandlerContext[Any], new: Request) -> Request:

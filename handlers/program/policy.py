@@ -432,7 +432,7 @@ class Policy(BaseModel):
     )
 
     history_days: Length = Field(
-        365, description="The number of days that a patient report covers if the request has no date range."
+        365, description="How many days a patient report reaches back if the request has no date range."
     )
     history_days_max: Length = Field(1096, description="The maximum number of days that a patient report can cover.")
     history_searches_max: Positive = Field(

@@ -136,8 +136,6 @@ async def patient(
 
     Exit code 1: no report was produced. The output explains what to do.
     """
-    if to_on is not None and from_on is None:
-        raise WrongUse("--to-on requires --from-on.")
     settings = load_site_settings()
     options = _ReportOptions(
         choose=_parse_person_numbers(choose, "--choose"),
@@ -180,11 +178,10 @@ async def fills(
     """
     settings = load_site_settings()
     request_fields = {"prescriber": prescriber or None, "pharmacy": pharmacy or None, "reason": reason or None}
+    period = _build_period(from_on, to_on, settings)
 
     async def send_request(client: HistoryClient) -> int:
-        answer = await client.ask(
-            HistoryActivityRequested, **request_fields, period=_build_period(from_on, to_on, settings)
-        )
+        answer = await client.ask(HistoryActivityRequested, **request_fields, period=period)
         if json:
             print_json(answer.model_dump(mode="json", exclude_none=True))
             return EXIT_OK if answer.report else EXIT_FAILURE
@@ -316,6 +313,8 @@ def _parse_person_numbers(text: str, flag: str) -> tuple[int, ...]:
 
 def _build_period(from_on: date | None, to_on: date | None, settings: Settings) -> Period | None:
     if from_on is None:
+        if to_on is not None:
+            raise WrongUse("--to-on requires --from-on.")
         return None
     try:
         return Period(from_on=from_on, to_on=to_on or settings.programme.local_date(now()))

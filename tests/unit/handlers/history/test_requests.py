@@ -41,6 +41,8 @@ async def office(bench: HandlerBench) -> SearchOffice:
         (("Robin", "Example", "2027-01-31"), {}, ("not_a_birth_date", "patient.date_of_birth")),
         (ROBIN, {"period": Period(from_on=date(2020, 1, 1), to_on=TODAY)}, ("period_not_possible", "period")),
         (ROBIN, {"period": Period(from_on=TODAY, to_on=date(2027, 1, 1))}, ("period_not_possible", "period")),
+        (ROBIN, {"date_of_death": TODAY + timedelta(days=1)}, ("period_not_possible", "date_of_death")),
+        (ROBIN, {"date_of_death": date(1980, 1, 30)}, ("period_not_possible", "date_of_death")),
         (ROBIN, {"is_current_patient": False}, ("field_missing", "is_current_patient")),
         (ROBIN, {"envelope": {"reply_to": ""}}, ("no_reply_to", "reply_to")),
         (ROBIN, {"envelope": {"sent_at": NOW - timedelta(seconds=31)}}, ("too_old", None)),
@@ -91,6 +93,18 @@ async def test_a_repeated_request_gets_the_same_report(office: SearchOffice) -> 
     assert again == first.model_copy(update={"message_id": again.message_id})
     assert await office.count("history_requests") == 1
     assert (await office.refused("ADA", "Kim", "Example", "1980-01-31", request_id="P-1")).code == "request_exists"
+
+
+YEAR_2024 = {"period": Period(from_on=date(2024, 1, 1), to_on=date(2024, 12, 31))}
+
+
+@pytest.mark.parametrize(("period", "other_period"), [({}, YEAR_2024), (YEAR_2024, {})])
+async def test_a_request_is_repeated_only_with_its_period_even_after_midnight(office, period, other_period):
+    await office.fills(*ROBIN)
+    first = await office.ask("ADA", *ROBIN, request_id="P-1", **period)
+    office.now += timedelta(days=1)
+    assert (await office.ask("ADA", *ROBIN, request_id="P-1", **period)).report == first.report
+    assert (await office.refused("ADA", *ROBIN, request_id="P-1", **other_period)).code == "request_exists"
 
 
 async def test_rule_83_a_choice_is_from_the_list_and_in_time(office: SearchOffice) -> None:

@@ -36,3 +36,9 @@ def test_an_option_that_makes_the_request_invalid_is_no_bug(site, pmp, monkeypat
     monkeypatch.setattr(history, "Publisher", lambda *_, **__: nullcontext())
     code, _, err = pmp("history", "--last", "Juniper", "--first", "Casey", "--born", "1975-04-28", "--as", "Dr. Kim")
     assert (code, "requester: must" in err, "Juniper" in err) == (2, True, False)
+
+
+@pytest.mark.parametrize("command", ["--last Example --first Robin --born 1980-01-31", "fills"])
+def test_an_end_date_needs_a_start_date(site, pmp, command):
+    code, _, err = pmp("history", *command.split(), "--as", "doctor", "--to-on", "2024-01-31")
+    assert (code, "--from-on" in err) == (2, True)
