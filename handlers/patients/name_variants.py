@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import lru_cache
 from typing import Final
 
@@ -11,6 +12,7 @@ from store.patients.identities import Identity
 
 _PHONE_DIGITS: Final = 10
 _AREA_CODE_DIGITS: Final = 3
+_EXTENSION: Final = re.compile(r"(?<=\d{4})\W*(?:ext|x|#).*", re.IGNORECASE)
 _COMPASS: Final = frozenset(
     "n s e w ne nw se sw no so north south east west northeast northwest southeast southwest".split()
 )
@@ -36,8 +38,9 @@ def build_index_variant(identity: Identity) -> NameVariant:
 
 
 def normalize_phone(text: str) -> str:
-    """Return the digits of a phone number, or an empty string for a placeholder such as 555-000-0000."""
-    phone = "".join(filter(str.isdigit, text))[-_PHONE_DIGITS:]
+    """Return the digits of a phone number without its extension, or an empty string for a placeholder such as 555-000-0000."""
+    number = text if text.isdigit() else _EXTENSION.sub("", text)
+    phone = "".join(filter(str.isdigit, number))[-_PHONE_DIGITS:]
     return phone if len(phone) == _PHONE_DIGITS and len(set(phone[_AREA_CODE_DIGITS:])) > 1 else ""
 
 

@@ -168,18 +168,16 @@ def parse_record(row: Row) -> ParsedRecord:
             second_numbers = _parse_number(row["dispenser"], original("PAT04"), original("PAT05"), second_value)
             numbers = tuple(sorted({*numbers, *second_numbers}))
         generation = parse_generation(f"{person.last_name} {original(_NAME_SUFFIX)}")
-        middle = middle_words(original(_MIDDLE_NAME)) or _read_twin_label(person)
+        middle = middle_words(original(_MIDDLE_NAME)) or read_twin_label(person.last_name, person.first_name)
         traits = Traits(middle, numbers, animal=None, generation=generation)
     return ParsedRecord(row, patient_key(person), short_zip(person.zip), traits, original)
 
 
-def _read_twin_label(person: Person) -> tuple[str, ...]:
+def read_twin_label(last_name: str, first_name: str) -> tuple[str, ...]:
     """Return the "A" of "Babyboy A". The patient key ignores it like an initial, so it must serve as the middle name."""
-    if not _UNNAMED_NEWBORN.search(person.first_name.lower()):
+    if not _UNNAMED_NEWBORN.search(first_name.lower()):
         return ()
-    return tuple(
-        word for name in (person.first_name, person.last_name) for word in all_words(name)[1:] if len(word) == 1
-    )
+    return tuple(word for name in (first_name, last_name) for word in all_words(name)[1:] if len(word) == 1)
 
 
 def parse_records(rows: Iterable[Row]) -> list[ParsedRecord]:

@@ -126,15 +126,18 @@ def _read_json_field(record: Mapping[str, Any], field: str) -> str:
 
 
 def _find_terminator(text: str, separator: str) -> str:
-    """Return the character that ends segments, which is the one before the DSP segment.
+    """Return the character that ends segments, which a stored record does not name. It precedes the DSP and PRE segments.
 
-    A name or an address may also end in "DSP". But there, a letter, a digit, a space or a separator comes before it.
+    A name or an address may also end in "DSP", as in "UNIT 4-DSP". If the text has no PRE segment, the first candidate counts.
     """
     segment_start = f"DSP{separator}"
+    first_candidate = ""
     index = text.find(segment_start, _SEPARATOR.stop)
     while index > 0:
         previous_char = text[index - 1]
         if not previous_char.isalnum() and previous_char not in (" ", separator):
-            return previous_char
+            if text.find(f"{previous_char}PRE{separator}", index) > 0:
+                return previous_char
+            first_candidate = first_candidate or previous_char
         index = text.find(segment_start, index + 1)
-    return "\n"
+    return first_candidate or "\n"

@@ -33,7 +33,7 @@ from handlers.patients.matching import POINTS_MIN, Names, PatientQuery, is_exact
 from handlers.patients.model import LISTED_BITS, ComparisonResult, NameVariant, compare
 from handlers.patients.name_variants import build_index_variant, build_name_variant
 from handlers.patients.names import parse_generation
-from handlers.patients.namesakes import ParsedRecord, middle_words, select_distinct_records
+from handlers.patients.namesakes import ParsedRecord, middle_words, read_twin_label, select_distinct_records
 from handlers.patients.normalization import read_identity
 from handlers.patients.persons import LoadedPatient, select_patient_records
 from handlers.patients.unprojected_records import UnprojectedRecords
@@ -267,7 +267,7 @@ def _build_query(criteria: Criteria) -> PatientQuery:
 def _build_query_variant(criteria: Criteria, query: PatientQuery) -> NameVariant:
     """Return what the user typed as a name variant that the model can compare."""
     variant = build_name_variant(criteria.last_name, criteria.first_name, query.born_on, query.gender, query.zip)
-    middle = middle_words(criteria.middle_name or "")
+    middle = middle_words(criteria.middle_name or "") or read_twin_label(criteria.last_name, criteria.first_name)
     return variant._replace(middle=middle, generation=parse_generation(criteria.last_name))
 
 

@@ -95,6 +95,15 @@ async def test_an_unsure_match_is_chosen_in_the_portal(ehr):
     assert ("list-persons" in str(answer), "link" in str(answer)) == (True, False)
 
 
+async def test_a_maiden_name_at_a_former_address_is_not_left_out(ehr):
+    await ehr.fill()
+    await ehr.fill(patient={"last_name": "QUINCE", "address": "9 FAR RD", "zip": "06810"})
+    names = [name("Example", "Robin"), name("Quince", "Robin", use="maiden")]
+    answer = await ehr.ask(name=names, address=[{"postalCode": "06103"}])
+    assert result(answer) == LINK
+    assert "Request each name separately" in str(answer)
+
+
 @pytest.mark.long
 async def test_rule_94_each_treating_role_is_found_by_each_number_that_its_form_requires(ehr):
     written = {

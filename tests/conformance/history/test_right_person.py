@@ -202,3 +202,9 @@ async def test_after_an_upgrade_garbled_names_and_animals_without_a_species_are_
     assert len((await office.ask("ADA", *ana, animal={"name": "Rex"})).report.fills) == 3
     dog = patient_key(Person("Pena", "Ana", ana[2], "F", "", "02"))
     assert await rows(store, "SELECT DISTINCT patient_key FROM patient_records WHERE has_duty = 0") == [(dog,)]
+
+
+@pytest.mark.parametrize(("label", "outcome"), [(" A", "complete"), ("", "complete"), (" B", "choose")])
+async def test_a_search_for_a_newborn_does_not_return_the_twins_report(office, label, outcome):
+    await office.fills("Babyboy A", "Ingram", "2026-06-01")
+    assert (await office.ask("ADA", f"Babyboy{label}", "Ingram", "2026-06-01")).outcome == outcome

@@ -6,7 +6,7 @@ from math import log2
 import pytest
 
 from handlers.patients.model import ValueFrequencies, compare, compare_patients, drop_clear_strangers, may_reach
-from handlers.patients.name_variants import build_name_variant, normalize_street
+from handlers.patients.name_variants import build_name_variant, normalize_phone, normalize_street
 
 L, F = log2(20_000 / 4), log2(20_000 / 40)
 S, R = -20 + L + F + 15, -2 + 7 + 6 + 1
@@ -169,3 +169,11 @@ def test_no_clear_stranger_could_reach_a_probable_match() -> None:
     dropped = [(person, other) for person in people for other in {*people} - {*drop_clear_strangers(person, people)}]
     assert dropped
     assert [pair for pair in dropped if may_reach(compare(*pair, ValueFrequencies()), "probable")] == []
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["8605551234", "+1 860-555-1234", "860-555-1234 x12", "(860) 555-1234, Ext. 7", "8605551234#3", "fax 8605551234"],
+)
+def test_a_phone_number_is_compared_without_its_extension(text):
+    assert normalize_phone(text) == "8605551234"

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from handlers.patients.originals import read_original
 from tests.helpers.records import record
 
 PAT = "PAT*******DSP*ROBIN****1 DSP*APT 2*HARTFORD*CT*06103**19800101*F"
 
 
-def test_a_record_of_a_file_is_read() -> None:
+@pytest.mark.parametrize("address", ["APT 2", "UNIT 4-DSP", "C/O STAFF/DSP", "Attn:DSP"])
+def test_a_record_of_a_file_is_read(address: str) -> None:
     """Any separator and terminator will do, and no field is taken for a segment."""
     dsp = "DSP*00*701*20260601*2*20260601*0*01*00093005801*60*30*01*05*00***04*20260602"
-    text = f"{PAT}~{dsp}~PRE**AS1234563***SAMPLE*ADA**8605550101"
+    text = f"{PAT.replace('APT 2', address)}~{dsp}~PRE**AS1234563***SAMPLE*ADA**8605550101"
     for separator, terminator in (("*", "~"), ("|", "\n"), ("^", "\\")):
         found = read_original(text.replace("*", separator).replace("~", terminator))
         assert [found(field) for field in ("PAT14", "DSP04", "DSP17", "PRE08", "PRE11")] == [
