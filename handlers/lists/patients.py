@@ -83,21 +83,21 @@ async def _describe_patient(context: AnyContext, patient_id: str, from_on: date,
     """
     # The record set has all keys of this person, including those of merged patients, and knows which records are theirs.
     record_set = await load_record_set(context.tx, [patient_id])
-    fill_rows = await fills.load_by_patient_keys(
-        context.tx, record_set.keys, from_on=from_on, to_on=to_on, limit=_FILLS_MAX
-    )
+    rows = await fills.load_by_patient_keys(context.tx, record_set.keys, from_on=from_on, to_on=to_on, limit=_FILLS_MAX)
+    # A fill with the same key may belong to a namesake.
+    fill_rows = [row for row in rows if record_set.has(read_patient_record(row))]
+    if not fill_rows:
+        return ListedPatient(patient_id=patient_id)
     if context.message.list in ("reviews_due", "alerts"):
         # ``acts_for`` is the prescriber's account: the reader's own, or the supervisor's if the reader is a delegate.
         actor = await resolve_actor(context, context.message.reader, context.message.on_behalf_of, field="reader")
         if not any(await match_prescriber_names(context.tx, actor.acts_for, fill_rows)):
-            fill_rows = ()
-    for row in sorted(fill_rows, key=lambda row: str(row["filled_on"]), reverse=True):
-        if record_set.has(read_patient_record(row)):  # a fill with the same key may belong to a namesake
-            return ListedPatient(
-                patient_id=patient_id,
-                # ``repair_encoding`` fixes accented letters that were stored with the wrong encoding.
-                last_name=repair_encoding(row["patient_last_name"]),
-                first_name=repair_encoding(row["patient_first_name"]),
-                date_of_birth=date.fromisoformat(row["patient_born_on"]),
-            )
-    return ListedPatient(patient_id=patient_id)
+            return ListedPatient(patient_id=patient_id)
+    newest = max(fill_rows, key=lambda row: str(row["filled_on"]))
+    return ListedPatient(
+        patient_id=patient_id,
+        # ``repair_encoding`` fixes accented letters that were stored with the wrong encoding.
+        last_name=repair_encoding(newest["patient_last_name"]),
+        first_name=repair_encoding(newest["patient_first_name"]),
+        date_of_birth=date.fromisoformat(newest["patient_born_on"]),
+    )

@@ -104,7 +104,9 @@ class Schedule(BaseModel):
 
     def replace_rows(self, rows: list[PastedRow]) -> None:
         """Take the rows of an edited text. Unchanged patients keep their outcomes, and new ones need confirmation."""
-        outcomes = {row.search_key: self.outcomes.get(row.line) for row in self.rows if row.patient}
+        # A correction can make two rows equal. Their patient keeps the more important outcome, which comes last here.
+        ranked_rows = sorted(self.rows, key=lambda row: _rank_outcome(self.outcomes.get(row.line)))
+        outcomes = {row.search_key: self.outcomes.get(row.line) for row in ranked_rows if row.patient}
         last_patient = next((row.search_key for row in self.rows if row.line == self.last_line), None)
         self.rows = [self._apply_correction(row) for row in rows]
         patients = {row.line: row.search_key for row in self.rows if row.patient}
@@ -119,6 +121,11 @@ class Schedule(BaseModel):
 
     def _get_line_text(self, row: PastedRow) -> str:
         return self.text.splitlines()[row.line - 1]
+
+
+def _rank_outcome(outcome: str | None) -> tuple[bool, bool, bool]:
+    """Return a sort key that gives this order: no outcome, a skip, a search, and a search with a warning."""
+    return outcome is not None, outcome != SKIPPED, outcome == WARNED
 
 
 async def load_schedule(context: RequestContext) -> Schedule | None:

@@ -12,13 +12,14 @@ import pytest
 
 from handlers.lists.reading import REGISTERED_LISTS
 from handlers.outcomes import Done
+from handlers.patients.lookup import derive_patient_key
 from handlers.registry import handlers
 from messages.conduct import ConductReported
 from messages.delegate import DelegateLinked
 from messages.dispensation import DispensationListRequested, DispensationRecordsSubmitted, DispensationRecordSubmitted
 from messages.dispenser import DispenserRegistered
 from messages.list import ListName
-from messages.patient import IdentifyingFacts, NamedPatient, PatientAlertPosted
+from messages.patient import IdentifyingFacts, NamedPatient, PatientAlertPosted, PatientToldApart
 from messages.registration import RegistrationDocumentReceived
 from messages.review import ReviewRecorded
 from messages.ticket import TicketAnswered, TicketOpened
@@ -80,6 +81,19 @@ async def test_a_prescriber_reads_due_reviews_and_a_delegate_does_too(office: Se
     await office.send(ReviewRecorded(reviewer="ADA", patient=NamedPatient(patient_id=first), reviewed_at=office.now))
     await office.read_all()
     assert len((await read(office, "reviews_due", reader="ADA")).items) == 1
+
+
+async def test_a_namesakes_fill_does_not_reveal_a_patient_to_an_account_with_a_false_number(office):
+    await office.fills("Robin", "Example", "1980-01-01", 4)
+    stranger = {"dea": "BT1234563", "last_name": "STRANGER", "first_name": "LOU"}
+    await office.fills("Robin", "Example", "1980-01-01", patient={"zip": "06902"}, prescriber=stranger)
+    decision = {"administrator": "a@example.org", "reason": "They are two people."}
+    await office.send(PatientToldApart(patient_id=derive_patient_key(ROBIN), **decision))
+    await office.read_all()
+    office.now = NOW + timedelta(days=14)
+    await open_account(office.store, "EVE", last_name="Stranger", dea="AS1234563")
+    (review,) = (await read(office, "reviews_due", reader="EVE")).items
+    assert review.patient.date_of_birth is None
 
 
 async def test_nobody_reads_the_lists_of_others(office: SearchOffice) -> None:

@@ -81,8 +81,9 @@ def build_row_values(patient: ListedPatient, cursor: str | None = None) -> dict[
     """Return the hidden inputs of a button that opens a listed patient's report."""
     return {
         "patient_id": patient.patient_id,
-        "patient.first_name": patient.first_name,
-        "patient.last_name": patient.last_name,
+        # A search needs both names, but an imported fill may lack one. FNU and LNU mean that the name is unknown.
+        "patient.first_name": patient.first_name or "FNU",
+        "patient.last_name": patient.last_name or "LNU",
         "patient.date_of_birth": patient.date_of_birth,
         "cursor": cursor,
     }
