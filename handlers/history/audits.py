@@ -184,7 +184,7 @@ def _calculate_page_span(context: HandlerContext[Any]) -> Span:
 async def _build_page(
     context: HandlerContext[Any], all_searches: Iterable[Search], patient_ids: Sequence[str] = (), **audit_fields: Any
 ) -> SearchAudit:
-    """Return the newest of these searches as a page."""
+    """Return the newest of these searches as a page. No message may have more entries than a page holds."""
     page = sorted(all_searches, key=lambda search: search.place, reverse=True)  # By time, then by sequence number.
     next_cursor = None
     if len(page) > _PAGE:

@@ -23,8 +23,8 @@ async def keys_to_compare(tx: Transaction, own: Sequence[ParsedRecord], unread: 
     """Return the patient keys of people who have the names in the ``own`` records, and whose records are worth loading.
 
     These are all who have the same ZIP code or a rare name. For the others, blocking keys show who has one of the patient's
-    numbers. ``unread`` holds people with these names in records that are not indexed yet. They have no blocking keys, so they
-    come last.
+    numbers. ``unread`` holds people with these names in records that are not indexed yet. They have no blocking keys, so those
+    with neither the ZIP code nor a rare name come last.
     """
     # This keeps one record for each distinct set of patient details, as they were submitted.
     distinct_entries = select_distinct_records(own)

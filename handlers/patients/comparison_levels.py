@@ -16,7 +16,7 @@ from jellyfish import damerau_levenshtein_distance, jaro_winkler_similarity
 from nicknames import NickNamer
 
 _UNRELATED_SIMILARITY: Final = 0.7
-"""Two typing errors never bring the Jaro-Winkler similarity of two names below this."""
+"""Two typing errors never bring the Jaro-Winkler similarity of two names with at least five letters below this."""
 _SIMILAR_SIMILARITY: Final = 0.88
 _ONE_TYPO_LETTERS_MIN: Final = 4
 """In a shorter name, one different letter makes another name."""

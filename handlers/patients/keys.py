@@ -43,7 +43,7 @@ def is_animal(species: str) -> bool:
 
 @lru_cache(maxsize=256)  # the fills of a history have the same person
 def patient_key(person: Person) -> str:
-    """Return the key of a patient: 32 hexadecimal digits. Nobody can find the person from the key alone.
+    """Return the key of a patient: 32 hexadecimal digits. It hides the person as well as ``keyed_hash`` does.
 
     It is made of both names in alphabetical order, the birth date, and the sex. If the sex is unknown, the ZIP code replaces it.
     An animal has another key than its owner.
@@ -96,6 +96,8 @@ def use_secret(secret: str) -> None:
 
 def keyed_hash(*facts: str) -> str:
     """Return a keyed hash of some facts about a person. Nobody can find the facts from the hash alone.
+
+    That does not hold for an older store whose secret is empty, where anybody can test a guess.
 
     Raises:
         Misconfigured: the secret is not set. A key without it would name another patient than the store's.

@@ -62,7 +62,10 @@ class Proposal:
 
     @property
     def is_witnessed(self) -> bool:
-        """Return whether a prescription or a user's choice supports it. Only such evidence has details after a colon."""
+        """Return whether a prescription or a user's choice supports a match. Do not ask this about a mix-up.
+
+        Among the evidence for a match, only these two kinds have details after a colon.
+        """
         return any(":" in fact for fact in self.evidence)
 
 

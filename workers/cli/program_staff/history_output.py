@@ -85,7 +85,7 @@ def print_patient_report(report: HistoryReport, candidates: Sequence[ListedPerso
             f"Patient alert posted on {format_inline_date(alert.posted_at.date())} by "
             f"{alert.author} ({alert.concern}): {alert.text}"
         )
-    if report.access is not None:  # Only the patient's own copy has the access log.
+    if report.access is not None:  # Only an administrator's report and the patient's own copy have the access log.
         print_line()
         access_rows = [
             (
