@@ -176,6 +176,7 @@ def _report_parameters(report: HistoryReport, listed_persons: Sequence[ListedPer
         no_fills_text = (
             f"No fills were found from {format_date(period.from_on)} to {format_date(period.to_on)}. {scope}"
         )
+        # There are no ``late_warnings`` here, because a report's pharmacies are those of its fills.
         return [
             _outcome_parameter([*warnings, issue("remark" if warnings else "no-data", no_fills_text), *information])
         ]
