@@ -43,6 +43,7 @@ _PRODUCTS: Final = Layout(
         "PHARM_CLASSES",
         "NDC_EXCLUDE_FLAG",
         "MARKETINGCATEGORYNAME",
+        "PRODUCTTYPENAME",
     ),
     is_row_a_line=True,
 )
@@ -101,6 +102,7 @@ class DrugFiles:
     examples: dict[str, Drug] = field(default_factory=dict)
     remarks: list[Remark] = field(default_factory=list)
     bulk: DrugFiles | None = None
+    _is_current_by_ndc: dict[str, bool] = field(default_factory=dict, init=False, repr=False, compare=False)
 
     @property
     def has_products(self) -> bool:
@@ -135,7 +137,6 @@ class DrugFiles:
     ) -> None:
         """Sort each row of one of the FDA's product files into ``products``, ``unjudged`` or ``unmonitored``."""
         columns = _PRODUCTS.columns
-        is_current_by_ndc: dict[str, bool] = {}
         for line, cells, is_complete in table:
             row = dict(zip(columns, cells, strict=True))
             ndc = normalize_product_code(row["PRODUCTNDC"], self.ndc_digits)
@@ -154,7 +155,7 @@ class DrugFiles:
 
             if classification.drug is not None:  # only a monitored product has a drug
                 is_current = row["NDC_EXCLUDE_FLAG"] in ("", "N")  # the FDA has not withdrawn the listing
-                self._add_listing(classification.drug, is_current_by_ndc, file, line, is_current=is_current)
+                self._add_listing(classification.drug, file, line, is_current=is_current)
                 self.unmonitored.pop(ndc, None)
             elif classification.verdict == "unknown":
                 self.unjudged.add(ndc)
@@ -162,18 +163,16 @@ class DrugFiles:
             elif ndc not in self.products and ndc not in self.unjudged:
                 self.unmonitored[ndc] = name
 
-    def _add_listing(
-        self, drug: Drug, is_current_by_ndc: dict[str, bool], file: str, line: int, *, is_current: bool
-    ) -> None:
-        """Add a monitored product. If a file lists it twice, the later listing applies unless only the earlier is current."""
-        if drug.ndc in is_current_by_ndc:
+    def _add_listing(self, drug: Drug, file: str, line: int, *, is_current: bool) -> None:
+        """Add a monitored product. If a load lists it twice, the later listing applies unless only the earlier is current."""
+        if drug.ndc in self._is_current_by_ndc:
             earlier_drug = self.products[drug.ndc]
-            if is_current_by_ndc[drug.ndc] and not is_current:
+            if self._is_current_by_ndc[drug.ndc] and not is_current:
                 self._report_conflict(earlier_drug, drug, file, line)
                 return
             self._report_conflict(drug, earlier_drug, file, line)
         self.products[drug.ndc] = drug
-        is_current_by_ndc[drug.ndc] = is_current
+        self._is_current_by_ndc[drug.ndc] = is_current
 
     def _report_conflict(self, chosen: Drug, dropped: Drug, file: str, line: int) -> None:
         """Add a remark if two listings of a product differ in schedule or strength."""

@@ -8,7 +8,7 @@ for the operator about one row.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from http.client import HTTPException, HTTPResponse
+from http.client import HTTPException, HTTPMessage, HTTPResponse
 from importlib import metadata
 from io import SEEK_END, BytesIO
 from pathlib import Path
@@ -16,7 +16,7 @@ from time import monotonic
 from typing import IO, Final
 from urllib.error import HTTPError
 from urllib.parse import urljoin
-from urllib.request import Request, urlopen
+from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
 
 from handlers.drugs.changes import LoadResult
 from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
@@ -59,6 +59,26 @@ _REMARK_TITLES: Final = {
 """The kinds of remarks, those that need a look first."""
 
 
+class _CheckedRedirects(HTTPRedirectHandler):
+    """Checks each redirect before it is followed. Whoever can alter one unverified hop could choose all later ones."""
+
+    def __init__(self, url: str, exempt: Collection[str]) -> None:
+        self._url = url
+        self._exempt = exempt
+
+    def redirect_request(
+        self, req: Request, fp: IO[bytes], code: int, msg: str, headers: HTTPMessage, newurl: str
+    ) -> Request | None:
+        try:
+            if _BOT_FILTER in newurl:
+                raise _build_download_error(self._url, _BLOCKED)
+            _check_address(newurl, self._exempt)
+        except (Misconfigured, Transient):
+            fp.close()
+            raise
+        return super().redirect_request(req, fp, code, msg, headers, newurl)
+
+
 def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool) -> None:
     """Download a URL into an open file. The hosts in ``exempt`` need no verified TLS, and ``quiet`` hides the progress bar.
 
@@ -70,17 +90,13 @@ def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool)
     _check_address(url, exempt)
     request = Request(url, headers={"User-Agent": f"pmp/{metadata.version('pmp')}"})  # noqa: S310 - the setting is http or https
     try:
-        with urlopen(request, timeout=_READ_TIMEOUT_SECONDS, context=client_context()) as response:  # noqa: S310
-            _check_address(response.url, exempt)
-            if _BOT_FILTER in response.url:
-                raise _build_download_error(url, _BLOCKED)
+        opener = build_opener(HTTPSHandler(context=client_context()), _CheckedRedirects(url, exempt))
+        with opener.open(request, timeout=_READ_TIMEOUT_SECONDS) as response:
             expected_size = response.length
             _copy_body(response, into, url, quiet=quiet)
     except HTTPError as error:
         error.close()
-        raise _build_download_error(
-            url, _BLOCKED if _BOT_FILTER in error.url else f"the server returned HTTP {error.code}"
-        ) from None
+        raise _build_download_error(url, f"the server returned HTTP {error.code}") from None
     except (OSError, HTTPException) as error:
         if certificate_problem := explain_certificate_error(error):
             raise _build_download_error(

@@ -10,7 +10,7 @@ import pytest
 
 from handlers._legacy import read_drugs
 from handlers.dispensing.exemptions import is_reportable
-from handlers.drugs.table import CSV_COLUMNS, normalize_product_code
+from handlers.drugs.table import CSV_COLUMNS, DrugFiles, normalize_product_code
 from handlers.program.policy import Policy
 from messages.errors import Invalid
 from store.contract import Transaction
@@ -51,6 +51,25 @@ def test_rule_44_an_opioid_with_an_antagonist_in_it_is_an_opioid() -> None:
         "over_48_hours",
         True,
     )
+
+
+@pytest.mark.parametrize("flags", ["NE", "EN"])
+def test_rule_44_the_current_listing_applies_across_the_files_of_a_load(flags: str) -> None:
+    header = "PRODUCTNDC\tPROPRIETARYNAME\tSUBSTANCENAME\tDEASCHEDULE\tNDC_EXCLUDE_FLAG\n"
+    schedules = {"N": "CIV", "E": "CIII"}
+    files = DrugFiles()
+    for flag in flags:
+        files.read([header, f"99901-0007\tEXAMPLE\tEXAMPLAMINE\t{schedules[flag]}\t{flag}\n"])
+    assert files.products["999010007"].schedule == "IV"
+    assert any("listed twice" in remark.text for remark in files.remarks)
+
+
+@pytest.mark.parametrize(("product_type", "is_judged"), [("HUMAN OTC DRUG", True), ("HUMAN PRESCRIPTION DRUG", False)])
+def test_rule_44_an_over_the_counter_kit_is_not_monitored(product_type: str, is_judged: bool) -> None:
+    header = "PRODUCTNDC\tPRODUCTTYPENAME\tPROPRIETARYNAME\tNONPROPRIETARYNAME\tDEASCHEDULE\n"
+    files = DrugFiles()
+    files.read([header, f"99901-0007\t{product_type}\tFirst Aid Kit\tFirst Aid Kit\t\n"])
+    assert ("999010007" in files.unmonitored) is is_judged
 
 
 def test_rule_44_a_package_has_the_data_of_its_product() -> None:

@@ -17,6 +17,7 @@ import structlog
 from tests.helpers.archives import zipped
 from tests.helpers.drug_files import oxycodone, powder
 from workers.cli import main
+from workers.cli.program_staff import drug_loads
 from workers.settings import Settings
 
 pytestmark = pytest.mark.long
@@ -164,9 +165,13 @@ def served(monkeypatch):
                 status, body, missing = 200 if "bulk" in answer else 404, answer.get("bulk", b""), 0
             if self.path.startswith("/apology_objects/"):
                 status = 404
+            answer.setdefault("paths", []).append(self.path)
+            location = answer.get("redirects", {}).get(self.path)
+            if location:
+                status = 302
             self.send_response(status)
             if status == 302:
-                self.send_header("Location", "/apology_objects/abuse-detection-apology.html")
+                self.send_header("Location", location or "/apology_objects/abuse-detection-apology.html")
             self.send_header("Content-Length", str(len(body) + missing))
             self.end_headers()
             self.wfile.write(body)
@@ -180,6 +185,20 @@ def served(monkeypatch):
         monkeypatch.setenv("no_proxy", "127.0.0.1")
         yield answer
         server.shutdown()
+
+
+def test_rule_63_each_redirect_is_checked_before_it_is_followed(pmp, served, monkeypatch):
+    def refuse_one_hop(url, _exempt):
+        if url.endswith("/unverified"):
+            raise ValueError("it has no verified TLS")
+
+    monkeypatch.setattr(drug_loads, "refuse_unverified_address", refuse_one_hop)
+    redirects = {"/ndctext.zip": "/verified", "/verified": "/unverified", "/unverified": "/last"}
+    served.update(status=200, body=b"", missing=0, redirects=redirects)
+    code, _, err = pmp("drugs", "update")
+    assert code != 0
+    assert "no verified TLS" in err
+    assert served["paths"] == ["/ndctext.zip", "/verified"]
 
 
 def test_an_update_loads_the_directory_and_a_failed_one_leaves_the_table(pmp, served):
