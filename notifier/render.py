@@ -156,10 +156,13 @@ class Renderer:
 
     def render_all(self, notices: Sequence[Notice]) -> Mail:
         """Render notices to one person as one email. Several are combined into the notice that lists them."""
-        return self.render(notices[0] if len(notices) == 1 else self._combine_notices(notices))
+        if len(notices) == 1:
+            return self.render(notices[0])
+        has_prescription_data = any(self.template(notice.name).disclaimer for notice in notices)
+        return self.render(self._combine_notices(notices), needs_disclaimer=has_prescription_data)
 
-    def render(self, notice: Notice) -> Mail:
-        """Render a notice.
+    def render(self, notice: Notice, *, needs_disclaimer: bool = False) -> Mail:
+        """Render a notice. With ``needs_disclaimer``, it ends with the disclaimer even if its template has none.
 
         Raises:
             UnknownKind: there is no such notice.
@@ -172,7 +175,8 @@ class Renderer:
         notice = _upgrade_variables(notice)
         facts = self._prepare_variables(template, notice)
         subject = shorten_subject(self._composer.subject(template, facts))
-        layout_variables = {"disclaimer": self._disclaimer if template.disclaimer else "", "subject": subject}
+        disclaimer = self._disclaimer if template.disclaimer or needs_disclaimer else ""
+        layout_variables = {"disclaimer": disclaimer, "subject": subject}
         text = wrap_text(self._composer.text(template, facts, **layout_variables))
         html_body = _BLANK_LINES.sub("\n", self._composer.html(template, facts, **layout_variables))
         csv_files = build_csv_attachments(template.tables, notice.facts)

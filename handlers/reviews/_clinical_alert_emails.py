@@ -83,10 +83,13 @@ async def _list_addresses_to_retry(context: Context, last_run_on: date) -> froze
 def _send_new_alerts(
     context: Context, prescriber: Prescriber, counts: Sequence[CrossingCount], last_run_on: date
 ) -> None:
-    """Email the alerts that were noticed since the last run or, if there are none, those of the newest day."""
+    """Email the alerts that were noticed since the last run or, if there are none, those of the newest day.
+
+    The email also counts the week's earlier alerts that are still unsent, such as those from before the account was opened.
+    """
     newest_on = max(count.noticed_on for count in counts)
     report_from = min(last_run_on, newest_on)
-    reported_counts = [count for count in counts if count.noticed_on >= report_from]
+    reported_counts = [count for count in counts if count.noticed_on >= report_from or count.unsent]
     _send_alert_digest(context, prescriber, newest_on, reported_counts)
 
 

@@ -87,6 +87,8 @@ class CrossingCount:
     """How many of them depend on a probable patient match."""
     with_doubted_fill: int = 0
     """How many of them depend on a questionable fill."""
+    unsent: int = 0
+    """How many of them no email has announced yet. Only ``page_crossing_counts`` counts these."""
 
 
 async def post(

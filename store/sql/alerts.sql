@@ -80,7 +80,7 @@ DELETE FROM ended_alerts WHERE patient_id = :patient_id AND rule = :rule AND rai
 -- name: noticed
 -- Rule 29: How many clinical alerts were found for each prescriber on each day, page by page.
 SELECT prescriber, noticed_on, count(*) AS alerts, CAST(sum(is_doubtful) AS bigint) AS doubtful,
-    CAST(sum(has_doubted_fill) AS bigint) AS with_doubted_fill
+    CAST(sum(has_doubted_fill) AS bigint) AS with_doubted_fill, CAST(sum(is_unsent) AS bigint) AS unsent
 FROM clinical_alerts
 WHERE noticed_on >= :from_on AND noticed_on < :today AND (raised_on >= :raised_from OR continued_on >= :raised_from) AND is_quiet = 0
     AND (prescriber > :after_prescriber OR (prescriber = :after_prescriber AND noticed_on > :after_on))

@@ -186,6 +186,20 @@ def test_renewals_alone_ask_nobody_to_sign_in(renderer: Renderer, other: str, ha
     assert ["/to-do" in part(mail, subtype) for subtype in ("plain", "html")] == [has_button] * 2
 
 
+@pytest.mark.parametrize(("other", "is_alert"), [("credential.expiring", False), ("review.alert_digest", True)])
+def test_a_combined_email_keeps_the_doubts_and_the_disclaimer_of_its_parts(
+    renderer: Renderer, sender: Sender, other: str, is_alert: bool
+) -> None:
+    names = (other, "credential.expiring")
+    parts = [Notice(name, "bo@example.org", name, renderer.template(name).sample, PLANNED_AT) for name in names]
+    mail = parsed(renderer.render_all(parts))
+    disclaimer_end = " ".join(sender.disclaimer.split()[-5:])
+    for subtype in ("plain", "html"):
+        text = " ".join(part(mail, subtype).split())
+        assert text.count("1 uncertain") == (2 if is_alert else 0)
+        assert (disclaimer_end in text) is is_alert
+
+
 def test_missing_reports_of_several_pharmacies_are_one_table(renderer: Renderer) -> None:
     """The notice that lists them can use all their facts."""
     sample = renderer.template("submission.overdue").sample

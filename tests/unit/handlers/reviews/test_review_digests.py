@@ -258,6 +258,19 @@ async def test_rule_29_after_days_without_a_sweep_all_of_them_are_counted(watchf
     assert found == {today + 4 * DAY: [("dr-1@example.org", 2)]}
 
 
+async def test_rule_29_the_first_email_to_a_new_account_counts_the_whole_week(watchful: HandlerBench) -> None:
+    """The job ran each day, but had nobody to email."""
+    today = NOW.date()
+    await cross(watchful, "ROBIN", today, NOW)
+    await cross(watchful, "KIM", today, NOW + 2 * DAY)
+    last_run_on = today + 3 * DAY
+    await watchful.change(
+        f"INSERT INTO sweep_runs VALUES ('clinical_alerts', '{last_run_on}', '{last_run_on}', 'one', 0)"
+    )
+    found = await notices(watchful, today + 4 * DAY, today + 6 * DAY, "clinical_alerts")
+    assert found == {today + 4 * DAY: [("dr-1@example.org", 2)]}
+
+
 async def test_rule_29_what_happened_long_ago_is_not_told(watchful: HandlerBench) -> None:
     """Records of last year that are handed in now raise alerts that nobody is written to about."""
     await cross(watchful, "ROBIN", NOW.date() - 200 * DAY, NOW)
