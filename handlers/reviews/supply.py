@@ -135,7 +135,10 @@ class Supply:
         object.__setattr__(self, "_classes", [drug.drug_class for drug in self.drugs])
 
     def placed(self, starts_on: date, days_early: int | None, days_cut: int, days_saved: int | None = None) -> Supply:
-        """Return a copy of the supply that is used on other days. This is faster than ``dataclasses.replace``."""
+        """Return a copy of the supply that is used on other days. This is faster than ``dataclasses.replace``.
+
+        The copy has the defaults for ``is_repeat``, ``own_days`` and ``is_superseded``, which ``as_dispensed`` relies on.
+        """
         # The arguments are in field order and positional, because this runs for every refill and keywords are slower.
         return Supply(
             self.key,

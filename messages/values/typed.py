@@ -23,6 +23,7 @@ _DASHES: Final = str.maketrans("\u2010\u2011\u2012\u2013\u2014\u2212\u00a0", "--
 _WITH_SUFFIX: Final = re.compile(r"([A-Z][A-Z0-9][ -]?[0-9]{7})[ -]+([A-Z0-9]+)")
 _PHONE: Final = re.compile(PHONE_PATTERN)
 _EXTENSION: Final = re.compile(r"(?:extension|ext|x|#)[.:]? {0,3}([0-9]+)\Z", re.IGNORECASE)
+_TEN_DIGIT_PHONE: Final = re.compile(r"\D*(?:1\D*)?(\d{3})\W*(\d{3})\W*(\d{4})\D*")
 _ZIP: Final = re.compile(r"([0-9]{5})(?:[ -]{0,3}([0-9]{4})|-)?")
 _YEAR_FIRST: Final = re.compile(r"(?P<year>[0-9]{4})([-/])(?P<month>[0-9]{1,2})\2(?P<day>[0-9]{1,2})")
 _MONTH_FIRST: Final = re.compile(r"(?P<month>[0-9]{1,2})([-/])(?P<day>[0-9]{1,2})\2(?P<year>[0-9]{4})")
@@ -88,9 +89,14 @@ def normalize_phone(text: str) -> str:
 
 
 def format_phone(text: str) -> str:
-    """Write 8605550107 as 860-555-0107."""
-    digits = re.sub(r"\D", "", text).removeprefix("1") if len(text) != 10 else text
-    return f"{digits[:3]}-{digits[3:6]}-{digits[6:]}" if len(digits) == 10 and digits.isdecimal() else text
+    """Write 8605550107 as 860-555-0107. Any other number, such as one with an extension, stays as it was written."""
+    match = _TEN_DIGIT_PHONE.fullmatch(text)
+    return "-".join(match.groups()) if match else text
+
+
+def is_ten_digit_phone(text: str) -> bool:
+    """Return whether this is a North American number with its area code and no extension, which a link can dial."""
+    return _TEN_DIGIT_PHONE.fullmatch(text) is not None
 
 
 def read_phone_with_remark(text: str) -> str:

@@ -71,9 +71,10 @@ async def replace(tx: Transaction, former_key: str, corrections: Iterable[Correc
 
 
 async def drop_between(tx: Transaction, keys: Collection[str]) -> None:
-    """Forget the corrections from one of these keys to another, because they belong to different people.
+    """Forget each of these keys that was corrected to another of them, because they belong to different people.
 
-    The other former keys of such a prescription are forgotten too, since it may have passed through the other person.
+    All corrections from such a former key are deleted, because it is followed only as a whole. The other former keys of its
+    prescriptions are forgotten too, since they may have passed through the other person.
     """
     wrong = [correction for correction in await load_by_former_keys(tx, keys) if correction.patient_key in keys]
     prescriptions = {correction.prescription for correction in wrong}

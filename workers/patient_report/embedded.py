@@ -1,4 +1,7 @@
-"""Render a patient report inside another site's page. Its stylesheet is scoped, so it does not affect the rest of the page."""
+"""Render a patient report inside another site's page.
+
+Its stylesheet is scoped, so it does not affect the rest of the page, apart from the classes in ``_UNSCOPED_SELECTORS``.
+"""
 
 from __future__ import annotations
 

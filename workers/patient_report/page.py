@@ -17,7 +17,7 @@ from messages.history import Animal, Criteria, OtherName
 from messages.history_report import HistoryAnswer, HistoryReport, ListedPerson
 from messages.values.role_titles import role_title
 from messages.values.sentences import join_with_and
-from messages.values.typed import format_phone
+from messages.values.typed import format_phone, is_ten_digit_phone
 from notifier.styles import PROGRAMME_NAME, theme
 from workers.patient_report import assessments, fills, gaps, wording
 from workers.patient_report.timeline import DAY, format_percent
@@ -36,6 +36,7 @@ _FILTERS: Final[dict[str, Callable[..., object]]] = {
     "sex": wording.sex,
     "readable": wording.readable,
     "phone": format_phone,
+    "can_dial": is_ten_digit_phone,
     "reported": gaps.describe_reported_days,
     "zip_code": wording.zip_code,
     "css_text": wording.css_text,

@@ -4,10 +4,23 @@ from datetime import timedelta
 
 import pytest
 
-from messages.history_report import Caution, DailyDose, Fact, HistoryAnswer, HistoryReport, ListedPerson, Similar
+from messages.history_report import (
+    Caution,
+    DailyDose,
+    Fact,
+    HistoryAnswer,
+    HistoryReport,
+    Indicator,
+    ListedPerson,
+    Prescriber,
+    ReviewStatus,
+    Similar,
+)
 from tests.helpers.sample_reports import ALPRAZOLAM, BILL, OXYCODONE, TODAY, assessed, changed, fill, report
+from workers.fhir.bundle import BundleBuilder
 from workers.patient_report.page import answer_page, report_page, report_summary
 from workers.patient_report.view import build_view
+from workers.patient_report.wording import format_number
 
 STRIPS = {"drug": "Test strips", "is_device": True}
 TWICE = OXYCODONE | {"marks": ("possible_duplicate",), "prescription_number": "7"}
@@ -188,3 +201,77 @@ def test_a_report_of_the_first_release_says_it_by_its_times(absent):
     assert "▲ Missing data        The most recent records are not included in this report yet." in report_summary(
         stored
     )
+
+
+def with_many_prescribers(*prescribers):
+    """Return a report in which each prescriber has one fill, and the threshold for prescribers is reached."""
+    fills = [fill(one.no, 5, **OXYCODONE, prescriber=one.no) for one in prescribers]
+    numbers = tuple(one.no for one in fills)
+    many = Indicator(
+        rule="prescribers_and_dispensers", day=TODAY, last_day=TODAY, value=len(fills), threshold=1, fills=numbers
+    )
+    return report(*fills, prescribers=prescribers, indicators=(many,))
+
+
+def test_prescribers_with_one_name_are_told_apart_by_their_numbers():
+    made = with_many_prescribers(
+        Prescriber(no=1, name="JOHN SMITH", dea="AS1234563"),
+        Prescriber(no=2, name="John Smith", npi="1234567893"),
+        Prescriber(no=3, name="ADA SAMPLE", dea="AB1234563"),
+    )
+    listed = "Ada Sample (1 fill), John Smith [DEA AS1234563] (1 fill), John Smith [NPI 1234567893] (1 fill)"
+    assert listed in body(made)
+
+
+@pytest.mark.parametrize(
+    ("prescribers", "pharmacies", "words"),
+    [(0, 3, "3 pharmacies"), (4, 0, "4 prescribers"), (4, 1, "4 prescribers and 1 pharmacy")],
+)
+def test_only_the_thresholds_that_are_set_are_named(prescribers, pharmacies, words):
+    made = with_many_prescribers(Prescriber(no=1, name="ADA SAMPLE"))
+    made = changed(made, thresholds=changed(made.thresholds, prescribers=prescribers, pharmacies=pharmacies))
+    assert f"(threshold: {words})" in body(made)
+    assert f"The threshold is {words}." in str(BundleBuilder(made, "https://pmp.example.org").bundle())
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_named"),
+    [({"mme_per_day": None}, False), ({"drug": "Buprenorphine", "form": "injection", "mme_per_day": 0}, True)],
+)
+def test_an_opioid_without_a_dose_is_not_taken_for_buprenorphine(fields, is_named):
+    made = report(fill(1, 5, **OXYCODONE | fields), assessments=assessed(0))
+    assert ("Buprenorphine is an opioid" in body(made)) is is_named
+
+
+@pytest.mark.parametrize(("marks", "is_lower_bound"), [((), False), (("days_supply_doubted",), True)])
+def test_the_known_dose_of_an_animal_is_exact(marks, is_lower_bound):
+    made = report(fill(1, 5, **OXYCODONE | {"mme_per_day": None}, daily_doses=doses(oxycodone=20), marks=marks))
+    summary = changed(made.summary, active_mme=None, mme_is_complete=None)
+    made = changed(made, patient=changed(made.patient, animal_name="REX"), summary=summary, thresholds=None)
+    assert "20 mg/day" in body(made)
+    assert ("at least 20 mg/day" in body(made)) is is_lower_bound
+
+
+@pytest.mark.parametrize(
+    ("phone", "shown"),
+    [
+        ("+1 (860) 555-0107", '<a href="tel:+1-860-555-0107">860-555-0107</a>'),
+        ("555-0123 ext. 123", ", 555-0123 ext. 123)"),
+        ("555-0123 x456", ", 555-0123 x456)"),
+        ("860-555-0123 x4", ", 860-555-0123 x4)"),
+    ],
+)
+def test_a_phone_number_with_an_extension_stays_as_it_was_written(phone, shown):
+    made = report(fill(1, 5, **OXYCODONE), cautions=(Caution(code="unknown_dose", text="Ask.", fills=(1,)),))
+    assert shown in body(changed(made, pharmacies=(changed(made.pharmacies[0], phone=phone),)))
+
+
+@pytest.mark.parametrize(("reason", "is_promised"), [(None, True), ("past_period", False)])
+def test_a_search_of_a_past_period_is_promised_no_credit(reason, is_promised):
+    review = reason and ReviewStatus(is_complete=False, reason=reason)
+    answer = HistoryAnswer(message_id="m", request_id="r", outcome="no-data", review=review)
+    assert ("will be credited" in answer_page(answer, report().criteria, "Ada Sample")) is is_promised
+
+
+def test_a_whole_number_keeps_its_zeros():
+    assert [format_number(100, digits=digits) for digits in (0, 1)] == ["100", "100"]
