@@ -324,7 +324,8 @@ class DispenserErrorDismissed(Message):
 
     The error of a failed file can be dismissed in parts. Send ``prescription_number`` to dismiss one of its
     ``missing_records``, or set ``is_sent_again`` to confirm that the file was sent again, which ends the wait for its
-    unreadable records. With neither, the whole error is dismissed.
+    unreadable records. With neither, the whole error is dismissed. A prescription can have several missing records, so also
+    send the record's ``filled_on``, ``status`` and ``quantity``. Each of these that is left out matches any value.
     """
 
     about = ""
@@ -336,6 +337,9 @@ class DispenserErrorDismissed(Message):
     error_id: Annotated[int, Field(ge=1, lt=1 << 62)]
     prescription_number: Line | None = None
     is_sent_again: bool | None = None
+    filled_on: Day | None = None
+    status: Literal["new", "revise", "void"] | None = None
+    quantity: ShortLine | None = None
 
 
 class DispenserExemptionDeclared(AboutDispenser):

@@ -123,7 +123,7 @@ class ListRequested(Message):
     )
     refusals = codes(
         "account_not_active", "email_unverified", "field_missing", "no_reviews", "not_a_delegate",
-        "not_an_administrator", "not_linked", "not_valid", "supervisor_missing",
+        "not_an_administrator", "not_linked", "not_valid", "supervisor_missing", "training_missing",
     )  # fmt: skip
 
     list: ListName
@@ -392,11 +392,15 @@ class Submission(Shown):
 
 
 class MissingRecord(Shown):
-    """A record of a failed file that has not taken effect. Its ``status`` is ``new``, ``revise`` or ``void``."""
+    """A record of a failed file that has not taken effect. Its ``status`` is ``new``, ``revise`` or ``void``.
+
+    ``quantity`` is empty if it could not be read.
+    """
 
     prescription_number: str
     filled_on: Day
     status: str
+    quantity: str | None = None
 
 
 class OpenError(Shown):

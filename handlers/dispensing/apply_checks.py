@@ -28,6 +28,7 @@ from handlers.dispensing.register_checks import (
 from messages.asap.report import FileReport
 from messages.asap.validation_errors import ErrorCollector, Fault, Finding, Subject, sanitize_identifier
 from messages.record_layout import translate_to_json_names
+from store.dispensing.awaited_changes import AwaitedChange
 from store.dispensing.dispensations import Content, copy_with_flags
 from store.dispensing.submissions import OpenError, correction_key
 from store.fill_rows import RecordKey
@@ -151,7 +152,7 @@ class CheckedSubmission:
         for sent, content, line in zip(run.contents, located, run.lines, strict=True):
             if content is None:
                 self._add_fault(OTHER_OWNER, run.pharmacy, sent, line, of="void" if run.status == "void" else "record")
-                self._reject(run.pharmacy, sent, line, "R29")
+                self._reject(SentRecord(sent, run.status, run.pharmacy, line), "R29")
             else:
                 contents[content.dispenser].append(content)
                 lines[content.dispenser].append(line)
@@ -166,7 +167,7 @@ class CheckedSubmission:
             if is_error:
                 self._voids_in_error += 1
         elif is_error:
-            self._reject(pharmacy, content, line, "R29")
+            self._reject(SentRecord(content, "revise", pharmacy, line), "R29")
         elif fault is not None:
             if not content.warnings:
                 self._with_warnings[pharmacy] += 1
@@ -278,7 +279,10 @@ class CheckedSubmission:
         self._with_warnings[run.pharmacy] -= sum(bool(content.warnings) for content in run.contents)
         if not self._sources[run.pharmacy].is_foreign:
             # R21 is the check that the pharmacy is registered.
-            self.errors += [_open_error(content, "R21") for content in run.contents]
+            self.errors += [
+                _open_error(SentRecord(content, run.status, run.pharmacy, line), "R21")
+                for content, line in zip(run.contents, run.lines, strict=True)
+            ]
 
     def _check_record(
         self, pharmacy: int, content: Content, line: int, detail: Detail, *, is_new: bool
@@ -290,7 +294,7 @@ class CheckedSubmission:
         warnings, errors = self._severities(tuple(findings))
         self._report_findings(findings, pharmacy, content, line)
         if errors:
-            self._reject(pharmacy, content, line, errors)
+            self._reject(SentRecord(content, "new" if is_new else "revise", pharmacy, line), errors)
             return None
         if content.warnings:
             warnings = f"{content.warnings} {warnings}".strip()
@@ -344,13 +348,14 @@ class CheckedSubmission:
         # from 0.
         return line + 2 + finding.ingredient
 
-    def _reject(self, pharmacy: int, content: Content, line: int, checks: str) -> None:
-        self.rejected_lines.add(line)
-        self._with_errors[pharmacy] += 1
-        if content.warnings:
-            self._with_warnings[pharmacy] -= 1
-        self.errors.append(_open_error(content, checks))
+    def _reject(self, record: SentRecord, checks: str) -> None:
+        self.rejected_lines.add(record.line)
+        self._with_errors[record.pharmacy] += 1
+        if record.content.warnings:
+            self._with_warnings[record.pharmacy] -= 1
+        self.errors.append(_open_error(record, checks))
 
 
-def _open_error(content: Content, checks: str) -> OpenError:
-    return OpenError(*correction_key(content), checks)
+def _open_error(record: SentRecord, checks: str) -> OpenError:
+    awaited = AwaitedChange(record.status, record.content.quantity)
+    return OpenError(*correction_key(record.content), checks, awaited, record.line)

@@ -7,11 +7,13 @@ from typing import Final
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
+from messages.asap.values import canonical_quantity
 from messages.dispenser import DispenserErrorDismissed
 from messages.message import normalize_address
 from store.dispensing import dismissed_errors, dispensers, failed_files, submissions
 from store.dispensing.dismissed_errors import RejectedRecord
 from store.dispensing.dispensers import Dispenser
+from store.dispensing.failed_files import AwaitedRecord
 
 _NOT_OPEN: Final = Refuse(
     "no_open_errors",
@@ -47,7 +49,7 @@ async def _dismiss_error(context: HandlerContext[DispenserErrorDismissed]) -> Do
 async def _dismiss_part_of_file(
     context: HandlerContext[DispenserErrorDismissed], error: RejectedRecord, number: str, contact: str
 ) -> None:
-    """Stop waiting for one prescription of a failed file, or for its unreadable records."""
+    """Stop waiting for one record of a failed file, or for its unreadable records."""
     message = context.message
     open_files = await failed_files.load_open(context.tx, [error.dispenser], senders=())
     failed_file = next((file for file in open_files if file.no == error.error_id), None)
@@ -56,7 +58,7 @@ async def _dismiss_part_of_file(
     dismissed = [
         record
         for record in failed_file.awaited_records
-        if record.prescription_number == message.prescription_number or (record.is_file and message.is_sent_again)
+        if _is_named(record, message) or (record.is_file and message.is_sent_again)
     ]
     if not dismissed:
         raise _NOT_OPEN
@@ -64,6 +66,15 @@ async def _dismiss_part_of_file(
     reason = _SENT_AGAIN if message.is_sent_again else dismissed_errors.NOT_DISPENSED
     await submissions.insert_closing(
         context.tx, error.seq, number, errors=1, administrator=contact, reason=reason, now=context.now
+    )
+
+
+def _is_named(record: AwaitedRecord, message: DispenserErrorDismissed) -> bool:
+    return (
+        record.prescription_number == message.prescription_number
+        and (message.filled_on is None or message.filled_on.isoformat() == record.filled_on)
+        and message.status in (None, record.status)
+        and (message.quantity is None or canonical_quantity(message.quantity) == record.quantity)
     )
 
 

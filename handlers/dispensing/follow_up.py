@@ -9,6 +9,7 @@ from itertools import compress
 from operator import attrgetter
 
 from handlers.context import AnyContext
+from handlers.dispensing._rejected_records import list_open_errors
 from handlers.dispensing.apply_checks import CheckedSubmission
 from handlers.dispensing.coverage import ReportedDays
 from handlers.dispensing.failed_files import Arrival, close_replaced_files, open_failed_file
@@ -145,19 +146,22 @@ async def update_open_errors(
 
     # These are the types of the errors that are open, so that a submission with nothing to correct skips the work below.
     problems = await submissions.load_open_problems(context.tx, numbers, [sender])
+    # The new errors come first, so that a record that is rejected again keeps its first day, whatever the file repeats.
+    errors = await list_open_errors(context.tx, checked, numbers, created_at=read.created_at)
+    await submissions.store_errors(
+        context.tx, errors, sender=sender, reported_on=context.today, now=context.now, seq=context.seq
+    )
     if "records" in problems:
-        contents = (content for run in checked.runs for content in run.contents)
-        keys = [(sender, *submissions.correction_key(content), read.created_at) for content in contents]
-        await submissions.close_corrected(context.tx, keys, now=context.now, seq=context.seq)
+        arrived = [
+            submissions.describe_arrival(content, run.status, sender=sender, created_at=read.created_at)
+            for run in checked.runs
+            for content in run.contents
+        ]
+        await submissions.close_corrected(context.tx, arrived, now=context.now, seq=context.seq)
     if "failed_file" in problems:
         is_file = not (isinstance(context.message, DispensationFileUploaded) and context.message.is_from_form)
         arrivals = _list_arrivals(sender, read, sources, checked, is_file=is_file)
         await close_replaced_files(context, arrivals, contact=contact)
-
-    errors = await _drop_corrected_errors(context, checked.errors, numbers, created_at=read.created_at)
-    await submissions.store_errors(
-        context.tx, errors, sender=sender, reported_on=context.today, now=context.now, seq=context.seq
-    )
 
 
 def _list_arrivals(
@@ -169,47 +173,25 @@ def _list_arrivals(
     is_file: bool,
 ) -> list[Arrival]:
     """Return what the submission delivers for each pharmacy for which the sender may report."""
-    rejected_records: dict[str, set[tuple[str, str]]] = defaultdict(set)
+    errors_by_number: dict[str, list[OpenError]] = defaultdict(list)
     for error in checked.errors:
-        rejected_records[error.dispenser].add((error.prescription_number, error.filled_on))
+        errors_by_number[error.dispenser].append(error)
 
     arrivals = {}
     for pharmacy, source in zip(read.pharmacies, sources, strict=True):
         if not (source.is_foreign and pharmacy.index in checked.barred):
             numbers = source.known.numbers if source.known else (pharmacy.dispenser,)
-            # A rejected record without a valid pharmacy number may belong to any pharmacy in the submission.
-            records = rejected_records[pharmacy.dispenser] | rejected_records[""]
-            arrivals[pharmacy.index] = Arrival(sender, numbers, records)
+            arrivals[pharmacy.index] = Arrival(sender, numbers)
     for run in checked.runs:
         for content in run.contents:
             arrivals[run.pharmacy].add(content, run.status)
         if is_file:
             arrivals[run.pharmacy].file_days.update(content.filled_on for content in run.contents)
+    for index, arrival in arrivals.items():
+        # A rejected record without a valid pharmacy number may belong to any pharmacy in the submission.
+        for error in (*errors_by_number[read.pharmacies[index].dispenser], *errors_by_number[""]):
+            arrival.add_rejected(error)
     for zero_report in read.zero_reports:
         if zero_report.pharmacy not in checked.barred:
             arrivals[zero_report.pharmacy].zero_periods.append((zero_report.begins_on, zero_report.ends_on))
     return list(arrivals.values())
-
-
-async def _drop_corrected_errors(
-    context: AnyContext, errors: Sequence[OpenError], numbers: Collection[str], *, created_at: str
-) -> Sequence[OpenError]:
-    """Leave out the errors whose correction was created later, but arrived first.
-
-    ``numbers`` are those of the submission's pharmacies. They stand in where an error has no valid number of its own.
-    """
-    if not errors:
-        return errors
-    prescriptions = set()
-    for error in errors:
-        for number in [error.dispenser] if error.dispenser else numbers:
-            prescriptions.add((number, error.prescription_number))
-    stored_times = await submissions.load_record_times(context.tx, prescriptions)
-
-    newer_records = defaultdict(list)
-    # ``said_at`` is when the sender created the stored record's transaction. The unused part of the key is the quantity.
-    for (dispenser, prescription_number, filled_on, fill_number, _, partial_fill), said_at in stored_times.items():
-        if said_at > created_at:
-            key = [str(value) for value in (dispenser, prescription_number, filled_on, fill_number, partial_fill)]
-            newer_records[prescription_number].append(key)
-    return [error for error in errors if not any(map(error.is_corrected_by, newer_records[error.prescription_number]))]

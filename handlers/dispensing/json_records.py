@@ -333,7 +333,7 @@ class _ListReader:
         tally.total += 1
         if not pharmacy.is_valid or any(fault.severity == "error" for fault in faults):
             tally.with_errors += 1
-            self.errors.append(build_open_error(content, (*faults, *pharmacy.faults)))
+            self.errors.append(build_open_error(content, (*faults, *pharmacy.faults), status=record.status, line=line))
             return
         if faults:
             tally.with_warnings += 1

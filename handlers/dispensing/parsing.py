@@ -23,6 +23,7 @@ from messages.asap.validation_errors import Fault
 from messages.asap.values import IDENTIFIER_CHARS_MAX, Memo, Pharmacy, Record, Status, ZeroReport
 from messages.values.identifiers import prescribing_number
 from store.contract import format_db_timestamp
+from store.dispensing.awaited_changes import AwaitedChange
 from store.dispensing.dispensations import Content
 from store.dispensing.submissions import OpenError
 from store.dispensing.unprojected_patients import PackedRows
@@ -136,7 +137,7 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
             else:
                 # A record is also invalid if its pharmacy is. ``record.pharmacy`` is an index into the file's pharmacies.
                 faults = (*record.faults, *reader.pharmacies[record.pharmacy].faults)
-                errors.append(build_open_error(record, faults))
+                errors.append(build_open_error(record, faults, status=record.status, line=record.line))
     report = reader.report()
     # The header says whether this is a test file. ``report.form`` is then "test", but "failed" if the whole file is rejected.
     is_test = reader.header is not None and reader.header.is_test
@@ -247,7 +248,9 @@ class _RunCollector:
         return Content._make(values)
 
 
-def build_open_error(record: Content | Record, faults: Sequence[Fault]) -> OpenError:
+def build_open_error(
+    record: Content | Record, faults: Sequence[Fault], *, status: str = "", line: int = 0
+) -> OpenError:
     """Return what a later record must match to correct this one. A field with an error matches any value."""
     errors = [fault for fault in faults if fault.severity == "error"]
     invalid_fields = {fault.field for fault in errors}
@@ -262,4 +265,6 @@ def build_open_error(record: Content | Record, faults: Sequence[Fault]) -> OpenE
         fill_number=blank_if_invalid("DSP06", record.fill_number),
         partial_fill=blank_if_invalid("DSP13", record.partial_fill),
         checks=" ".join(sorted({fault.check for fault in errors})),
+        awaited=AwaitedChange(blank_if_invalid("DSP01", status), blank_if_invalid("DSP09", record.quantity)),
+        line=line,
     )

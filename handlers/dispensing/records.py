@@ -394,11 +394,13 @@ async def _close_corrected_errors(records: Sequence[_Record]) -> None:
     numbers = set(all_numbers).union(*all_numbers.values())
     problems = await submissions.load_open_problems(context.tx, numbers, senders)
     if "records" in problems:
-        keys = [
-            (record.context.envelope.sender, *submissions.correction_key(record.content), record.content.said_at)
+        arrived = [
+            submissions.describe_arrival(
+                record.content, record.status, sender=record.context.envelope.sender, created_at=record.content.said_at
+            )
             for record in records
         ]
-        await submissions.close_corrected(context.tx, keys, now=context.now, seq=context.seq)
+        await submissions.close_corrected(context.tx, arrived, now=context.now, seq=context.seq)
     if "failed_file" in problems:
         arrivals: dict[tuple[str, str], Arrival] = {}
         for record in records:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from itertools import chain, islice
 from typing import Final
 
+from handlers.dispensing.differing import is_other_name
 from messages.asap import positions
 from messages.asap.frame import Frame, open_frame
 from messages.asap.records import STATUSES
@@ -24,8 +25,8 @@ _ZERO_REPORT_PERIOD: Final = re.compile(r"#[0-9]{8}#-#([0-9]{8})#")
 _IS_MESSAGE: Final = 3
 """The position of IS03, which has a zero report's period."""
 _TT_SEGMENT_COUNT: Final = 2
-_FIELDS_READ: Final = 9
-"""DSP09 is the last field that is needed of any segment."""
+_FIELDS_READ: Final = 18
+"""PAT18 is the last field that is needed of any segment."""
 _NUMBER_CHARS_MAX: Final = 20
 """A pharmacy's number has at most ten characters, so a much longer text cannot be in the register."""
 
@@ -37,11 +38,22 @@ class SalvagedPharmacy:
     numbers: tuple[str, ...]
     """Its DEA, NPI and NCPDP numbers, each possibly empty."""
     records: list[AwaitedRecord] = field(default_factory=list)
-    """Its readable records."""
+    """Its readable records, in the order in which they would have taken effect."""
     revision_texts: dict[AwaitedRecord, str] = field(default_factory=dict)
     """The text of each revision as it would be stored, which shows whether the revision was applied before."""
     zero_days: list[str] = field(default_factory=list)
     """The last day of each zero report."""
+    _new_patients: dict[AwaitedRecord, str] = field(default_factory=dict, init=False, compare=False, repr=False)
+    """The patient of each key whose last record so far is a new one, by the void of that key."""
+
+    def add(self, record: AwaitedRecord, *, patient: str) -> None:
+        """Add the next record. ``patient`` has the names and the birth date, and is empty if a void names nobody."""
+        self.records.append(record)
+        new_patient = self._new_patients.pop(record.as_void, "")
+        if record.status == "new":
+            self._new_patients[record.as_void] = patient
+        elif record.status == "void" and patient and new_patient and is_other_name(patient, new_patient):
+            self.records.append(record._replace(status="new"))  # The replacement stands before its void (rule 49).
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +93,7 @@ class _SegmentReader:
         self._period_ends_on = ""
         self._pharmacy: SalvagedPharmacy | None = None
         self._patient_text = ""
+        self._patient = ""
         self._is_zero_report = False
         self._record: AwaitedRecord | None = None
 
@@ -107,6 +120,7 @@ class _SegmentReader:
                 self._patient_text = text
                 patient_name = (fields[positions.PAT_LAST_NAME].upper(), fields[positions.PAT_FIRST_NAME].upper())
                 self._is_zero_report = patient_name == ("REPORT", "ZERO")
+                self._patient = "".join((*patient_name, fields[positions.PAT_DATE_OF_BIRTH]))
             case "DSP" if self._pharmacy:
                 self._read_dispensation(self._pharmacy, text, fields)
             case "PRE" | "CDI" | "AIR" if self._pharmacy and self._record in self._pharmacy.revision_texts:
@@ -120,7 +134,7 @@ class _SegmentReader:
             pharmacy.zero_days.append(last_day)
             self._readable_record_count += 1
         elif record:
-            pharmacy.records.append(record)
+            pharmacy.add(record, patient=self._patient)
             self._readable_record_count += 1
             if record.status == "revise":
                 pharmacy.revision_texts[record] = self._patient_text + self._terminator + text

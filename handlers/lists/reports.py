@@ -133,6 +133,7 @@ def _describe_missing_data(error: Row) -> dict[str, Any]:
             prescription_number=record.prescription_number,
             filled_on=date.fromisoformat(record.filled_on),
             status=record.status,
+            quantity=record.quantity,
         )
         for record in records[:NAMED_RECORDS_MAX]
     ]

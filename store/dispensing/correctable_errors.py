@@ -4,7 +4,7 @@ An error's field is empty if it was itself wrong, and then matches any value. So
 fields that they have, and the sender if they name no dispenser. Each record is then looked up once for each combination of
 empty fields that occurs, which is nearly always one.
 
-A record is a tuple as ``submissions.close_corrected`` describes it.
+A record is a tuple with the fields of ``ArrivedRecord``, of which the optional ones may be left out.
 """
 
 from __future__ import annotations
@@ -12,13 +12,39 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from functools import cache
 from typing import Final, NamedTuple
 
+from messages.asap.values import IDENTIFIER_CHARS_MAX
 from store.contract import Transaction
+from store.dispensing.awaited_changes import AwaitedChange, Change, drop_undone, read_awaited_change
 
 _Pattern = tuple[str, ...]
 _PATTERN_LENGTH: Final = 6
 _AFTER_ALL_TIMES: Final = "9999"
+_ASAP_NUMBER_CHARS_MAX: Final = 25
+"""The length that ASAP allows a prescription number."""
+
+
+class ArrivedRecord(NamedTuple):
+    """A record that may correct open errors."""
+
+    sender: str
+    dispenser: str
+    prescription_number: str
+    filled_on: str
+    fill_number: str
+    partial_fill: str
+    created_at: str = _AFTER_ALL_TIMES
+    """The errors of submissions that were created later stay open."""
+    status: str = ""
+    quantity: str = ""
+    text: str = ""
+
+    @property
+    def change(self) -> Change:
+        """Return what the record does to its fill."""
+        return Change(self.status, self.quantity, self.text)
 
 
 class _Error(NamedTuple):
@@ -26,25 +52,47 @@ class _Error(NamedTuple):
     reported_on: str
     created_at: str
     """When the sender created the submission that had the error."""
+    awaited: AwaitedChange
 
 
 async def find_corrected(tx: Transaction, records: Sequence[tuple[str, ...]], *, seq: int) -> list[int]:
     """Return the row numbers of the open errors that these records of the message ``seq`` correct."""
     errors = await _load_errors(tx, records, seq)
-    newest: dict[_Pattern, str] = {}
+    arrivals: dict[_Pattern, list[ArrivedRecord]] = defaultdict(list)
     for index, pattern in _match(records, errors):
-        (created_at,) = records[index][_PATTERN_LENGTH:] or (_AFTER_ALL_TIMES,)
-        newest[pattern] = max(created_at, newest.get(pattern, ""))
-    return sorted(error.no for pattern, time in newest.items() for error in errors[pattern] if error.created_at <= time)
+        arrivals[pattern].append(ArrivedRecord(*records[index]))
+    corrected: set[int] = set()
+    for pattern, matching in arrivals.items():
+        corrected.update(_select_corrected(errors[pattern], matching))
+    return sorted(corrected)
+
+
+def _select_corrected(errors: Sequence[_Error], records: Sequence[ArrivedRecord]) -> list[int]:
+    """Return the row numbers of the errors that some records with their pattern correct."""
+    lasting = set(drop_undone([record.change for record in records]))
+
+    @cache  # Thousands of errors without a prescription number can share one pattern.
+    def find_latest_correction(awaited: AwaitedChange) -> str | None:
+        corrections = (
+            record for record in records if record.change in lasting and awaited.is_settled_by(record.change)
+        )
+        return max((record.created_at for record in corrections), default=None)
+
+    times = ((error, find_latest_correction(error.awaited)) for error in errors)
+    return [error.no for error, corrected_at in times if corrected_at is not None and error.created_at <= corrected_at]
 
 
 async def find_first_report_days(tx: Transaction, records: Sequence[tuple[str, ...]], *, seq: int) -> list[str]:
     """Return for each record the day on which its oldest open error was reported. It is empty if there is none."""
     errors = await _load_errors(tx, records, seq)
-    first_days = {pattern: min(error.reported_on for error in group) for pattern, group in errors.items()}
+    first_days: dict[tuple[_Pattern, Change], str] = {}
     days = [""] * len(records)
     for index, pattern in _match(records, errors):
-        days[index] = min(first_days[pattern], days[index] or _AFTER_ALL_TIMES)
+        change = ArrivedRecord(*records[index]).change
+        if (pattern, change) not in first_days:
+            own_days = (error.reported_on for error in errors[pattern] if error.awaited.is_settled_by(change))
+            first_days[pattern, change] = min(own_days, default="")
+        days[index] = min(filter(None, (first_days[pattern, change], days[index])), default="")
     return days
 
 
@@ -58,9 +106,22 @@ async def _load_errors(tx: Transaction, records: Sequence[tuple[str, ...]], seq:
         prescriptions=json.dumps(sorted(prescriptions)),
     )
     errors = defaultdict(list)
-    for no, sender, *fields, reported_on, created_at in rows:
-        errors[_build_pattern(sender, fields)].append(_Error(no, reported_on, created_at or ""))
+    for no, sender, dispenser, number, *rest_of_key, reported_on, awaited, created_at in rows:
+        error = _Error(no, reported_on, created_at or "", read_awaited_change(json.loads(awaited)))
+        for meant_number in _list_meant_numbers(number):
+            errors[_build_pattern(sender, (dispenser, meant_number, *rest_of_key))].append(error)
     return errors
+
+
+def _list_meant_numbers(number: str) -> set[str]:
+    """Return a rejected record's prescription number, and the numbers that it may stand for if it failed check R02."""
+    if number.isprintable() and len(number) < IDENTIFIER_CHARS_MAX:
+        return {number}
+    spaced = "".join(character if character.isprintable() else " " for character in number)
+    meant = {spaced, "".join(filter(str.isprintable, number))}
+    if len(number) >= IDENTIFIER_CHARS_MAX:  # Other text may have run into the field.
+        meant.update(spaced[:length] for length in range(1, _ASAP_NUMBER_CHARS_MAX + 1))
+    return {number, *filter(None, map(str.strip, meant))}
 
 
 def _build_pattern(sender: str, fields: Sequence[str]) -> _Pattern:

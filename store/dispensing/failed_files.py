@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from store.contract import Row, Transaction
+from store.dispensing.awaited_changes import AwaitedChange, read_awaited_change
 from store.fields import build_from_row, run_with_attribute_parameters
 
 
@@ -31,6 +33,16 @@ class AwaitedRecord(NamedTuple):
     def is_file(self) -> bool:
         """Return whether a file is awaited, and not a particular record."""
         return not self.prescription_number
+
+    @property
+    def change(self) -> AwaitedChange:
+        """Return what the record does, as far as its own fields tell."""
+        return AwaitedChange(self.status, self.quantity)
+
+    @property
+    def as_void(self) -> AwaitedRecord:
+        """Return the void with the same key."""
+        return self._replace(status="void")
 
 
 ANY_FILE: Final = AwaitedRecord("", date.min.isoformat(), filled_through=date.max.isoformat())
@@ -75,6 +87,12 @@ class FailedFile:
     """What is still missing."""
     seq: int = 0
     """The message that contained the file."""
+    special_changes: Mapping[AwaitedRecord, AwaitedChange] = field(default_factory=dict, compare=False)
+    """What the records await that share their prescription and day with other records."""
+
+    def get_change(self, record: AwaitedRecord) -> AwaitedChange:
+        """Return what one of the awaited records would have done."""
+        return self.special_changes.get(record, record.change)
 
 
 async def insert(
@@ -87,13 +105,14 @@ async def insert(
     reported_on: date,
     file_digest: str = "",
     awaited_records: Collection[AwaitedRecord],
+    special_changes: Mapping[AwaitedRecord, AwaitedChange] = MappingProxyType({}),
 ) -> None:
     """Open an error for the pharmacy with this number in the failed file that message ``seq`` contained.
 
     ``FailedFile`` describes the other arguments.
     """
     await tx.run(
-        "failed_files.insert",
+        "failed_files.insert_with_changes",
         seq=seq,
         sender=sender,
         number=number,
@@ -101,6 +120,7 @@ async def insert(
         reported_on=reported_on.isoformat(),
         file_digest=file_digest,
         awaited_records=json.dumps(sorted(awaited_records)),
+        special_changes=json.dumps(sorted(special_changes.items())),
     )
 
 
@@ -171,4 +191,7 @@ def read_awaited(row: Row) -> frozenset[AwaitedRecord]:
 
 
 def _read_failed_file(row: Row) -> FailedFile:
-    return build_from_row(FailedFile, row, awaited_records=read_awaited(row))
+    changes = {
+        AwaitedRecord(*record): read_awaited_change(change) for record, change in json.loads(row["special_changes"])
+    }
+    return build_from_row(FailedFile, row, awaited_records=read_awaited(row), special_changes=changes)

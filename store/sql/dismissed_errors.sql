@@ -1,5 +1,6 @@
 -- name: open_error
-SELECT no AS error_id, seq, dispenser FROM open_errors WHERE no = :error_id AND corrected_at IS NULL
+-- Rule 42: Only an administrator may close the error about a skipped day.
+SELECT no AS error_id, seq, dispenser FROM open_errors WHERE no = :error_id AND corrected_at IS NULL AND problem <> 'missing_days'
 
 -- name: close
 UPDATE open_errors SET corrected_at = :closed_at WHERE no = :error_id AND corrected_at IS NULL

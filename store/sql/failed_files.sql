@@ -1,4 +1,10 @@
+-- name: insert_with_changes
+INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on, checks, reported_on, problem, file_digest,
+    awaited_records, special_changes)
+VALUES (:seq, :sender, :number, '', '', :checks, :reported_on, 'failed_file', :file_digest, :awaited_records, :special_changes)
+
 -- name: insert
+-- Only the audit entries of earlier releases name this statement.
 INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on, checks, reported_on, problem, file_digest,
     awaited_records)
 VALUES (:seq, :sender, :number, '', '', :checks, :reported_on, 'failed_file', :file_digest, :awaited_records)
@@ -6,7 +12,7 @@ VALUES (:seq, :sender, :number, '', '', :checks, :reported_on, 'failed_file', :f
 -- name: open sqlite
 -- The open errors of failed files that name these pharmacies, and of these senders' files that name no known pharmacy.
 SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
-    s.contact, s.transaction_control
+    e.special_changes, s.contact, s.transaction_control
 FROM open_errors AS e CROSS JOIN submissions AS s
 WHERE s.seq = e.seq AND e.corrected_at IS NULL AND e.prescription_number = '' AND e.problem = 'failed_file'
     AND e.dispenser IN (SELECT value FROM json_each(:numbers))
@@ -14,7 +20,7 @@ WHERE s.seq = e.seq AND e.corrected_at IS NULL AND e.prescription_number = '' AN
 
 -- name: open postgres
 SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
-    s.contact, s.transaction_control
+    e.special_changes, s.contact, s.transaction_control
 FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
 WHERE e.corrected_at IS NULL AND e.prescription_number = '' AND e.problem = 'failed_file'
     AND e.dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:numbers AS jsonb))))
@@ -33,7 +39,7 @@ WHERE n.dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers
 -- name: open_under_number
 -- The open errors of the files that failed under a transaction number. Only store/_legacy.py uses it.
 SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
-    s.contact, s.transaction_control
+    e.special_changes, s.contact, s.transaction_control
 FROM submissions AS s CROSS JOIN open_errors AS e
 WHERE s.sender = :sender AND s.transaction_control = :transaction_control AND s.contact = :contact
     AND e.seq = s.seq AND e.corrected_at IS NULL AND e.problem = 'failed_file'
@@ -53,4 +59,4 @@ FROM jsonb_array_elements(CAST(:fills AS jsonb)) AS asked(value) JOIN dispensati
 UPDATE open_errors SET awaited_records = :awaited_records WHERE no = :no
 
 -- name: close
-UPDATE open_errors SET corrected_at = :corrected_at, awaited_records = '[]' WHERE no = :no
+UPDATE open_errors SET corrected_at = :corrected_at, awaited_records = '[]', special_changes = '[]' WHERE no = :no

@@ -80,10 +80,12 @@ UPDATE open_errors SET corrected_at = :corrected_at WHERE seq = :seq AND correct
 UPDATE open_errors SET corrected_at = :corrected_at WHERE seq = :seq AND corrected_at IS NULL AND problem = 'records'
     AND dispenser NOT IN (SELECT jsonb_array_elements_text(CAST(:but_of AS jsonb)))
 
--- name: keep_error
+-- name: insert_error
 -- Rule 47: A record that could not be stored needs a correction.
-INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, checks, reported_on)
-VALUES (:seq, :sender, :dispenser, :prescription_number, :filled_on, :fill_number, :partial_fill, :checks, :reported_on)
+INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, checks, reported_on,
+    awaited_change)
+VALUES (:seq, :sender, :dispenser, :prescription_number, :filled_on, :fill_number, :partial_fill, :checks, :reported_on,
+    :awaited_change)
 
 -- name: open_problems sqlite
 -- What the open errors of these dispensers are about. If the dispenser is unknown, the open errors of these senders count.
@@ -97,21 +99,21 @@ WHERE corrected_at IS NULL AND dispenser = ANY (ARRAY(SELECT jsonb_array_element
   AND (dispenser <> '' OR sender IN (SELECT jsonb_array_elements_text(CAST(:senders AS jsonb))))
 
 -- name: correctable sqlite
--- The open errors of other messages with one of these dispensers and one of these prescription numbers. Times lose their
--- fractions, because AMQP's timestamps have none.
-SELECT no, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, reported_on,
+-- The open errors of other messages with one of these dispensers and one of these prescription numbers, or an invalid
+-- one (check R02). Times lose their fractions, because AMQP's timestamps have none.
+SELECT no, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, reported_on, awaited_change,
     (SELECT substr(max(s.created_at), 1, 19) FROM submissions AS s WHERE s.seq = e.seq) AS created_at
 FROM open_errors AS e WHERE corrected_at IS NULL AND problem = 'records' AND seq <> :seq
     AND dispenser IN (SELECT value FROM json_each(:dispensers))
-    AND +prescription_number IN (SELECT value FROM json_each(:prescriptions))
+    AND (+prescription_number IN (SELECT value FROM json_each(:prescriptions)) OR checks LIKE '%R02%')
 
 -- name: correctable postgres
 -- IS TRUE makes PostgreSQL hash the numbers. With a join, it could compare each error with all of them.
-SELECT no, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, reported_on,
+SELECT no, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, reported_on, awaited_change,
     (SELECT substr(max(s.created_at), 1, 19) FROM submissions AS s WHERE s.seq = e.seq) AS created_at
 FROM open_errors AS e WHERE corrected_at IS NULL AND problem = 'records' AND seq <> :seq
     AND dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb))))
-    AND (prescription_number IN (SELECT jsonb_array_elements_text(CAST(:prescriptions AS jsonb)))) IS TRUE
+    AND (prescription_number IN (SELECT jsonb_array_elements_text(CAST(:prescriptions AS jsonb))) OR checks LIKE '%R02%') IS TRUE
 
 -- name: close_corrected sqlite
 UPDATE open_errors SET corrected_at = :corrected_at WHERE no IN (SELECT value FROM json_each(:numbers))
@@ -233,19 +235,23 @@ SELECT no, sender, transaction_control, status, verdict, version, file_name, bod
         WHERE e.seq = submissions.seq AND e.corrected_at IS NULL AND e.problem <> 'missing_days') AS open_errors
 FROM submissions WHERE no = :no
 
--- name: record_times sqlite
--- The stored records of these prescriptions, active or voided, each with the time of its last version. Each item of the JSON
--- list has the dispenser and the prescription number.
-SELECT {d.fill_key}, max(d.said_at, d.confirmed_at) AS said_at
+-- name: stored_records sqlite
+-- The stored records of these prescriptions, active or voided. Each item of the JSON list has the dispenser and the
+-- prescription number.
+SELECT {d.fill_key}, d.state, d.said_at, d.confirmed_at
 FROM json_each(:prescriptions) AS asked CROSS JOIN dispensations AS d
 WHERE d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1
 
--- name: record_times postgres
-SELECT {d.fill_key}, greatest(d.said_at, d.confirmed_at) AS said_at
+-- name: stored_records postgres
+SELECT {d.fill_key}, d.state, d.said_at, d.confirmed_at
 FROM jsonb_array_elements(CAST(:prescriptions AS jsonb)) AS asked(value) JOIN dispensations AS d
   ON d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1
 
 -- Only the audit entries of earlier releases name the statements below.
+
+-- name: keep_error
+INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, checks, reported_on)
+VALUES (:seq, :sender, :dispenser, :prescription_number, :filled_on, :fill_number, :partial_fill, :checks, :reported_on)
 
 -- name: told_before
 UPDATE open_errors AS told SET reported_on = first.reported_on

@@ -279,6 +279,21 @@ async def test_dismissing_and_confirming_each_end_only_their_own_part(month):
     assert await month.open_errors() == []
 
 
+async def test_a_dismissal_that_describes_one_record_leaves_the_others_of_its_prescription(month):
+    others = [fill(1, number="7004"), fill(2, number="7004", DSP09="7")]
+    await fail_with(month, 2, FIRST, *others)
+    selected = {"prescription_number": "7004", "filled_on": june(2), "quantity": "30.0"}
+    assert (await dismiss(month, **selected, status="void")).code == "no_open_errors"
+    await dismiss(month, **selected, status="new")
+    (error,) = await month.read_list("open_errors", address=CONTACT)
+    assert [(record.filled_on, record.quantity) for record in error.missing_records] == [
+        (june(1), "30"),
+        (june(2), "7"),
+    ]
+    await dismiss(month, prescription_number="7004")
+    assert await month.open_errors() == []
+
+
 async def test_every_record_of_a_large_file_is_awaited_and_the_first_are_named(month):
     records = [fill(2, number=f"8{number:03}") for number in range(450)]
     await fail_with(month, 2, *records)
@@ -354,6 +369,41 @@ async def test_the_void_of_a_corrected_quantity_does_not_replace_the_new_record(
     assert await awaited(month) == ["7004"]
     await month.send_file(4, new)
     assert await month.open_errors() == []
+
+
+VOID = fill(2, number="7004", status="02")
+FOR_OTHER_PATIENT = fill(2, number="7004", PAT08="ALEX")
+
+
+@pytest.mark.parametrize("failed", [(VOID, FOR_OTHER_PATIENT), (FOR_OTHER_PATIENT, VOID)])
+async def test_the_replacement_of_a_wrong_patient_is_awaited_until_it_follows_its_void(month, failed):
+    await month.send_file(2, FIRST)
+    await fail_with(month, 3, *failed)
+    await month.send_file(4, FIRST)
+    assert await awaited(month) == ["7004", "7004"]
+    for records in ([VOID], [VOID], [FIRST, VOID]):
+        await month.send_file(4, *records)
+        assert await awaited(month) == ["7004"]
+    await month.send_file(5, FOR_OTHER_PATIENT)
+    assert await month.open_errors() == []
+
+
+@pytest.mark.parametrize("stored", [(FIRST,), (FIRST, VOID)])
+async def test_a_record_that_is_only_repeated_before_its_void_is_not_awaited(month, stored):
+    await month.send_file(2, *stored)
+    await fail_with(month, 3, FIRST, VOID)
+    assert await awaited(month) == ([] if VOID in stored else ["7004"])
+    await month.send_file(4, VOID)
+    assert await month.open_errors() == []
+
+
+@pytest.mark.parametrize("repeated", [FIRST, fill(2, number="7004", PAT18="none")])
+@pytest.mark.parametrize("change_of_first", [{"DSP09": "60"}, {"status": "01", "DSP10": "3"}])
+async def test_repeating_the_stored_record_replaces_no_other_one(month, repeated, change_of_first):
+    await month.send_file(2, FIRST)
+    await fail_with(month, 3, fill(2, number="7004", **change_of_first))
+    await month.send_file(4, repeated)
+    assert await awaited(month) == ["7004"]
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,8 @@ from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
 _BACK: Final = ("Submissions", "/reports")
+_RECORD_FIELDS: Final = ("filled_on", "status", "quantity")
+"""These tell apart the missing records of one prescription in a failed file."""
 
 
 @page("/reports/not-dispensed", "pharmacy")
@@ -35,8 +37,11 @@ async def confirm_not_dispensed(context: RequestContext) -> Response:
         Hidden("error_id", is_sent=False),
         Hidden("prescription_number", is_optional=not of_file, is_sent=bool(of_file)),
         Hidden("of_file", is_optional=True, is_sent=False),
+        *(Hidden(name, is_optional=True) for name in _RECORD_FIELDS),
         button="Dismiss error",
-        initial={"error_id": str(error_id), "prescription_number": prescription_number, "of_file": of_file},
+        initial={
+            name: context.posted.get(name) for name in ("error_id", "prescription_number", "of_file", *_RECORD_FIELDS)
+        },
     )
     if await form.send(DispenserErrorDismissed, error_id=error_id):
         return context.redirect("/reports", "The error has been dismissed.")

@@ -1,0 +1,112 @@
+"""The error of a rejected record ends with its correction, but not with a repetition of what was on file (rule 47)."""
+
+from __future__ import annotations
+
+import pytest
+
+from messages.dispenser import DispenserErrorDismissed
+from tests.helpers.databases import change
+from tests.helpers.reporting_month import CONTACT, ReportingMonth, fill, june
+
+NEW = fill(2)
+VOID = fill(2, status="02")
+REVISION = fill(2, status="01", DSP10="3")
+NEW_60 = fill(2, DSP09="60")
+VOID_60 = fill(2, status="02", DSP09="60")
+BAD_NEW = fill(2, PAT18="none")
+BAD_NEW_60 = fill(2, DSP09="60", PAT18="none")
+BAD_QUANTITY = fill(2, DSP09="6O")
+BAD_REVISION = fill(2, status="01", DSP10="3", PAT18="none")
+BAD_REVISION_60 = fill(2, status="01", DSP09="60", PAT18="none")
+BAD_VOID = fill(2, status="02", DSP06="none")
+BAD_ALEX = fill(2, PAT08="ALEX", PAT18="none")
+
+# Each row has the stored records, the file with the error, later files that leave it open, and one that closes it.
+CASES = {
+    "revision": ([NEW], [BAD_REVISION], [[NEW], [VOID_60]], [REVISION]),
+    "revision of a voided record": ([NEW, VOID], [BAD_REVISION], [], [NEW]),
+    "revision of an unknown record": ([], [BAD_REVISION], [], [NEW]),
+    "revision of the quantity": ([NEW], [BAD_REVISION_60], [[NEW], [VOID]], [NEW_60]),
+    "revision that is voided": ([NEW], [BAD_REVISION], [], [VOID]),
+    "void": ([NEW], [BAD_VOID], [[NEW], [REVISION]], [VOID]),
+    "replaced quantity": ([NEW], [VOID, BAD_NEW_60], [[VOID], [NEW, VOID]], [NEW_60]),
+    "replacement that is voided": ([NEW], [VOID, BAD_NEW_60], [], [VOID_60]),
+    "replacement with an invalid quantity": ([NEW], [VOID, BAD_QUANTITY], [[VOID], [NEW, VOID]], [NEW_60]),
+    "replaced patient": ([NEW], [VOID, BAD_ALEX], [[VOID], [NEW, VOID]], [fill(2, status="02", PAT08="ALEX")]),
+    "repetition": ([NEW], [BAD_NEW], [], [NEW]),
+    "record before its void": ([], [BAD_NEW, VOID], [], [NEW, VOID]),
+    "record that gets another quantity": ([], [BAD_NEW], [], [NEW_60]),
+    "second record of the day": ([], [NEW, BAD_NEW_60], [[NEW]], [NEW_60]),
+    "tab in the number": ([], [fill(2, number="RX\t2")], [[fill(2, number="RX3")]], [NEW]),
+    "overlong number": ([], [fill(2, number="RX2" + "X" * 200)], [[fill(2, number="RX3")]], [NEW]),
+}
+
+
+@pytest.fixture
+async def month(store):
+    return await ReportingMonth.begin(store)
+
+
+async def report_days(month):
+    return [error.reported_on for error in await month.read_list("open_errors", address=CONTACT)]
+
+
+@pytest.mark.parametrize(("stored", "rejected", "repetitions", "correction"), CASES.values(), ids=CASES)
+async def test_only_a_correction_ends_the_error(month, stored, rejected, repetitions, correction):
+    if stored:
+        await month.send_file(2, *stored)
+    await month.send_file(3, *rejected)
+    for records in (*repetitions, [*stored, *rejected]):
+        await month.send_file(4, *records)
+        assert await report_days(month) == [june(3)]
+    await month.send_file(5, *correction)
+    assert await report_days(month) == []
+
+
+async def test_single_records_follow_the_same_rule(month):
+    await month.send_file(2, NEW)
+    await month.send_file(3, BAD_REVISION)
+    await month.send_record(4, filled_on=2)
+    assert await report_days(month) == [june(3)]
+    await month.send_record(5, filled_on=2, status="revise")
+    assert await report_days(month) == []
+
+
+@pytest.mark.parametrize(("newer", "rejected"), [(NEW, BAD_REVISION), (VOID, BAD_NEW_60)])
+async def test_a_repetition_that_overtakes_the_rejected_record_does_not_correct_it(month, newer, rejected):
+    await month.send_file(2, NEW)
+    await month.send_file(4, newer)
+    await month.send_file(4, rejected, made_on=3)
+    assert await report_days(month) == [june(4)]
+
+
+async def test_a_rejected_repetition_does_not_take_the_place_of_a_rejected_revision(month):
+    for day, record in enumerate((NEW, BAD_REVISION, BAD_NEW, NEW), start=2):
+        await month.send_file(day, record)
+    assert await report_days(month) == [june(3)]
+
+
+@pytest.mark.parametrize("later", [NEW, VOID_60])
+async def test_an_error_of_release_0_14_0_ends_with_any_record_of_its_key(month, later):
+    await month.send_file(2, NEW)
+    await month.send_file(3, BAD_REVISION)
+    await change(month.store, "UPDATE open_errors SET awaited_change = '[]'")
+    await month.send_file(4, later)
+    assert await report_days(month) == []
+
+
+async def test_the_reminder_explains_a_record_whose_date_or_number_was_the_fault(month):
+    await month.send_file(3, fill(32), fill(2, number="RX\t2"))
+    (reminder,) = await month.remind(4)
+    assert "RX32" in str(reminder)
+    assert "RX?2" in str(reminder)
+
+
+async def test_a_contact_cannot_dismiss_a_skipped_day(month):
+    for day in (1, 2, 4, 5, 8):
+        await month.send_file(day, fill(day))
+    errors = await month.open_errors()
+    assert [error.problem for error in errors] == ["missing_days"]
+    outcome = await month.send(DispenserErrorDismissed(contact=CONTACT, error_id=1), sender="portal")
+    assert outcome.code == "no_open_errors"
+    assert await month.open_errors() == errors
