@@ -19,12 +19,12 @@ from handlers.dispensing.register_checks import (
     OUTDATED_TRANSACTION,
     UNKNOWN_TRANSACTION,
     ZERO_REPORT_STAYS,
-    load_register_checks,
+    RegisterChecks,
 )
 from handlers.dispensing.voided_files import take_back_days
 from messages.asap.report import RESULT_CHECKS, REVIEW_TEXT
 from messages.asap.validation_errors import Finding, sanitize_identifier
-from store.dispensing import dispensations, repeats, stored_fills, submissions
+from store.dispensing import dispensations, pharmacy_numbers, repeats, stored_fills, submissions
 from store.dispensing.dispensations import Counts
 from store.dispensing.order import MessageOrder, MessageStamp
 from store.dispensing.repeats import Attempt
@@ -172,12 +172,11 @@ async def _find_unauthorized_dispensers(context: AnyContext, seqs: Sequence[int]
 
 
 async def _check_submitter(context: AnyContext, dispensers: Collection[str]) -> dict[str, Finding]:
-    register_checks = await load_register_checks(
-        context.tx, dispensers, products=(), today=context.today, programme=context.programme
-    )
+    entries = await pharmacy_numbers.load_entries(context.tx, dispensers)
+    checks = RegisterChecks(entries, None, context.today, context.policy, context.programme.contact)
     findings = {}
     for dispenser in dispensers:
-        finding = register_checks.check_submitter(dispenser, context.envelope.sender)
+        finding = checks.check_submitter(dispenser, context.envelope.sender)
         if finding is not None:
             findings[dispenser] = finding
     return findings

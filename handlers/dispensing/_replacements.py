@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import date
 from itertools import chain, dropwhile, groupby, pairwise, zip_longest
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -19,6 +20,7 @@ from typing import Final, NamedTuple
 from handlers.dispensing._comparison import VERSIONS_COMPARED_MAX, SentRecord, identify_fill, identify_part
 from handlers.dispensing.apply_checks import StoredRun, list_records
 from handlers.dispensing.differing import MINOR_FIELDS, list_differing_fields
+from handlers.dispensing.record_dates import read_record_day
 from handlers.patients.originals import read_original
 from store.contract import Transaction
 from store.dispensing import stored_fills
@@ -161,8 +163,8 @@ def _repeats(record: SentRecord, version: StoredVersion) -> bool:
     return _read_date_sold(record.content) == _read_date_sold(version.content)
 
 
-def _read_date_sold(content: Content) -> str:
-    return read_original(content.original)("DSP17")
+def _read_date_sold(content: Content) -> date | None:
+    return read_record_day(read_original(content.original), "DSP17")
 
 
 def _agree(one: Content, other: Content) -> bool:

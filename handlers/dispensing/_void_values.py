@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from handlers.patients.originals import read_ingredients, read_whole_original
-from messages.asap.values import iso_date
+from handlers.dispensing.record_dates import read_record_day
+from handlers.patients.originals import Original, read_ingredients, read_whole_original
 from messages.record_layout import JSON_NAMES
 from store.dispensing.dispensations import Content
 
@@ -39,12 +39,12 @@ def repeats_values(void: Content, record: Content) -> bool:
 def _list_values(content: Content) -> list[str]:
     read_field = read_whole_original(content.original)
     values = list(map(read_field, _COMPARED_FIELDS))
-    values += (text for text in map(read_field, _PICKUP_DATES) if text and _is_impossible(text, content.received_on))
+    values += (read_field(field) for field in _PICKUP_DATES if _is_impossible(read_field, field, content.received_on))
     for read_ingredient_field in read_ingredients(content.original):
         values += map(read_ingredient_field, _INGREDIENT_FIELDS)
     return [value.casefold() for value in values]
 
 
-def _is_impossible(date_text: str, today: str) -> bool:
-    day = iso_date(date_text.replace("-", ""))  # A JSON record's dates have hyphens.
-    return not day or day > today
+def _is_impossible(read_field: Original, field: str, today: str) -> bool:
+    day = read_record_day(read_field, field)
+    return day.isoformat() > today if day else bool(read_field(field))

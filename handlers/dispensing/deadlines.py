@@ -21,23 +21,43 @@ from store.operations.waiting import waiting_since
 _DAY: Final = timedelta(days=1)
 _LOOKAHEAD: Final = timedelta(days=31)
 """A dispenser that owes nothing within this time has no deadline that is worth showing."""
+_CLOSING_MAX: Final = timedelta(days=92)
+"""A closing of more than three months moves no deadline, because the last fills would be missing for too long."""
 
 KIND_OF_TYPE: Mapping[str, DispenserKind] = MappingProxyType({"07": "veterinarian"})
 """The kind of an unregistered dispenser, by the type in its file (PHA14 of ASAP 5.0). Any other type counts as a pharmacy."""
 
 
-def due_on(kind: DispenserKind, dispensed_on: date, policy: Policy, closed_weekdays: Collection[int] = ()) -> date:
+def due_on(
+    kind: DispenserKind,
+    dispensed_on: date,
+    policy: Policy,
+    closed_weekdays: Collection[int] = (),
+    closings: Collection[Period] = (),
+) -> date:
     """Return the last local date on which a dispensing of that day is reported in time.
 
     Pharmacies and practitioners have until the end of the next business day on which they are open (rule 40), veterinarians
-    a rolling seven days, the seventh included (rule 41).
+    a rolling seven days, the seventh included (rule 41). ``closings`` are the periods in which it is temporarily closed.
     """
     if kind == "veterinarian":
         return dispensed_on + timedelta(days=policy.veterinarian_report_days)
     deadline = next_business_day(dispensed_on, policy)
-    while deadline.weekday() in closed_weekdays:
-        deadline = next_business_day(deadline, policy)
+    while closed_through := _find_closed_through(deadline, closed_weekdays, closings):
+        deadline = next_business_day(closed_through, policy)
     return deadline
+
+
+def _find_closed_through(day: date, closed_weekdays: Collection[int], closings: Collection[Period]) -> date | None:
+    """Return a day through which a dispenser stays closed from this day on, or None if it is open."""
+    for first_day, last_day in closings:
+        if first_day <= day <= last_day and last_day - first_day <= _CLOSING_MAX:
+            return last_day
+    return day if day.weekday() in closed_weekdays else None
+
+
+def _compute_due_on(dispenser: OverdueDispenser, dispensed_on: date, policy: Policy) -> date:
+    return due_on(dispenser.kind, dispensed_on, policy, dispenser.closed_weekdays, dispenser.closings)
 
 
 def clamp_to_program_start(covered_to: date, today: date, policy: Policy) -> date:
@@ -181,7 +201,7 @@ def find_postponed_periods(
             if missing.days[0] <= last_day and find_deadline(dispenser, missing, policy) >= earliest_deadline
         ]
     first_day = last_day + _DAY
-    while due_on(dispenser.kind, first_day - _DAY, policy, dispenser.closed_weekdays) >= earliest_deadline:
+    while _compute_due_on(dispenser, first_day - _DAY, policy) >= earliest_deadline:
         first_day -= _DAY
     return [(first_day, last_day)] if first_day <= last_day else []
 
@@ -189,7 +209,7 @@ def find_postponed_periods(
 def find_deadline(dispenser: OverdueDispenser, missing: MissingPeriod, policy: Policy) -> date:
     """Return the deadline of a period's first day. A veterinarian's week counts from the day before it."""
     first_day = missing.days[0] - _DAY if dispenser.kind == "veterinarian" else missing.days[0]
-    return due_on(dispenser.kind, first_day, policy, dispenser.closed_weekdays)
+    return _compute_due_on(dispenser, first_day, policy)
 
 
 def find_overdue_periods(
@@ -198,7 +218,7 @@ def find_overdue_periods(
     """Return the missing days whose deadline has passed."""
     last_day = today - _DAY
     if dispenser.kind != "veterinarian":  # A veterinarian's days are due by the week, not one by one.
-        while due_on(dispenser.kind, last_day, policy, dispenser.closed_weekdays) >= today:
+        while _compute_due_on(dispenser, last_day, policy) >= today:
             last_day -= _DAY
     periods = find_missing_periods(dispenser, last_day, policy, excused=excused)
     return [missing for missing in periods if find_deadline(dispenser, missing, policy) < today]
@@ -275,7 +295,7 @@ def identify_latest_reminder(
 
     week_began_on = today - timedelta(days=(today - step_on).days % 7)
     periods = find_periods_to_remind_of(dispenser, week_began_on, policy, excused=excused)
-    newest_due_on = due_on(dispenser.kind, periods[-1].days[-1], policy, dispenser.closed_weekdays)
+    newest_due_on = _compute_due_on(dispenser, periods[-1].days[-1], policy)
     return step, max((newest_due_on - step_on).days // 7 + 1, 0)
 
 

@@ -12,6 +12,7 @@ from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.contact_access import ContactAdvice, confirm_contact
 from handlers.dispensing.contact_changes import refuse_own_address, refuse_own_contact, track_contacts
 from handlers.dispensing.gaps import (
+    keep_days_before_closing,
     restore_gaps,
     restore_gaps_of_former_veterinarian,
     restore_gaps_of_wrong_entry,
@@ -73,10 +74,13 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     dispenser = replace(_build_dispenser(message, key, existing), submitters=submitters)
     await refuse_own_contact(context, dispenser)  # Administrators may not add themselves as contacts.
     hidden = await _find_hidden_numbers(context, existing)
+    histories = await dispensers.lock_histories(context.tx, [key] if existing else ())
     # ``track_contacts`` records how the block changes the contacts, and notifies the previous ones.
     async with track_contacts(context, [key], administrator=message.administrator):
         await dispensers.register_dispenser(context.tx, dispenser, on=context.today, seq=context.seq)
         brings = await _announce_registration(context, dispenser, existing)
+    if before := histories.get(key):
+        await keep_days_before_closing(context, dispenser, before)
     await restore_gaps_of_former_veterinarian(context, dispenser, existing)
     result: dict[str, JsonValue] = {"dispenser": dispensers.choose_public_number(dispenser)}
     warnings.append(await _update_protection(context, existing, dispenser, hidden))
@@ -117,6 +121,7 @@ async def _changed(context: HandlerContext[DispenserChanged]) -> Done:
         for number in context.message.wrong_numbers:
             await number_holders.erase_number(context.tx, number, existing.dispenser)
         brings = await _announce_registration(context, dispenser, existing)
+    await keep_days_before_closing(context, dispenser, before)
     await restore_gaps_of_former_veterinarian(context, dispenser, existing)
     if context.message.was_mistake:
         await restore_gaps_of_wrong_entry(context, dispenser, before, is_reopened=context.message.reopens)
@@ -350,7 +355,7 @@ async def find_contradicting_fill(
 
 @handles(DispenserExemptionEnded)
 async def exemption_ended(context: HandlerContext[DispenserExemptionEnded]) -> Done:
-    """End an exemption. The dispenser must report what it dispenses after that day."""
+    """End all exemptions that last beyond a day. The dispenser must report what it dispenses after that day."""
     existing = await dispensers.get(context.tx, context.message.dispenser)
     if existing is None:
         raise UNKNOWN

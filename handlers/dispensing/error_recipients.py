@@ -77,11 +77,24 @@ async def _find_recipients(
     if sender_address := context.programme.submitters.get(error.sender):
         return [sender_address]
     if error.problem == "failed_file":
-        return [*contacts, *await find_failure_recipients(context, error.sender)]
+        return [*contacts, *await _find_other_failure_recipients(context, error.sender, dispenser)]
     if dispenser and contacts and error.sender in dispenser.submitters:
         return contacts
     sender_contact = await find_sender_contact(context, error.sender)
     return [sender_contact] if sender_contact else contacts
+
+
+async def _find_other_failure_recipients(context: Context, sender: str, dispenser: Dispenser | None) -> Sequence[str]:
+    """Return who is reminded of a failed file besides its pharmacy's contacts.
+
+    The contacts of the sender's open pharmacies are not, because the file may be the last one of a pharmacy that has closed.
+    """
+    if dispenser is None or sender not in dispenser.submitters:
+        return await find_failure_recipients(context, sender)
+    if dispenser.contacts and await dispensers.load_submitter_contacts(context.tx, sender, today=context.today):
+        return []
+    sender_contact = await find_sender_contact(context, sender)
+    return [sender_contact] if sender_contact else []
 
 
 def _may_correct(context: Context, sender: str, dispenser: Dispenser | None) -> bool:

@@ -196,12 +196,26 @@ async def restore_gaps_of_wrong_entry(
     context: AnyContext, dispenser: Dispenser, before: OverdueDispenser, *, is_reopened: bool
 ) -> None:
     """Find the days that wrongly recorded closed weekdays, or a wrong closing, have hidden."""
-    if is_reopened and before.closed_on is not None:
+    if is_reopened and before.closed_on is not None and before.closed_on < context.today:
         await restore_gaps(context, dispenser, before.closed_on + _DAY, date.max)
     if weekdays := set(before.closed_weekdays).difference(dispenser.closed_weekdays):
         recent_days = iter_days(context.today - _RESTORED_MAX, context.today)
         days = {day for day in recent_days if day.weekday() in weekdays}
         await restore_gaps(context, dispenser, min(days), max(days), only=days)
+
+
+async def keep_days_before_closing(context: AnyContext, dispenser: Dispenser, before: OverdueDispenser) -> None:
+    """If a closed dispenser has started again from today, keep the days that it owed at its closing as gaps."""
+    if before.closed_on is None:
+        return
+    (history,) = (await dispensers.lock_histories(context.tx, [dispenser.dispenser])).values()
+    if history.covered_to <= before.covered_to:
+        return
+    started = _start_at_go_live(before, context.today, context.policy)
+    gaps = _find_gaps(started, before.closed_on, (), context.policy, seq=context.seq)
+    if await dispensers.has_stopped_reminders(context.tx, dispenser.dispenser):
+        gaps = [replace(gap, seq=context.seq, number=history.number, is_dismissed=True) for gap in gaps]
+    await _store_gaps(context, history, gaps, sender=next(iter(dispenser.submitters), ""))
 
 
 def has_outdated_gaps(history: OverdueDispenser, today: date, policy: Policy) -> bool:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from handlers.context import Context
 from handlers.dispensing.exemptions import find_exemption, is_reportable
-from handlers.dispensing.register_checks import EXEMPT, NOT_REPORTABLE
+from handlers.dispensing.record_dates import read_dispensed_on
+from handlers.dispensing.register_checks import EXEMPT, LATE, NOT_REPORTABLE
 from handlers.patients.keys import Person, is_animal, patient_key
 from handlers.patients.originals import read_original
 from handlers.program.policy import Policy
@@ -14,6 +15,7 @@ from store.dispensing.dispensers import Dispenser, Facility
 from store.fill_rows import read_fill_patient
 from store.patients import rekeying
 from store.reviews import treatments
+from store.reviews.treatments import RETURNED
 
 
 def list_products(row: Row) -> list[str]:
@@ -30,29 +32,40 @@ def find_facility_exemption(row: Row, facility: Facility, policy: Policy) -> str
     )
 
 
+def find_declared_exemption(row: Row, dispenser: Dispenser) -> str | None:
+    """Return the reason of the dispenser's exemption that covers a record's day, if any."""
+    return dispenser.find_exemption_reason(read_dispensed_on(read_original(row["original"]), row["filled_on"]))
+
+
 def find_registered_exemption(row: Row, dispenser: Dispenser, policy: Policy) -> str | None:
     """Return why a record is exempt according to today's registry, apart from treatment."""
-    declared = dispenser.find_exemption_reason(read_original(row["original"])("DSP17") or row["filled_on"])
+    declared = find_declared_exemption(row, dispenser)
     if declared and declared != "treatment":
         return declared
     return find_facility_exemption(row, dispenser.facility, policy)
 
 
-async def store_exemption(context: Context, row: Row, dispenser: Dispenser | None, reason: str | None) -> str | None:
+async def store_exemption(
+    context: Context, row: Row, dispenser: Dispenser | None, reason: str | None, *, is_repair: bool = False
+) -> str | None:
     """Give a record this exemption, or else the one that the registry gives it, if any. The caller has the patient recounted.
 
-    Return the patient's key, or None if the record has changed since it was read. A record never becomes late, because the
-    dispenser had no deadline when it sent the record.
+    Return the patient's key, or None if the record has changed since it was read. An exempt record is not late, and never becomes
+    late again. If an earlier release exempted a record by mistake (``is_repair``), nobody has missed a review for it.
     """
     person = Person._make(read_fill_patient(row))
     is_for_animal = is_animal(person.species)
-    flags = [flag for flag in row["marks"].split() if not flag.startswith(EXEMPT) and flag != NOT_REPORTABLE]
+    flags = [
+        flag for flag in row["marks"].split() if not flag.startswith(EXEMPT) and flag not in (LATE, NOT_REPORTABLE)
+    ]
     if dispenser and not reason:
         reason = find_registered_exemption(row, dispenser, context.policy)
     if reason:
         flags.append(EXEMPT + reason)
     elif not await _must_be_reported(context, row, is_for_animal=is_for_animal):
         flags.append(NOT_REPORTABLE)
+    if is_repair and not reason and RETURNED not in flags:
+        flags.append(RETURNED)
     marks = " ".join(flags)
     if not await exempt_records.set_marks(context.tx, row, marks):
         return None

@@ -47,7 +47,7 @@ async def error_reminders(context: Context) -> AsyncIterator[None]:
 
 @daily(DAILY_TIMES["exemption_marks"])
 async def exemption_marks(context: Context) -> AsyncIterator[None]:
-    """Remove the mark "exempt" from the records after the new end date of a shortened exemption (rule 43)."""
+    """Update the mark "exempt" of stored records after an exemption was declared, or its end was moved (rule 43)."""
     async for _ in update_exemption_marks(context):
         yield
     async for _ in update_treatment_marks(context):

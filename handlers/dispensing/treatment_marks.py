@@ -1,8 +1,8 @@
 """Bring the treatment marks of stored records in line with the registry and the drug table (rule 43).
 
 Doses, review duties, alerts and measures all go by the mark, which a record gets when it is stored. This job reaches the
-records from before a dispenser was marked as a program, or before that was taken back. It also finds the signs of a program
-among the records that were stored before the drug table had their product (rule 98).
+records from before a dispenser was marked or exempted as a program, or before that was taken back. It also finds the signs of
+a program among the records that were stored before the drug table had their product (rule 98).
 """
 
 from __future__ import annotations
@@ -11,14 +11,22 @@ from collections.abc import AsyncIterator, Sequence
 from functools import partial
 
 from handlers.context import Context
+from handlers.dispensing._early_signs import search_early_records
 from handlers.dispensing.exemptions import DEPENDENCY_TREATMENT, may_be_treatment
-from handlers.dispensing.stored_marks import list_products, store_exemption
+from handlers.dispensing.stored_marks import find_declared_exemption, list_products, store_exemption
 from handlers.dispensing.treatment_programs import is_for_dependence, is_protected, protect_stored_records
 from handlers.drugs.derived_fields import is_methadone
 from handlers.patients.originals import read_original
 from handlers.sweeps import change
 from store.contract import Row, Transaction
-from store.dispensing import dispensers, drugs, exempt_records, number_holders, program_numbers
+from store.dispensing import (
+    drugs,
+    exempt_records,
+    number_holders,
+    pharmacy_numbers,
+    program_numbers,
+    treatment_statuses,
+)
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.extracts import IMPORTED
 from store.dispensing.program_numbers import MarksChange, PendingCheck
@@ -29,9 +37,11 @@ from store.reviews import catch_up, projection_progress
 async def update_treatment_marks(context: Context) -> AsyncIterator[None]:
     """Check the records under each number that is pending, and have its patients recounted if a mark has changed."""
     tx = context.tx
+    async for _ in search_early_records(context):
+        yield
     for check in await program_numbers.load_pending_checks(tx):
         projected_seq = (await projection_progress.progress(tx)).passed_seq
-        dispenser = await dispensers.get(tx, check.number)
+        dispenser = await pharmacy_numbers.load_entry(tx, check.number)
         is_complete = True
         async for page in exempt_records.page_active(tx, check.number):
             if await _has_new_sign(tx, check, page):
@@ -43,8 +53,7 @@ async def update_treatment_marks(context: Context) -> AsyncIterator[None]:
             if ready_rows:
                 await change(context, partial(_record_change, check=check, upto_seq=projected_seq))
             for row in ready_rows:
-                reason = None if TREATMENT_MARK in row["marks"] else "treatment"
-                await change(context, partial(store_exemption, row=row, dispenser=dispenser, reason=reason))
+                await change(context, partial(_reverse_mark, row=row, dispenser=dispenser, check=check))
             yield
         if is_complete:
             await change(context, partial(_finish, check=check))
@@ -70,7 +79,9 @@ async def _select_wrongly_marked(
 ) -> list[Row]:
     """Return the dispenser's records that have the mark and should not, or the reverse."""
     if not check.is_program:
-        rows = [row for row in rows if TREATMENT_MARK in row["marks"]]
+        # A mere sign never adds the mark, because that would remove the fill's MME.
+        is_exempt = await _has_treatment_exemption(tx, check, dispenser)
+        rows = [row for row in rows if TREATMENT_MARK in row["marks"] or (is_exempt and _is_declared(row, dispenser))]
     if not rows:
         return []
     rows = await number_holders.select_own_rows(tx, check.dispenser, rows)
@@ -86,13 +97,29 @@ async def _select_wrongly_marked(
     return wrong_rows
 
 
+async def _has_treatment_exemption(tx: Transaction, check: PendingCheck, dispenser: Dispenser | None) -> bool:
+    """Return whether the records' owner has a program's exemption, and nobody has decided that it is not a program."""
+    if dispenser is None or dispenser.dispenser != check.dispenser:
+        return False
+    has_exemption = any(exemption.reason == "treatment" for exemption in dispenser.exemptions)
+    return has_exemption and await treatment_statuses.load_status(tx, dispenser.dispenser) != "denied"
+
+
 def _is_claimed(row: Row, dispenser: Dispenser | None) -> bool:
     """Return whether a record may have its mark from its own fields, an import or an exemption, and not from the registry."""
     original = read_original(row["original"])
     if original("DSP24") == DEPENDENCY_TREATMENT or IMPORTED in row["marks"].split():
         return True
-    dispensed_on = original("DSP17") or row["filled_on"]
-    return dispenser is not None and dispenser.find_exemption_reason(dispensed_on) == "treatment"
+    return _is_declared(row, dispenser)
+
+
+def _is_declared(row: Row, dispenser: Dispenser | None) -> bool:
+    return dispenser is not None and find_declared_exemption(row, dispenser) == "treatment"
+
+
+async def _reverse_mark(context: Context, row: Row, dispenser: Dispenser | None, check: PendingCheck) -> None:
+    reason = None if TREATMENT_MARK in row["marks"] else "treatment"
+    await store_exemption(context, row, dispenser, reason, is_repair=check.is_repair)
 
 
 async def _record_change(context: Context, check: PendingCheck, upto_seq: int) -> None:

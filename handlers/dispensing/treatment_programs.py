@@ -14,7 +14,7 @@ from handlers.dispensing.register_checks import PharmacyRegistration
 from handlers.patients.originals import read_original
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from store.contract import Transaction
-from store.dispensing import dispensers, number_holders, program_numbers, treatment_statuses
+from store.dispensing import dispensers, number_holders, pharmacy_numbers, program_numbers, treatment_statuses
 from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.treatment_statuses import PROGRAM, TREATMENT_MARK, UNDECIDED, Status
@@ -108,7 +108,7 @@ def is_for_dependence(original: str) -> bool:
 
 async def _watch_unlisted_products(tx: Transaction, source: PharmacyRegistration, contents: Sequence[Content]) -> None:
     """Remember who reports an unlisted product for dependence, because a later drug table may show that it is methadone."""
-    if source.listed_products is None:
+    if source.listed_products is None:  # ``_early_signs.py`` reads these records once there is a table.
         return
     unlisted = (content for content in contents if not source.listed_products.issuperset(content.products))
     for number in sorted({content.dispenser for content in unlisted if is_for_dependence(content.original)}):
@@ -213,9 +213,8 @@ async def _deny(tx: Transaction, dispenser: Dispenser) -> None:
 
 async def _list_numbers_in_use(tx: Transaction, dispenser: Dispenser) -> list[str]:
     """Return a dispenser's current numbers. If its entry lacks a DEA number, add those under which it has reported."""
-    reported = [] if dispenser.dea else await treatment_statuses.load_other_sites(tx, dispenser.dispenser)
-    registered = (await dispensers.load_by_number(tx, reported) or {}) if reported else {}
-    return [*dispenser.current_numbers, *(number for number in reported if number not in registered)]
+    numbers = dispenser.numbers if dispenser.dea else await pharmacy_numbers.list_record_numbers(tx, dispenser)
+    return [number for number in numbers if number not in dispenser.former_numbers]
 
 
 async def follow_program(tx: Transaction, dispenser: Dispenser) -> None:

@@ -8,13 +8,13 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, NamedTuple, get_args
 
+from handlers.dispensing.record_dates import read_record_day
 from handlers.drugs.doses import UNIT_NAMES, daily_amounts, get_quantity_unit
 from handlers.history.indicators import rounded_mme
 from handlers.history.people import IdentityKey, identity_key
 from handlers.history.supplies import Dispensed
 from handlers.patients.namesakes import read_animal_name
-from handlers.reviews.supply import parse_day, read_reported_schedules
-from messages.asap.values import iso_date
+from handlers.reviews.supply import read_reported_schedules
 from messages.history_report import Class, DailyDose, Fill, Identity, Pharmacy, Prescriber
 from store.dispensing.drugs import Drug
 from store.dispensing.extracts import IMPORTED
@@ -99,7 +99,7 @@ def build_fill_line(
         pharmacy=pharmacies[owner or record.dispenser].no,
         filled_on=date.fromisoformat(record.filled_on),
         written_on=date.fromisoformat(record.written_on),
-        sold_on=parse_day(read_field(_DATE_SOLD)),
+        sold_on=read_record_day(read_field, _DATE_SOLD),
         starts_on=supply.starts_on,
         ends_on=supply.ends_on,
         prescription_number=record.prescription_number,
@@ -164,7 +164,7 @@ def _calculate_daily_doses(product: Drug, quantity: str, quantity_unit: str, day
 def _collect_flags(fill: Dispensed) -> tuple[str, ...]:
     """Return the stored flags of a fill, without their details, and a flag for each missing or questionable value."""
     flags = [flag.partition(":")[0] for flag in fill.row["marks"].split() if flag != RETURNED]
-    if IMPORTED in flags and not iso_date(fill.original(_DATE_WRITTEN)):
+    if IMPORTED in flags and not read_record_day(fill.original, _DATE_WRITTEN):
         flags.append("written_on_unknown")
     if not fill.record.days_supply:
         flags.append("days_supply_unknown")

@@ -23,7 +23,8 @@ from messages.history_report import CAUTION_AGE_MAX, Caution, Pharmacy
 from messages.values.typed import format_phone
 from store.contract import Transaction
 from store.dispensing import dispensers, failed_files
-from store.dispensing.dispensers import OverdueDispenser
+from store.dispensing.dispensers import Dispenser, OverdueDispenser
+from store.dispensing.pharmacy_numbers import map_to_registered_numbers
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,12 +45,17 @@ async def check_reported_days(
     policy: Policy,
     *,
     is_clinical: bool = False,
+    register: Mapping[str, Dispenser] | None = None,
 ) -> MissingDays:
     """Find the days of the report's period that its pharmacies have not reported, and warn of the recent ones.
 
-    If a pharmacy has not reported a phone number, a clinical reader gets that of its contact.
+    If a pharmacy has not reported a phone number, a clinical reader gets that of its contact. ``register`` has the
+    pharmacies' entries, without which a number that the registry lacks has no missing days.
     """
-    histories = await dispensers.load_incomplete(tx, pharmacies, compute_overdue_cutoff("pharmacy", today, policy))
+    registered_numbers = map_to_registered_numbers(pharmacies, register or {})
+    cutoff = compute_overdue_cutoff("pharmacy", today, policy)
+    incomplete = await dispensers.load_incomplete(tx, set(registered_numbers.values()), cutoff)
+    histories = {number: incomplete[known] for number, known in registered_numbers.items() if known in incomplete}
     awaited_periods = await failed_files.load_awaited_periods(tx, {one.dispenser for one in histories.values()})
     updated = {number: pharmacy.model_copy(update={"overdue_days": 0}) for number, pharmacy in pharmacies.items()}
     cautions: dict[str, Caution] = {}

@@ -17,8 +17,9 @@ from messages.history_report import Identity, Pharmacy, Prescriber, ReportedPati
 from messages.values.ages import compute_age
 from messages.values.identifiers import NCPDP_LENGTH
 from store.contract import Transaction
-from store.dispensing import dispensers, number_holders, registrants
+from store.dispensing import dispensers, number_holders, pharmacy_numbers, registrants
 from store.dispensing.dispensers import Dispenser
+from store.dispensing.pharmacy_numbers import map_to_registered_numbers
 from store.dispensing.registrants import Registrant, format_address
 
 IdentityKey = tuple[str, str, str, str, str, str | None]
@@ -140,6 +141,7 @@ def build_prescribers(found: Sequence[Dispensed]) -> dict[str, Prescriber]:
 
 
 def _describe_prescriber(number: int, fills: Sequence[Dispensed]) -> Prescriber:
+    fills = sorted(fills, key=lambda fill: fill.record.filled_on, reverse=True)  # A report lists active fills first.
     originals = [fill.original for fill in fills]
     named_original = next((original for original in originals if _format_prescriber_name(original)), originals[0])
     addresses = (
@@ -195,10 +197,10 @@ async def identify_pharmacies(tx: Transaction, fills: Sequence[Dispensed]) -> tu
 async def load_owners(tx: Transaction, fills: Sequence[Dispensed]) -> tuple[Mapping[str, Dispenser], list[str]]:
     """Return the registered pharmacies of the fills by identifier, and the identifier of each fill's pharmacy."""
     owners = [fill.record.dispenser for fill in fills]
-    register = await dispensers.load_by_number(tx, set(owners)) or {}
+    register = await pharmacy_numbers.load_entries(tx, set(owners))
     if holders := {number: holder.dispenser for number, holder in register.items() if number in holder.shared_numbers}:
         owners = await number_holders.find_owner_numbers(tx, [fill.row for fill in fills], holders)
-        register = await dispensers.load_by_number(tx, set(owners)) or {}
+        register = await pharmacy_numbers.load_entries(tx, set(owners))
     return register, owners
 
 
@@ -245,15 +247,22 @@ def _describe_pharmacy(number: int, identifier: str, reported: Registrant, regis
 
 
 async def adjust_reporting_dates(
-    tx: Transaction, pharmacies: Mapping[str, Pharmacy], policy: Policy, today: date
+    tx: Transaction,
+    pharmacies: Mapping[str, Pharmacy],
+    policy: Policy,
+    today: date,
+    *,
+    register: Mapping[str, Dispenser] | None = None,
 ) -> dict[str, Pharmacy]:
     """Adjust each "reported through" date, so that no pharmacy seems late for days that it need not report (rule 42).
 
     Those are the days before reporting to this system became mandatory, and the days after the pharmacy closed.
     """
+    registered_numbers = map_to_registered_numbers(pharmacies, register or {})
     adjusted = {}
     for identifier, pharmacy in pharmacies.items():
-        reported_through = await _adjust_reported_through(tx, identifier, pharmacy.reported_to, policy, today)
+        number = registered_numbers[identifier]
+        reported_through = await _adjust_reported_through(tx, number, pharmacy.reported_to, policy, today)
         adjusted[identifier] = pharmacy.model_copy(update={"reported_to": reported_through})
     return adjusted
 

@@ -13,6 +13,7 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from handlers.dispensing.record_dates import read_record_day
 from handlers.drugs.derived_fields import find_drug_substances, is_buprenorphine
 from handlers.drugs.substances import CLASSES, pick_strictest_schedule
 from handlers.measures.fills import Fill, ParsedSupply
@@ -121,7 +122,7 @@ def build_row(
     # Some pharmacies enter the birth date as the date written. Only a newborn's prescription can really have it.
     has_birth_date = fill.written_on == stored.born_on and _compute_age(stored.born_on, supply.filled_on) != "0"
     # An imported fill without a date written is stored with its date filled.
-    has_written_on = not has_birth_date and parse_day(original(_DATE_WRITTEN_FIELD)) is not None
+    has_written_on = not has_birth_date and read_record_day(original, _DATE_WRITTEN_FIELD) is not None
     review_needed = "" if has_birth_date else _describe_review_need(parsed, fill, policy)
     return StudyRow(
         patient=patient.code,

@@ -45,6 +45,11 @@ class Exemption(NamedTuple):
     from_on: str
     to_on: str
 
+    @property
+    def period(self) -> Period:
+        """Return its first and its last day."""
+        return date.fromisoformat(self.from_on), date.fromisoformat(self.to_on)
+
 
 @dataclass(frozen=True, slots=True)
 class Dispenser:
@@ -95,6 +100,11 @@ class Dispenser:
         """Return all numbers that identify the dispenser: its current ones, and then its former ones."""
         return self.current_numbers + self.former_numbers
 
+    @property
+    def closings(self) -> tuple[Period, ...]:
+        """Return the periods in which the dispenser is temporarily closed."""
+        return _list_closings(self.exemptions)
+
     def find_exemption_reason(self, day: str) -> str | None:
         """Return the reason why the dispenser is exempt on a day, or None."""
         reasons = (exemption.reason for exemption in self.exemptions if exemption.from_on <= day <= exemption.to_on)
@@ -135,6 +145,8 @@ class OverdueDispenser:
     """The days that its records report and their numbers of fills, from some weeks before each day that can be missing."""
     rejected_days: frozenset[date] = frozenset()
     """The days of its rejected records that still await their correction."""
+    closings: tuple[Period, ...] = ()
+    """Those of its exemptions in which it is temporarily closed."""
 
     @property
     def number(self) -> str:
@@ -220,11 +232,7 @@ async def load_by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[s
     if not rows:
         is_register_empty = await tx.row("dispensers.any") is None
         return None if is_register_empty else {}
-    keys = json.dumps(sorted({row["dispenser"] for row in rows}))
-    exemptions = defaultdict(list)
-    for row in await tx.rows("dispensers.exemptions", dispensers=keys):
-        reason = row["reason"] or (NOTHING_TO_REPORT if row["ends_with_fill"] else _TEMPORARILY_CLOSED)
-        exemptions[row["dispenser"]].append(Exemption(reason, row["from_on"], row["to_on"]))
+    exemptions = await _load_exemptions(tx, {row["dispenser"] for row in rows})
     histories = await number_holders.load_histories(tx, {row["dispenser"] for row in rows if row["changed_numbers"]})
     return {
         row["number"]: _read_dispenser(
@@ -232,6 +240,18 @@ async def load_by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[s
         )
         for row in rows
     }
+
+
+async def _load_exemptions(tx: Transaction, keys: Collection[str]) -> defaultdict[str, list[Exemption]]:
+    exemptions = defaultdict(list)
+    for row in await tx.rows("dispensers.exemptions", dispensers=json.dumps(sorted(keys))):
+        reason = row["reason"] or (NOTHING_TO_REPORT if row["ends_with_fill"] else _TEMPORARILY_CLOSED)
+        exemptions[row["dispenser"]].append(Exemption(reason, row["from_on"], row["to_on"]))
+    return exemptions
+
+
+def _list_closings(exemptions: Sequence[Exemption]) -> tuple[Period, ...]:
+    return tuple(exemption.period for exemption in exemptions if exemption.reason == _TEMPORARILY_CLOSED)
 
 
 async def has_closed(tx: Transaction, number: str, *, by: date) -> bool:
@@ -245,16 +265,17 @@ async def get(tx: Transaction, number: str) -> Dispenser | None:
     return registered.get(number)
 
 
-async def load_submitter_contacts(tx: Transaction, sender: str) -> Sequence[str]:
-    """Return the addresses that are contacts of all open dispensers for which a sender is registered."""
-    first_dispenser = await tx.row("dispensers.first_of_submitter", sender=sender)
+async def load_submitter_contacts(tx: Transaction, sender: str, *, today: date = date.max) -> Sequence[str]:
+    """Return the addresses that are contacts of all of a sender's dispensers, except those that closed before ``today``."""
+    asked = {"sender": sender, "today": today.isoformat()}
+    first_dispenser = await tx.row("dispensers.first_of_submitter", **asked)
     if not first_dispenser:
         return []
     candidates = (first_dispenser["contact_email"], *json.loads(first_dispenser["further_contacts"]))
     shared_contacts = []
     for address in deduplicate_addresses(candidates):
         dispenser_without_it = await tx.row(
-            "dispensers.other_of_submitter", sender=sender, address=normalize_address(address)
+            "dispensers.other_of_submitter", **asked, address=normalize_address(address)
         )
         if dispenser_without_it is None:
             shared_contacts.append(address)
@@ -341,6 +362,11 @@ async def close(
     return is_stored
 
 
+async def has_stopped_reminders(tx: Transaction, dispenser: str) -> bool:
+    """Return whether the reminders were stopped at a dispenser's latest closing, even if it has reopened since."""
+    return await tx.row("dispensers.stopped_reminders", dispenser=dispenser) is not None
+
+
 async def cancel_closing(tx: Transaction, dispenser: str) -> None:
     """Remove the closing day of a dispenser."""
     async with edited_values.track(tx, dispenser):
@@ -421,9 +447,7 @@ async def read_with_periods(
     covered_to = {row["dispenser"]: date.fromisoformat(row["covered_to"]) for row in rows}
     keys = list(covered_to)
     zero_reports = await load_zero_periods(tx, keys)
-    exemptions = defaultdict(list)
-    for row in await tx.rows("dispensers.exemptions", dispensers=json.dumps(keys)):
-        exemptions[row["dispenser"]].append((date.fromisoformat(row["from_on"]), date.fromisoformat(row["to_on"])))
+    exemptions = await _load_exemptions(tx, keys)
     weekday_rows = await tx.rows("dispensers.closed_weekdays", dispensers=json.dumps(keys))
     closed_weekdays = {row["dispenser"]: tuple(json.loads(row["closed_weekdays"])) for row in weekday_rows}
     gaps = await reporting_gaps.load_for_dispensers(tx, keys)
@@ -441,7 +465,8 @@ async def read_with_periods(
             OverdueDispenser,
             row,
             zero_periods=tuple(zero_reports.get(key, ())),
-            exemptions=tuple(exemptions[key]),
+            exemptions=tuple(exemption.period for exemption in exemptions[key]),
+            closings=_list_closings(exemptions[key]),
             closed_weekdays=closed_weekdays[key],
             gaps=tuple(gaps[key]),
             fills=fills[key],

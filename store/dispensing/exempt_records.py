@@ -26,13 +26,28 @@ class ShortenedExemption:
     to_on: str
 
 
+@dataclass(frozen=True, slots=True)
+class ChangedExemption(ShortenedExemption):
+    """An exemption whose records have not been checked since it was declared, or since its end was moved either way."""
+
+    from_on: str
+    is_shortened: bool
+    is_repair: bool
+    """Whether the check only repairs the marks that an earlier release left."""
+
+
+async def load_changed_exemptions(tx: Transaction) -> Sequence[ChangedExemption]:
+    """Return the exemptions whose records must be checked. A shortened one comes before any repair."""
+    return [build_from_row(ChangedExemption, row) for row in await tx.rows("exempt_records.changed")]
+
+
 async def load_shortened_exemptions(tx: Transaction) -> Sequence[ShortenedExemption]:
     """Return the exemptions whose records must be checked."""
     return [build_from_row(ShortenedExemption, row) for row in await tx.rows("exempt_records.shortened")]
 
 
 async def finish_exemption(tx: Transaction, exemption: ShortenedExemption) -> None:
-    """Store that an exemption's records were checked, unless it was shortened again meanwhile."""
+    """Store that an exemption's records were checked, unless its end was moved again meanwhile."""
     await tx.run("exempt_records.finish", no=exemption.no, to_on=exemption.to_on)
 
 

@@ -68,6 +68,11 @@ async def list_record_numbers(tx: Transaction, dispenser: Dispenser) -> list[str
     return [*dispenser.numbers, *sorted(unregistered)]
 
 
+def map_to_registered_numbers(numbers: Collection[str], entries: Mapping[str, Dispenser]) -> dict[str, str]:
+    """Return for each number a current one of its entry, for statements that know only the registry. Without one, it stays."""
+    return {number: entries[number].numbers[0] if number in entries else number for number in numbers}
+
+
 async def _match_unregistered(tx: Transaction, numbers: Collection[str]) -> Mapping[str, PharmacyMatch]:
     registered_numbers: dict[str, str] = {}
     for row in await tx.rows("pharmacy_numbers.senders", numbers=json.dumps(sorted(numbers))):

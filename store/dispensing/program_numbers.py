@@ -26,6 +26,8 @@ class PendingCheck:
     is_program: int
     requests: int
     """How often a check was requested. It shows whether another request arrived during the check."""
+    is_repair: bool = False
+    """Whether the check only repairs the marks that an earlier release left."""
 
 
 class MarksChange(NamedTuple):
@@ -42,10 +44,12 @@ async def set_program(tx: Transaction, dispenser: str, numbers: Iterable[str], *
 
 
 async def request_check(
-    tx: Transaction, dispenser: str, numbers: Iterable[str], *, is_known_only: bool = False
+    tx: Transaction, dispenser: str, numbers: Iterable[str], *, is_known_only: bool = False, is_repair: bool = False
 ) -> None:
     """Have a dispenser's records under these numbers checked. ``is_known_only`` skips the numbers that have no row."""
-    statement = "program_numbers.request_if_known" if is_known_only else "program_numbers.request"
+    statement = "program_numbers.request_repair" if is_repair else "program_numbers.request"
+    if is_known_only:
+        statement = "program_numbers.request_if_known"
     for number in sorted(numbers):
         await tx.run(statement, number=number, dispenser=dispenser)
 

@@ -1,4 +1,4 @@
-"""Store the name, phone number and address of each reporting pharmacy, as its newest file or record gave them.
+"""Store the name, phone number and address of each reporting pharmacy, as its files and records last gave them.
 
 Only pharmacies have such a table, because a file gives their details once. A patient report reads the details of prescribers and
 patients from the records as they were sent, so storing a record costs nothing extra.
@@ -52,22 +52,34 @@ async def load_registrants(tx: Transaction, numbers: Collection[str]) -> Mapping
 async def update_registrants(tx: Transaction, versions: Collection[tuple[Registrant, str, int]]) -> None:
     """Store contact details that are new or newer. Each comes with its ``said_at`` and the sequence number of its message.
 
-    Most files repeat the details of the previous one, and then nothing is written.
+    Most files repeat the details of the previous one, and then nothing is written. So the stored time is that of the last
+    change, and a file that arrives late replaces the details of any newer file that merely repeated them.
     """
-    # Details without a name and a phone number are ignored. If a number occurs several times, its last version counts.
-    reported = {
-        registrant.number: (registrant, said_at, seq)
-        for registrant, said_at, seq in versions
-        if registrant.name or registrant.phone
-    }
-    stored = await _load_with_times(tx, reported) if reported else {}
-    changed_rows = []
-    for number, (registrant, said_at, seq) in sorted(reported.items()):
-        if number not in stored or _should_replace(registrant, said_at, *stored[number]):
-            changed_rows.append((*registrant, said_at, seq))
-    if changed_rows:
+    # Details without a name and a phone number are ignored.
+    reported = [
+        (registrant, said_at, seq) for registrant, said_at, seq in versions if registrant.name or registrant.phone
+    ]
+    stored = await _load_with_times(tx, {registrant.number for registrant, _, _ in reported}) if reported else {}
+    changed = {}
+    for registrant, said_at, seq in reported:
+        number = registrant.number
+        earlier = stored.get(number)
+        completed = registrant if earlier is None else _keep_omitted_details(registrant, earlier[0])
+        if earlier is None or _should_replace(completed, said_at, *earlier):
+            stored[number] = (completed, said_at)
+            changed[number] = (*completed, said_at, seq)
+    if changed:
         # This upsert replaces the stored details, unless those are newer.
-        await tx.insert_all("registrants.put", changed_rows)
+        await tx.insert_all("registrants.put", sorted(changed.values()))
+
+
+def _keep_omitted_details(reported: Registrant, stored: Registrant) -> Registrant:
+    """Fill in what a zero report or another short submission leaves out. Another name with an address may be a buyer's."""
+    if reported == stored or (reported.address and reported.name.casefold() not in ("", stored.name.casefold())):
+        return reported
+    return reported._replace(
+        npi=reported.npi or stored.npi, phone=reported.phone or stored.phone, address=reported.address or stored.address
+    )
 
 
 def _should_replace(registrant: Registrant, said_at: str, stored: Registrant, stored_at: str) -> bool:

@@ -63,6 +63,28 @@ async def subtract_voided(tx: Transaction, seq: int) -> dict[str, set[date]]:
     return emptied_days
 
 
+async def load_voided_records(tx: Transaction, seq: int) -> Sequence[Row]:
+    """Return the number, date filled and original text of each record that a message has voided."""
+    return await tx.rows("reported_days.voided_records", seq=seq)
+
+
+async def load_active_records(tx: Transaction, number: str, from_on: date, to_on: date) -> Sequence[Row]:
+    """Return the date filled and original text of the active records under a number that were filled in a period."""
+    days = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
+    return await tx.rows("reported_days.active_records", dispenser=number, **days)
+
+
+async def subtract(tx: Transaction, dispenser: str, day: date, *, fills: int, sales: int) -> DayVolume | None:
+    """Subtract voided records from a day. Return what is left, or None if the day is not stored."""
+    row = await tx.row("reported_days.reduce", dispenser=dispenser, day=day.isoformat(), fills=fills, sales=sales)
+    return None if row is None else DayVolume(row["fills"], row["sales"])
+
+
+async def set_unreported(tx: Transaction, dispenser: str, day: date) -> None:
+    """Store that no record reports a day."""
+    await tx.run("reported_days.set_unreported", dispenser=dispenser, day=day.isoformat())
+
+
 async def retreat(tx: Transaction, dispenser: str, covered_to: date) -> None:
     """Move a dispenser's last reported day back."""
     await tx.run("reported_days.retreat", dispenser=dispenser, covered_to=covered_to.isoformat())

@@ -59,12 +59,12 @@ SELECT dispenser FROM dispensers WHERE dispenser = :dispenser
 
 -- name: first_of_submitter
 SELECT d.contact_email, d.further_contacts FROM dispenser_submitters AS s JOIN dispensers AS d ON d.dispenser = s.dispenser
-WHERE s.sender = :sender AND d.closed_on IS NULL LIMIT 1
+WHERE s.sender = :sender AND (d.closed_on IS NULL OR d.closed_on >= :today) LIMIT 1
 
 -- name: other_of_submitter
 -- An open dispenser of the sender that does not have this contact.
 SELECT d.dispenser FROM dispenser_submitters AS s JOIN dispensers AS d ON d.dispenser = s.dispenser
-WHERE s.sender = :sender AND d.closed_on IS NULL AND lower(d.contact_email) <> :address
+WHERE s.sender = :sender AND (d.closed_on IS NULL OR d.closed_on >= :today) AND lower(d.contact_email) <> :address
     AND NOT EXISTS (SELECT 1 FROM further_contacts AS c WHERE c.address_key = :address AND c.dispenser = d.dispenser)
 LIMIT 1
 
@@ -160,6 +160,9 @@ SELECT registered_on FROM dispensers WHERE dispenser = :dispenser
 -- A closing day in the future can still change.
 UPDATE dispensers SET closed_on = :closed_on, stops_reminders = :stops_reminders
 WHERE dispenser = :dispenser AND (closed_on IS NULL OR closed_on > :today OR :corrects = 1)
+
+-- name: stopped_reminders
+SELECT dispenser FROM dispensers WHERE dispenser = :dispenser AND stops_reminders = 1
 
 -- name: cancel_closing
 UPDATE dispensers SET closed_on = NULL WHERE dispenser = :dispenser

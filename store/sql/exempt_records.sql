@@ -2,8 +2,16 @@
 SELECT x.no, coalesce(nullif(d.dea, ''), nullif(d.npi, ''), d.ncpdp) AS number, x.reason, x.to_on
 FROM dispenser_exemptions AS x CROSS JOIN dispensers AS d WHERE x.is_shortened = 1 AND d.dispenser = x.dispenser
 
+-- name: changed
+SELECT x.no, coalesce(nullif(d.dea, ''), nullif(d.npi, ''), d.ncpdp) AS number, x.reason, x.to_on, x.from_on,
+    x.is_shortened = 1 AS is_shortened, x.is_repair > x.is_shortened AS is_repair
+FROM (SELECT no FROM dispenser_exemptions WHERE is_shortened = 1
+    UNION SELECT no FROM dispenser_exemptions WHERE is_unchecked = 1 AND reason <> '') AS changed
+CROSS JOIN dispenser_exemptions AS x CROSS JOIN dispensers AS d WHERE x.no = changed.no AND d.dispenser = x.dispenser
+ORDER BY x.is_shortened DESC, x.no
+
 -- name: finish
-UPDATE dispenser_exemptions SET is_shortened = 0 WHERE no = :no AND to_on = :to_on
+UPDATE dispenser_exemptions SET is_shortened = 0, is_unchecked = 0, is_repair = 0 WHERE no = :no AND to_on = :to_on
 
 -- name: page_end
 -- The prescription number at which a page of a dispenser's records ends. It is NULL after the last page.

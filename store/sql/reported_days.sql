@@ -24,6 +24,23 @@ UPDATE dispenser_days SET fills = CASE WHEN fills > :fills THEN fills - :fills E
 WHERE dispenser = (SELECT n.dispenser FROM dispenser_numbers AS n WHERE n.number = :number) AND day = :day
 RETURNING is_reported
 
+-- name: voided_records
+SELECT dispenser, filled_on, original FROM dispensations WHERE seq = :seq AND state = 'voided'
+
+-- name: active_records
+SELECT d.filled_on, d.original FROM dispensations AS d
+WHERE d.state || ' ' || d.dispenser = 'active ' || :dispenser AND d.filled_on >= :from_on AND d.filled_on <= :to_on
+
+-- name: reduce
+-- A day from before release 0.8.0 has no number of sales, and keeps NULL.
+UPDATE dispenser_days SET fills = CASE WHEN fills > :fills THEN fills - :fills ELSE 0 END,
+    sales = CASE WHEN sales <= :sales THEN 0 ELSE sales - :sales END
+WHERE dispenser = :dispenser AND day = :day
+RETURNING fills, sales
+
+-- name: set_unreported
+UPDATE dispenser_days SET is_reported = 0 WHERE dispenser = :dispenser AND day = :day
+
 -- name: between sqlite
 -- Each item of the JSON list has the dispenser, and the first and last day.
 SELECT d.dispenser, d.day, d.fills, d.sales FROM json_each(:periods) AS asked CROSS JOIN dispenser_days AS d

@@ -21,7 +21,7 @@ from messages.import_ import ImportDispensers, ImportedDispenser, ImportFills
 from messages.list import ListPage, ListRequested
 from messages.review import ReviewCaseOpened
 from store.contract import Store, Transaction
-from store.dispensing import drugs
+from store.dispensing import drugs, program_numbers
 from store.registration import agencies
 from store.statements import migrations, split_script
 from tests.conformance.measures import quarter
@@ -119,6 +119,8 @@ class Registry(SearchOffice):
         """Finish the background work that a change of the registry causes."""
         await self.read_all()
         await self.update_marks()
+        if await self.store.read(program_numbers.load_pending_checks):  # The first run has requested them.
+            await self.update_marks()
         await self.read_all()
 
     async def upgrade(self) -> None:
@@ -126,7 +128,7 @@ class Registry(SearchOffice):
         await change(self.store, "DROP TABLE program_numbers")
         await change(self.store, "ALTER TABLE dispensers DROP COLUMN has_type_none")
         for name, script in migrations("postgres" if "Postgres" in type(self.store).__name__ else "sqlite"):
-            for statement in split_script(script) if name.startswith(("0530", "0531")) else ():
+            for statement in split_script(script) if name.startswith(("0530", "0531", "0822")) else ():
                 await change(self.store, statement)
 
     async def count_alert_emails(self) -> int:

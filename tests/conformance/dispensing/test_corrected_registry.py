@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from datetime import date
+
 import pytest
 
 from handlers.outcomes import Done
 from messages.dispenser import DispenserChanged, DispenserClosed, DispenserExemptionDeclared, DispenserExemptionEnded
 from messages.import_ import ImportDispensers, ImportedDispenser
 from store.dispensing import exempt_records
-from tests.helpers.databases import rows
+from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.pharmacy_files import load_drugs, register
 from tests.helpers.reporting_month import ADMINISTRATOR, CONTACT, DEA, ReportingMonth, fill, june
@@ -145,7 +147,7 @@ async def test_records_after_the_new_end_of_an_exemption_lose_their_mark_and_nee
         ("2026-05-29",),
         ("2026-06-03",),
     ]
-    assert await month.store.read(exempt_records.load_shortened_exemptions) == []
+    assert await month.store.read(exempt_records.load_changed_exemptions) == []
 
 
 @pytest.mark.parametrize("facility", ["institutional", None])
@@ -158,3 +160,84 @@ async def test_a_record_that_is_exempt_by_itself_keeps_its_mark(store, facility)
     await month.sweep(june(4), "exemption_marks")
     marks = await read_marks(month)
     assert ("exempt" in marks["RX2"], "exempt" in marks["RX3"]) == (True, False)
+
+
+async def settle_marks(month, day):
+    await SearchOffice(month.store, now=month.now).read_all()
+    await month.sweep(june(day), "exemption_marks")
+    return await read_marks(month)
+
+
+async def test_a_record_that_was_sold_during_a_shortened_exemption_keeps_its_mark(month):
+    await exempt(month, "administered")
+    await month.send_file(9, fill(3, DSP17="20260603"), fill(4, DSP17="20260609"))
+    await decide(month, DispenserExemptionEnded, ended_on=june(8))
+    await decide(month, DispenserExemptionDeclared, exemption="administered", from_on=june(100))
+    assert await settle_marks(month, 10) == {"RX3": {"exempt"}, "RX4": set()}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("exemption", "is_imported", "marks"),
+    [("administered", False, {"exempt"}), ("sample", True, {"exempt"}), ("temporarily_closed", False, {"late"})],
+)
+async def test_a_later_exemption_reaches_the_stored_records_that_it_covers(month, exemption, is_imported, marks):
+    await load_drugs(month)
+    await month.send_file(8, fill(2, DSP17="20260603"), fill(3, DSP17="20260605"))
+    if is_imported:  # The second import extends the exemption.
+        for last_day in (2, 4):
+            row = ImportedDispenser(**ENTRY, exemption=exemption, exempt_from_on=june(2), exempt_to_on=june(last_day))
+            await month.send(ImportDispensers(rows=(row,)))
+            await settle_marks(month, 8)
+    else:
+        await decide(month, DispenserExemptionDeclared, exemption=exemption, from_on=june(3), to_on=june(4))
+    assert await settle_marks(month, 9) == {"RX2": marks, "RX3": set()}
+    assert await month.store.read(exempt_records.load_changed_exemptions) == []
+
+
+async def test_an_imported_record_loses_only_a_mark_that_the_ended_exemption_can_have_given_it(month):
+    await month.send_file(4, fill(1), fill(3))
+    await change(month.store, "UPDATE dispensations SET marks = 'imported exempt:sample'")
+    await decide(month, DispenserExemptionDeclared, exemption="sample", from_on=june(2), to_on=june(2))
+    assert await settle_marks(month, 5) == {"RX1": {"imported", "exempt"}, "RX3": {"imported", "exempt"}}
+    await exempt(month, "sample")
+    await decide(month, DispenserExemptionEnded, ended_on=june(1))
+    assert await settle_marks(month, 6) == {"RX1": {"imported", "exempt"}, "RX3": {"imported"}}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("stops_reminders", [False, True])
+@pytest.mark.parametrize("reopen", [register, lambda month: decide(month, DispenserChanged, **ENTRY, reopens=True)])
+async def test_the_days_that_were_missing_at_a_closing_stay_missing_after_a_reopening(month, reopen, stops_reminders):
+    await month.send_file(3, fill(2), fill(3))
+    month.go_to(10)
+    await decide(month, DispenserClosed, closed_on=june(10), stops_reminders=stops_reminders)
+    month.go_to(22)
+    await reopen(month)
+    (pharmacy,) = (await month.patient_report()).pharmacies
+    assert [(period.from_on, period.to_on) for period in pharmacy.missing_periods] == [(june(4), june(10))]
+    assert (pharmacy.reported_to, len(await month.cautions())) == (june(3), 1)
+    assert bool(await month.tasks(23)) == bool(await month.remind_of_days(23)) == (not stops_reminders)
+
+
+async def test_a_closing_on_the_calendar_s_last_day_can_be_undone(month):
+    await decide(month, DispenserClosed, closed_on=date.max)
+    await decide(month, DispenserChanged, **ENTRY, reopens=True, was_mistake=True)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("exemption", "to_on", "late"),
+    [
+        ("temporarily_closed", june(12), {"RX4"}),
+        ("temporarily_closed", date.max, {"RX4", "RX5"}),
+        ("sample", june(12), {"RX4", "RX5"}),
+    ],
+)
+async def test_only_a_temporary_closing_moves_a_deadline(month, exemption, to_on, late):
+    await month.send_file(3, fill(2), fill(3))
+    await decide(month, DispenserExemptionDeclared, exemption=exemption, from_on=june(8), to_on=to_on)
+    month.go_to(15)
+    assert (await month.patient_report()).pharmacies[0].overdue_days == len(late)
+    await month.send_file(15, fill(4), fill(5))
+    assert {number for number, marks in (await read_marks(month)).items() if marks} == late

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import date
 
 import pytest
 
+from messages.dispenser import DispenserExemptionEnded
 from store.dispensing.drugs import Composition, Drug
 from tests.conformance.measures.quarter import ALPRAZOLAM, BUPRENORPHINE, METHADONE, OXYCODONE, UNKNOWN
 from tests.helpers.databases import change, rows
@@ -218,3 +220,14 @@ async def test_a_program_that_is_marked_after_a_change_of_number_can_be_marked_u
     await registry.change(NEW, dea=CLINIC, facility=PROGRAM)
     await registry.change(CLINIC, dea=NEW, facility=PROGRAM)
     assert (await observe(registry), await registry.tasks(), await registry.disclosed()) == (TREATMENT, set(), set())
+
+
+@pytest.mark.long
+async def test_a_later_exemption_reaches_the_methadone_that_was_sold_during_it_and_its_end_leaves_that_alone(registry):
+    await registry.fill(CLINIC, 80, DSP17="20260612")
+    await registry.exempt(CLINIC)
+    assert await observe(registry) == TREATMENT
+    await registry.send(DispenserExemptionEnded(dispenser=CLINIC, ended_on=date(2026, 6, 12)))
+    assert await observe(registry) == TREATMENT
+    await registry.send(DispenserExemptionEnded(dispenser=CLINIC, ended_on=date(2026, 6, 11)))
+    assert await observe(registry) == COUNTED

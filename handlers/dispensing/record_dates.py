@@ -1,0 +1,26 @@
+"""Read the dates in a stored record's original text, which ASAP spells ``20260603`` and JSON spells ``2026-06-03``."""
+
+from __future__ import annotations
+
+from datetime import date
+from functools import lru_cache
+
+from handlers.patients.originals import Original
+from messages.asap.values import iso_date
+
+
+def read_record_day(original: Original, field: str) -> date | None:
+    """Return the day in a field such as ``DSP17``, or None if the field is empty or has no real date."""
+    return _parse_day(original(field))
+
+
+def read_dispensed_on(original: Original, filled_on: str) -> str:
+    """Return the day sold, or else the day filled, as YYYY-MM-DD. Deadlines and exemptions go by it (rules 40, 43)."""
+    sold_on = read_record_day(original, "DSP17")
+    return sold_on.isoformat() if sold_on else filled_on
+
+
+@lru_cache(maxsize=4096)  # The records of some years have no more different days.
+def _parse_day(text: str) -> date | None:
+    day = iso_date(text.replace("-", ""))
+    return date.fromisoformat(day) if day else None
