@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from enum import IntEnum
 
+from handlers.accounts.license_scopes import find_persons_reach
 from handlers.accounts.main_numbers import get_reported_at
 from handlers.accounts.numbers import is_additional_dea_number
 from handlers.accounts.precedence import predict_status
@@ -97,7 +98,8 @@ async def predict_changes(context: HandlerContext[CredentialChanged]) -> list[St
     status = CredentialStatus(kind, number, message.status, lapses_on, as_of)
     changes = await _predict_for_holders(context, [status])
     if kind == "license" and message.account_id:  # Another board may have issued the same number to someone else.
-        changes = [change for change in changes if change.account == account]
+        reach = await find_persons_reach(context, status.key, message.account_id)
+        changes = [change for change in changes if change.account.account_id in reach.account_ids]
     if account and await _would_get_number(context, account.account_id, status):
         stored, winner = await predict_status(context, status)
         changes.append(StatusChange(account, before=None, after=winner or stored))

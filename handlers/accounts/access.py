@@ -65,7 +65,9 @@ async def revoke_account(context: HandlerContext[AccountRevoked]) -> Done:
     """Revoke the access of an account (rule 20)."""
     account, state = await _load_for_decision(context, "revoked")
     reason = await _remove_access(context, account, state)
-    context.notify("account.revoked", account.email, {"name": account.name, "reason": reason})
+    # The address of a deactivated account may be another person's by now (rule 2).
+    if account.is_open or not await registrations.address_in_use(context.tx, account.email):
+        context.notify("account.revoked", account.email, {"name": account.name, "reason": reason})
     context.publish("account.revoked", {"account_id": account.account_id})
     return Done({"state": state})
 

@@ -15,6 +15,7 @@ from handlers.rights.users import is_barred
 from handlers.secrets.held_messages import read_held_message
 from messages.account import AccountDeactivated, AccountRevoked, AccountSuspended
 from messages.credential import SANCTIONS, CredentialChanged, CredentialRosterReceived
+from messages.import_ import ImportLicenses
 from store.accounts import access_emails, accounts
 from store.accounts.accounts import Account
 from store.contract import format_db_timestamp
@@ -29,8 +30,10 @@ DECISION_NAMES: Final = {
     AccountRevoked.kind: "a revocation",
     AccountDeactivated.kind: "a deactivation",
 }
-_KINDS: Final = frozenset({*DECISION_NAMES, CredentialChanged.kind, CredentialRosterReceived.kind})
-_QUEUES: Final = ("pmp.account", "pmp.credential", "pmp.import")
+LIST_KINDS: Final = (CredentialRosterReceived.kind, ImportLicenses.kind)
+_KINDS: Final = frozenset({*DECISION_NAMES, CredentialChanged.kind, *LIST_KINDS})
+_FAMILIES: Final = ("account", "credential", "import")
+_QUEUES: Final = tuple(f"pmp.{family}" for family in _FAMILIES)
 _STARTUP: Final = timedelta(minutes=2)
 """After a stop of the whole site, the first heartbeat can come this long before the first samples."""
 _CREDENTIALS: Final = {"csp": "CSP registration", "dea": "DEA registration", "license": "license"}
@@ -43,8 +46,7 @@ _REMAINING_ACCESS: Final = {
 
 async def list_candidates(context: Context) -> list[HeldMessage]:
     """Return the held messages whose type can end an account's access, oldest first."""
-    held = await held_messages.list_of_family(context.tx, "account")
-    held += await held_messages.list_of_family(context.tx, "credential")
+    held = [message for family in _FAMILIES for message in await held_messages.list_of_family(context.tx, family)]
     return sorted((message for message in held if message.kind in _KINDS), key=lambda message: message.seq)
 
 

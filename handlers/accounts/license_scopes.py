@@ -36,9 +36,9 @@ async def find_reach(context: Context, status: CredentialStatus, account_id: str
     if status.kind != "license":
         return Reach()
     await credentials.lock_all(context.tx, "license", [status.key])  # Messages about one number take turns.
-    holders = await license_scopes.list_holders(context.tx, status.key)
     if account_id is not None:
-        return await _find_persons_reach(context, account_id, holders)
+        return await find_persons_reach(context, status.key, account_id)
+    holders = await license_scopes.list_holders(context.tx, status.key)
     own_statuses = await license_scopes.load_statuses(context.tx, status.key)
     scopes = []
     for scope, own_status in own_statuses.items():
@@ -51,20 +51,30 @@ async def find_reach(context: Context, status: CredentialStatus, account_id: str
     return Reach(tuple(scopes), keeps_sanction)
 
 
-async def _find_persons_reach(context: Context, account_id: str, holders: list[LicenseHolder]) -> Reach:
+async def find_persons_reach(context: Context, key: str, account_id: str) -> Reach:
     """Include the person's other accounts, because the licensing system may not know that someone has registered again."""
+    holders = await license_scopes.list_holders(context.tx, key)
     named = [holder for holder in holders if holder.account_id == account_id]
     is_named_open = any(map(_is_open, named))
     own_accounts = list(named)
+    second_accounts = []  # These are open at the same time as the named one.
     for holder in holders:
-        is_other_person = is_named_open and _is_open(holder)
-        if holder in named or is_other_person:
+        if holder in named:
             continue
-        if await _is_same_licensee(context, holder.account_id, account_id):
+        if is_named_open and _is_open(holder):
+            if await _has_same_name_and_birth_date(context, holder.account_id, account_id):
+                second_accounts.append(holder)
+        elif await _is_same_licensee(context, holder.account_id, account_id):
             own_accounts.append(holder)
-    scopes = tuple(dict.fromkeys(holder.scope for holder in own_accounts if holder.scope))
-    account_ids = {account_id, *(holder.account_id for holder in own_accounts)}
-    return Reach(scopes or (build_scope(account_id),), account_ids=tuple(sorted(account_ids)))
+    # A newer status of a second account must not keep this one from the named account.
+    scopes = _list_scopes(own_accounts) or [build_scope(account_id)]
+    scopes += _list_scopes(second_accounts)
+    account_ids = {account_id, *(holder.account_id for holder in (*own_accounts, *second_accounts))}
+    return Reach(tuple(dict.fromkeys(scopes)), account_ids=tuple(sorted(account_ids)))
+
+
+def _list_scopes(holders: list[LicenseHolder]) -> list[str]:
+    return [holder.scope for holder in holders if holder.scope]
 
 
 async def share_license_status(context: Context, reach: Reach) -> None:
@@ -105,6 +115,14 @@ async def _is_same_licensee(context: Context, registration_id: str, other_id: st
         return False
     # The license type does not count, because an applicant could escape a sanction by typing another one.
     return describe_person(registration).is_same(describe_person(other))
+
+
+async def _has_same_name_and_birth_date(context: Context, account_id: str, other_id: str) -> bool:
+    """Compare the approved forms. An email address proves nothing here, because it may have passed to a colleague."""
+    forms = [await registrations.get(context.tx, registration_id) for registration_id in (account_id, other_id)]
+    person, other = (describe_person(form) for form in forms if form is not None)
+    has_same_birth_date = person.born_on is not None and person.born_on == other.born_on
+    return has_same_birth_date and person.name.casefold() == other.name.casefold()
 
 
 def describe_person(registration: Registration) -> PersonDetails:

@@ -33,7 +33,7 @@ async def _registered(context: HandlerContext[DispenserRegistered]) -> AsyncIter
     numbers = list_numbers(message)
     for number in numbers:
         yield Decision(Subject("dispenser registration", number))
-    existing = await _find_holder(context.tx, numbers)
+    existing = await find_holder(context.tx, numbers)
     if existing is None:  # A first registration must not supersede the messages that have waited for it.
         return
     yield Decision(Subject("closing", existing.dispenser))  # It reopens a dispenser that has closed.
@@ -149,7 +149,7 @@ def _name_submitter(key: str, sender: str) -> Subject:
     return Subject("submitter", key, sender)
 
 
-async def _find_holder(tx: Transaction, numbers: list[str]) -> Dispenser | None:
+async def find_holder(tx: Transaction, numbers: list[str]) -> Dispenser | None:
     """Return the dispenser that has one of these numbers now, or else the one that had all of them."""
     by_number = await dispensers.load_by_number(tx, numbers) or {}
     current = (holder for number, holder in by_number.items() if number in holder.current_numbers)

@@ -90,6 +90,16 @@ async def is_superseded(context: AnyContext) -> bool:
     return bool(superseded) and not _can_apply_rest(superseded, remaining)
 
 
+async def leave_out_superseded(context: AnyContext) -> AnyContext:
+    """Return the context with only those values of its message that a replay would still apply."""
+    message = context.message
+    own = await _list_decisions(message.kind, context)
+    for decision in await _find_superseded(context.tx, own, context):
+        if decision.leave_out is not None:
+            message = decision.leave_out(message)
+    return replace(context, message=message)
+
+
 async def store_past_decisions(context: AnyContext, reply: Answer | None) -> None:
     """Store the decisions of a message that has already had its outcome, so that a recovery does not undo them.
 
