@@ -158,3 +158,14 @@ async def test_health_checks_and_anonymous_page_views_are_not_logged(portal):
         for path in ("/", "/health", "/stay", "/terms", "/register", "/help", "/reports/how", "/reset/1", "/search"):
             await browser.open(path)
     assert HOSPITAL not in str(lines)
+
+
+@pytest.mark.parametrize(("name", "is_logged"), [("", False), (" ", False), ("Robin Example", True)])
+async def test_an_anonymous_complaint_is_not_logged(portal, name, is_logged):
+    doctor = await portal.person()
+    browser = await (await portal.browser(doctor)).open("/misuse")
+    complaint = {"What do you want": "Suspected misuse", "What happened?": "She looks up neighbors.", "Your name": name}
+    with capture_logs() as lines:
+        await browser.press("Submit complaint", complaint)
+    assert browser.title == "Complaint received"
+    assert [trace in str(lines) for trace in (doctor.id, "127.0.0.1")] == [is_logged] * 2

@@ -27,6 +27,7 @@ from handlers.history.sealing import open_sealed, public_part
 from handlers.secrets import Contents
 from messages.answer import Answer
 from messages.codec import Limits, decode
+from messages.conduct import ConductReported
 from messages.envelope import JSON, Envelope
 from messages.errors import Unanswered
 from messages.message import Message, is_worth_waiting_for, sealed_fields
@@ -65,6 +66,13 @@ class Waiting(Unanswered):
 def new_form_id(now: datetime) -> str:
     """Return the ID of a form that is shown now."""
     return f"{int(now.timestamp())}-{secrets.token_hex(16)}"
+
+
+def _is_traceable(message: Message) -> bool:
+    """Return whether the log may tie a message to its client. Even the address alone would lead to an account."""
+    if isinstance(message, ConductReported):  # A complaint can be anonymous (rule 25).
+        return bool(message.reporter_name or message.reporter_email)
+    return not isinstance(message, SessionChecked)  # A session check has no audit entry.
 
 
 @dataclass(slots=True)
@@ -131,7 +139,7 @@ class Sender:
         else:  # The body is a raw file in ASAP, the pharmacy reporting format. Uploads to the portal are sent as JSON instead.
             message = model.model_validate(body)
 
-        if self.origin and model is not SessionChecked:  # A session check has no audit entry.
+        if self.origin and _is_traceable(message):
             address, account_id = self.origin
             log.info("portal_request", kind=model.kind, message_id=message_id, where=address, account=account_id)
         answer = await self._ask(message, message_id, file_name)
