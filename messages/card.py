@@ -116,7 +116,7 @@ class CardChecked(Message):
 
     about = "request_id"
     rights = allow(requester="card_checker")
-    refusals = codes("account_not_active", "no_cards", "no_reply_to", "not_valid", "too_old")
+    refusals = codes("account_not_active", "no_cards", "no_reply_to", "not_valid", "too_old", "training_missing")
 
     request_id: Reference
     requester: Reference

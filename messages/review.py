@@ -31,7 +31,7 @@ class ReviewRecorded(Message):
     rights = allow(reviewer="reviewer")
     refusals = codes(
         "account_not_active", "in_the_future", "no_fills_yet", "no_reviews", "not_a_delegate", "not_linked",
-        "supervisor_missing", "told_apart",
+        "supervisor_missing", "told_apart", "training_missing",
     )  # fmt: skip
     returns = OnePatient
 

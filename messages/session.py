@@ -55,7 +55,10 @@ class SignedIn(Result):
     role: str | None = None
     """The account's role, or the role that the applicant requested."""
     history: str = "none"
-    """The role's access to patient data: treating, animals, investigator, examiner, administrator, cards or none."""
+    """The role's access to patient data: treating, animals, investigator, examiner, administrator, cards or none.
+
+    A delegate has only what the supervisors have.
+    """
     rights: tuple[Right, ...] = ()
     """The user's permissions. Empty while `factor` is `needed`."""
     is_limited: bool = False
@@ -211,6 +214,7 @@ class SessionLaunched(Message):
         "account_not_active",
         "session_in_use",
         "session_over",
+        "training_missing",
         launch_used=(
             "The session or request for this EHR launch has already been used.",
             "Start a new launch from the EHR.",

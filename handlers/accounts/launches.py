@@ -19,6 +19,7 @@ from handlers.accounts.signed_in import find_unaccepted_terms
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
+from handlers.rights.patients import check_training
 from handlers.rights.refused_queries import record_refused_query
 from handlers.rights.users import can_have_delegates
 from messages.history import HistoryRequested
@@ -48,6 +49,7 @@ async def start_launch_session(context: HandlerContext[SessionLaunched]) -> Done
         )
     await check_session_unused(context, message.session)
     account = await _authorize_user(context)
+    await check_training(context, account.account_id, context.programme.roles.named(account.role))
     supervisor_id = await _find_supervisor_id(context, account)
     launch = Launch(
         request_id=message.request_id,

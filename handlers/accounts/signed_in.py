@@ -8,12 +8,13 @@ from __future__ import annotations
 from typing import Literal
 
 from handlers.context import Context
-from handlers.program.roles import Role
+from handlers.program.roles import History, Role
 from handlers.rights.administrators import is_address_listed, is_administrator
+from handlers.rights.patients import find_delegate_access
 from handlers.rights.review_duty import has_review_duty, lacks_needed_npi
 from handlers.rights.users import has_full_access, is_barred, is_vacated
 from messages.session import Right, SignedIn
-from store.accounts import accounts, applicants, factors, sessions, terms
+from store.accounts import accounts, applicants, delegates, factors, sessions, terms
 from store.accounts.accounts import Account
 from store.accounts.sessions import Session
 from store.reviews import reviews
@@ -44,7 +45,10 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
     needs_factor = factor is None and context.policy.second_factor_required
     days_left = (account.password_expires_on - context.today).days
     new_terms = await find_unaccepted_terms(context, account)
-    permissions = () if needs_factor else await _list_permissions(context, account, role)
+    history = await _find_report_access(context, account.account_id, role)
+    is_limited = not await has_full_access(context.tx, account.account_id, role)
+    usable_history = "none" if is_limited else history
+    permissions = () if needs_factor else await _list_permissions(context, account, role, usable_history)
     has_prescriber_number = is_npi_missing = None
     if "search" in permissions:
         numbers = await reviews.load_prescriber_numbers(context.tx, account.account_id)
@@ -56,11 +60,11 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
         name=account.name,
         address=account.email,
         role=account.role,
-        history=role.history,
+        history=history,
         rights=permissions,
         has_prescriber_number=has_prescriber_number,
         is_npi_missing=is_npi_missing,
-        is_limited=not await has_full_access(context.tx, account.account_id, role),  # required training is missing
+        is_limited=is_limited,
         terms_to_accept=new_terms.version if new_terms else None,
         password_expires_on=account.password_expires_on,
         days_left=days_left,
@@ -69,6 +73,18 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
         recovery_codes_left=len(factor.recovery_hashes) if factor else None,
         seconds_left=seconds_left,
     )
+
+
+async def _find_report_access(context: Context, account_id: str, role: Role) -> History:
+    """Return the role's kind of report or, for a delegate, the widest kind that one of the supervisors allows."""
+    if not role.is_delegate:
+        return role.history
+    links = await delegates.list_supervisors(context.tx, account_id)
+    supervisor_roles = [context.programme.roles.named(link.role) for link in links if link.is_in_force]
+    histories = {find_delegate_access(role, supervisor) for supervisor in supervisor_roles if supervisor.delegates}
+    if not histories or "treating" in histories:  # Without a supervisor, the search page says how to add one.
+        return role.history
+    return "animals" if "animals" in histories else "none"
 
 
 def _mfa_status(*, is_enrolled: bool, is_required: bool) -> Literal["enrolled", "needed", "none"]:
@@ -80,6 +96,7 @@ def _mfa_status(*, is_enrolled: bool, is_required: bool) -> Literal["enrolled", 
 
 async def _describe_launch_user(context: Context, account: Account, seconds_left: int) -> SignedIn:
     """Describe a user who came from an EHR: no permissions, and nothing about their password or MFA (rule 123)."""
+    role = context.programme.roles.named(account.role)
     new_terms = await find_unaccepted_terms(context, account)
     return SignedIn(
         holder="account",  # The reply has no separate value for a launch.
@@ -87,25 +104,28 @@ async def _describe_launch_user(context: Context, account: Account, seconds_left
         name=account.name,
         address=account.email,
         role=account.role,
-        history=context.programme.roles.named(account.role).history,
+        history=await _find_report_access(context, account.account_id, role),
         terms_to_accept=new_terms.version if new_terms else None,
         seconds_left=seconds_left,
     )
 
 
-async def _list_permissions(context: Context, account: Account, role: Role) -> tuple[Right, ...]:
+async def _list_permissions(context: Context, account: Account, role: Role, history: History) -> tuple[Right, ...]:
+    """Return the permissions of a user who can get this kind of report at present."""
     may_administer = await is_administrator(context, account.email)
+    # The search of administrators comes with their own permission.
+    may_search = history in ("treating", "animals") or (history == "administrator" and not may_administer)
     permissions: dict[Right, bool] = {
         "tickets": True,
         "pharmacy": await is_submission_contact(context, account.email),
-        "search": role.history in ("treating", "animals"),
-        "reviews": role.is_delegate or has_review_duty(role),
+        "search": may_search,
+        "reviews": may_search and (role.is_delegate or has_review_duty(role)),
         "supervise": role.delegates,
         "delegate": role.is_delegate,
         # Law enforcement roles may look up patients only for a case.
         "cases": role.queries == "with_case",
         # This role may only verify medical marijuana cards.
-        "cards": role.history == "cards",
+        "cards": history == "cards",
         "support": may_administer or is_address_listed(account.email, context.programme.support_staff),
         "administer": may_administer,
     }

@@ -6,6 +6,7 @@ similar roles share one. A site can override values and add roles in a file of i
 
 from __future__ import annotations
 
+import json
 import re
 import tomllib
 from collections.abc import Iterator, Mapping
@@ -14,7 +15,7 @@ from importlib import resources
 from pathlib import Path
 from typing import Any, Final, Literal, get_args
 
-from pydantic import BaseModel, ConfigDict, ValidationError, field_validator
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
 from handlers.program.spelling import suggest_name
 from messages.errors import Malformed, Misconfigured
@@ -26,6 +27,14 @@ Credential = Literal["csp", "dea", "license"]
 """A state controlled substance registration (CSP), a federal one (DEA), or a professional license."""
 History = Literal["treating", "animals", "investigator", "examiner", "administrator", "cards", "none"]
 """Which kind of patient report a role may see (rules 94–101)."""
+_HISTORIES_BY_QUERIES: Final[Mapping[str, tuple[History, ...]]] = {
+    "yes": ("treating", "animals", "administrator", "cards"),
+    "for_supervisor": ("treating", "animals"),
+    "with_case": ("investigator", "examiner"),
+    "registry": ("cards",),
+    "no": (),
+}
+"""The kinds of patient report that each value of ``queries`` allows."""
 _DASHES = re.compile(r"\s*[-‐‑‒–—―]\s*")
 _TABLES: Final = {
     "profile": (dict, "Write each profile's values under a heading such as [profile.pharmacist]."),
@@ -65,6 +74,8 @@ class Role(BaseModel):
     queries: Literal["yes", "for_supervisor", "with_case", "registry", "no"]  # whether and how it may look up patients
     history: History = "none"
     delegates: bool = False  # users with this role may supervise delegates (rule 7)
+    as_written: Role | None = Field(default=None, exclude=True, repr=False)
+    """The role as the file states it, if that contradicts itself. The other fields then have the narrower access."""
 
     @field_validator("fields")
     @classmethod
@@ -85,6 +96,11 @@ class Role(BaseModel):
         return self.group == "System Admin"
 
     @property
+    def treats_people(self) -> bool:
+        """Return whether users with this role have human patients, even if the role may not look them up."""
+        return (self.as_written or self).history == "treating"
+
+    @property
     def has_dea_number(self) -> bool:
         """Return whether users with this role prescribe under a DEA number: their own, or an institution's."""
         return not {"dea_number", "institution_dea_number"}.isdisjoint(self.fields)
@@ -92,7 +108,7 @@ class Role(BaseModel):
     @property
     def is_resident(self) -> bool:
         """Return whether users with this role prescribe for people under an institution's DEA number, which colleagues share."""
-        return self.history == "treating" and "institution_dea_number" in self.fields
+        return self.treats_people and "institution_dea_number" in self.fields
 
     def missing(self, applicant: Applicant) -> tuple[str, ...]:
         """Return the required fields that are empty in the form (rule 3)."""
@@ -172,10 +188,10 @@ def load_roles(file: Path | None) -> Roles:
 
 
 def list_role_warnings(file: Path | None) -> list[str]:
-    """Return a sentence for each name in a site's file that has no effect, or that looks like a misspelled standard role.
+    """Return a sentence for each name in a site's file that has no effect or looks misspelled, and each contradiction.
 
     Raises:
-        Misconfigured: the file cannot be read.
+        Misconfigured: the file cannot be read, or an entry is wrong.
     """
     if file is None:
         return []
@@ -197,7 +213,20 @@ def list_role_warnings(file: Path | None) -> list[str]:
         suggestion = suggest_name(name, standard_names, similarity_min=_TYPO_SIMILARITY)
         if suggestion and standard_roles().find(name) is None:
             warnings.append(f'"{name}" in the roles file adds a role, and changes no standard one.{suggestion}')
-    return warnings
+    narrowed_by_profile = {role.profile: role for role in load_roles(file) if role.as_written}
+    return warnings + list(map(_describe_contradiction, narrowed_by_profile.values()))
+
+
+def _describe_contradiction(role: Role) -> str:
+    changes = [
+        f"{key} = {json.dumps(getattr(role, key))}"
+        for key in ("queries", "history", "delegates")
+        if getattr(role, key) != getattr(role.as_written, key)
+    ]
+    return (
+        f"In [profile.{role.profile}] of the roles file, the values of queries, history and delegates do not fit together. "
+        f"The narrower access applies: {', '.join(changes)}. Set that in the file, or correct the other values."
+    )
 
 
 def _read_standard_table() -> dict[str, Any]:
@@ -238,14 +267,31 @@ def _build_role(name: str, profile: str, profiles: Mapping[str, Mapping[str, Any
         suggestion = suggest_name(profile, profiles)
         raise Misconfigured(f"The role {name} has a profile that is not defined in the role table.{suggestion}")
     invalid_at = f"The profile {profile} in the role table is invalid at"
-    known_keys = Role.model_fields.keys() - {"name", "profile"}
+    known_keys = Role.model_fields.keys() - {"name", "profile", "as_written"}
     for key in profiles[profile]:
         if key not in known_keys:
             raise Misconfigured(f"{invalid_at} {key}: there is no such key.{suggest_name(key, known_keys)}")
     try:
-        return Role(name=name, profile=profile, **profiles[profile])
+        return _narrow(Role(name=name, profile=profile, **profiles[profile]))
     except ValidationError as error:
         detail = error.errors()[0]
         location = ".".join(str(segment) for segment in detail["loc"])
         cause = detail["msg"].removeprefix("Value error, ").replace("Input should", "it must")
         raise Misconfigured(f"{invalid_at} {location}: {cause}{'' if cause.endswith(('.', '?')) else '.'}") from None
+
+
+def _narrow(role: Role) -> Role:
+    """Return the role with only the access that ``queries`` and ``history`` both allow."""
+    queries, history = role.queries, role.history
+    if role.is_admin and history == "administrator":  # Rule 100 needs no ``queries``, and knows no supervisor.
+        queries = "no" if role.is_delegate else queries
+    elif queries == "yes" and history in _HISTORIES_BY_QUERIES["with_case"]:
+        queries = "with_case"
+    elif history not in _HISTORIES_BY_QUERIES[queries]:
+        history = "none"
+    # A delegate gets the supervisor's access, but could not meet its conditions, such as a case.
+    can_share_access = queries == "yes" and history in ("treating", "animals", "none")
+    narrowed = {"queries": queries, "history": history, "delegates": role.delegates and can_share_access}
+    if all(getattr(role, key) == value for key, value in narrowed.items()):
+        return role
+    return role.model_copy(update={**narrowed, "as_written": role})

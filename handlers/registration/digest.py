@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
 from functools import partial
 
 from handlers.accounts.numbers import load_account_numbers
@@ -19,6 +20,7 @@ from handlers.registration._access_checks import check_all_accounts, recheck_cha
 from handlers.registration.access_conflicts import ACCESS_TO_VERIFY
 from handlers.registration.change_requests import list_requirements_for_user, may_approve
 from handlers.registration.states import Lateness, classify_lateness
+from handlers.rights.users import allows_training_grace
 from messages.values.date_display import format_date
 from messages.values.role_titles import role_title
 from store.accounts import accounts, change_requests, numbers
@@ -126,23 +128,24 @@ async def _describe_waiting_change(context: DigestContext, request: ChangeReques
     page="admin_account",
 )
 async def untrained_users(context: DigestContext) -> list[DigestEntry]:
-    """Return the active users who still lack their role's training a week after their approval, oldest first (rule 8)."""
+    """Return the active users who lack their role's training, oldest first (rule 8).
+
+    They are listed a week after the role's approval, or at once if they have full access meanwhile.
+    """
     untrained = []
     for role in context.programme.roles:
         if role.training:
-            untrained += [account async for page in trainings.iter_untrained(context.tx, role.name) for account in page]
-    untrained.sort(key=lambda account: account.approved_at)
-    return [
-        DigestEntry(
-            context.with_age("approved", account.approved_at, instead="no training recorded"),
-            reference=account.account_id,
-            separator=":",
-            task=account.account_id,
-            since=context.policy.local_date(account.approved_at),
-        )
-        for account in untrained
-        if (context.today - context.policy.local_date(account.approved_at)).days >= _TRAINING_DAYS
-    ]
+            async for page in trainings.iter_untrained(context.tx, role.name):
+                untrained += page if allows_training_grace(role) else [replace(one, has_grace=False) for one in page]
+    untrained.sort(key=lambda account: account.role_approved_at)
+    entries = []
+    for account in untrained:
+        since = context.policy.local_date(account.role_approved_at)
+        if account.has_grace or (context.today - since).days >= _TRAINING_DAYS:
+            age = context.with_age("approved", account.role_approved_at, instead="no training recorded")
+            text = f"{age}; keeps full access as an earlier user" if account.has_grace else age
+            entries.append(DigestEntry(text, account.account_id, separator=":", task=account.account_id, since=since))
+    return entries
 
 
 @digest_section(

@@ -9,31 +9,43 @@ from __future__ import annotations
 
 from handlers.context import AnyContext
 from handlers.outcomes import Refuse
-from handlers.program.roles import History
+from handlers.program.roles import History, Role
 from handlers.rights.users import Actor, has_full_access, require_active_account, resolve_actor
-from store.accounts import accounts
 from store.history import approvals, requests, role_changes
 from store.registration import agencies, registrations
 from store.reviews import reviews
 
 
 async def load_report_reader(context: AnyContext, account_id: str, on_behalf_of: str | None) -> tuple[Actor, History]:
-    """Return the acting user, and what this user gets to see. A delegate sees the same as the supervisor."""
+    """Return the acting user, and what this user gets to see. A delegate sees no more than the supervisor."""
     actor = await resolve_actor(context, account_id, on_behalf_of, field="requester")
-    supervisor = await accounts.get(context.tx, actor.acts_for) if actor.role.is_delegate else None
-    role = context.programme.roles.named(supervisor.role) if supervisor else actor.role
-    if role.history in ("cards", "none"):
+    report_access = actor.role.history
+    if report_access in ("cards", "none"):
         raise Refuse(
             "no_queries", "This role is not authorized to request patient reports (rule 101).", field="requester"
         )
-    return actor, role.history
+    if report_access not in ("investigator", "examiner"):  # ``check_open_case`` checks their training.
+        await _check_all_trainings(context, actor)
+    if actor.supervisor_role:
+        report_access = find_delegate_access(actor.role, actor.supervisor_role)
+    if report_access == "none":  # The delegate is not to blame, so this refusal is not a suspicious one.
+        raise Refuse("not_linked", "This supervisor's role has no patient reports (rule 7).", field="on_behalf_of")
+    return actor, report_access
+
+
+def find_delegate_access(delegate: Role, supervisor: Role) -> History:
+    """Return the narrower kind of report of a delegate's role and the supervisor's."""
+    histories = {delegate.history, supervisor.history}
+    if not histories <= {"treating", "animals"}:
+        return "none"
+    return "animals" if "animals" in histories else "treating"
 
 
 async def check_open_case(context: AnyContext, actor: Actor, report_access: History, number: str) -> None:
     """Refuse an investigator or medical examiner who lacks the training or an open case with this number (rules 8, 24)."""
     if report_access not in ("investigator", "examiner"):
         return
-    await _check_training(context, actor)
+    await check_training(context, actor.account_id, actor.role)
     if not await reviews.is_case_active(context.tx, number, actor.account_id, today=context.today):
         raise Refuse("no_active_case", "You have no open case with this case number (rule 24).", field="case_number")
 
@@ -43,6 +55,7 @@ async def check_reviewer(context: AnyContext, account_id: str, field: str) -> Ac
     actor = await resolve_actor(context, account_id, context.message.on_behalf_of, field=field)
     if actor.role.queries not in ("yes", "for_supervisor"):
         raise Refuse("no_reviews", "This role does not perform PMP reviews.", field=field)
+    await _check_all_trainings(context, actor)
     return actor
 
 
@@ -56,16 +69,20 @@ async def check_investigator(context: AnyContext, account_id: str, field: str) -
 async def check_card_checker(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user who is not of the marijuana registry (rule 101)."""
     account = await require_active_account(context, account_id, field=field)
-    if context.programme.roles.named(account.role).history != "cards":
+    role = context.programme.roles.named(account.role)
+    if role.history != "cards":
         raise Refuse("no_cards", "Only medical marijuana registry users can verify cards (rule 101).", field=field)
+    await check_training(context, account_id, role)
 
 
 async def check_record_reader(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user who may not see patients' records that a portal keeps in its own database (rule 24)."""
     # This refuses an inactive account, and a delegate who is not linked to the supervisor in ``on_behalf_of``.
     actor = await resolve_actor(context, account_id, context.message.on_behalf_of, field=field)
+    if actor.role.queries in ("no", "registry"):
+        raise Refuse("no_queries", "This role is not authorized to request patient records.")
+    await _check_all_trainings(context, actor)
     if actor.role.queries == "with_case":
-        await _check_training(context, actor)
         case_number = context.message.case_number
         if case_number is None or not await reviews.is_case_active(
             context.tx, case_number, account_id, today=context.today
@@ -74,8 +91,6 @@ async def check_record_reader(context: AnyContext, account_id: str, field: str) 
                 "no_active_case",
                 "A law enforcement request requires the number of one of your own active cases (rule 24).",
             )
-    elif actor.role.queries not in ("yes", "for_supervisor"):
-        raise Refuse("no_queries", "This role is not authorized to request patient records.")
 
 
 async def check_history_reader(context: AnyContext, account_id: str, _: str) -> None:
@@ -128,8 +143,15 @@ async def _check_same_position(context: AnyContext, account_id: str, request_id:
     raise Refuse("not_approved", text, field="request_id")
 
 
-async def _check_training(context: AnyContext, actor: Actor) -> None:
-    if not await has_full_access(context.tx, actor.account_id, actor.role):
+async def _check_all_trainings(context: AnyContext, actor: Actor) -> None:
+    await check_training(context, actor.account_id, actor.role)
+    if actor.supervisor_role and not await has_full_access(context.tx, actor.acts_for, actor.supervisor_role):
+        raise Refuse("training_missing", "The supervisor has not completed the required training (rule 8).")
+
+
+async def check_training(context: AnyContext, account_id: str, role: Role) -> None:
+    """Refuse a user who lacks the training that the role requires (rule 8)."""
+    if not await has_full_access(context.tx, account_id, role):
         raise Refuse(
             "training_missing", "Full access will be granted after the required training is completed (rule 8)."
         )

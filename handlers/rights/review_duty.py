@@ -7,16 +7,29 @@ statistics all apply this one condition when they read it.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from typing import Final
 
-from handlers.program.roles import Role, Roles
+from handlers.program.roles import Role, Roles, standard_roles
 from store.accounts import prescriber_numbers
 from store.contract import Transaction
 from store.reviews.reviews import Numbers
 
+_PRESCRIBING_PROFILES: Final = ("prescriber", "prescriber_without_dea", "federal_prescriber", "resident")
+
 
 def has_review_duty(role: Role) -> bool:
     """Return whether users with this role prescribe for people. Veterinarians and pharmacists do not."""
-    return role.history == "treating" and (role.delegates or role.has_dea_number)
+    return role.treats_people and (_is_prescriber(role) or _may_be_prescriber(role))
+
+
+def _is_prescriber(role: Role) -> bool:
+    return role.has_dea_number or role.profile in _PRESCRIBING_PROFILES
+
+
+def _may_be_prescriber(role: Role) -> bool:
+    """Return whether a site's own profile has delegates, which is the only other sign that its users prescribe."""
+    is_own_profile = all(role.profile != standard.profile for standard in standard_roles())
+    return is_own_profile and (role.as_written or role).delegates
 
 
 def lacks_needed_npi(role: Role, numbers: Numbers) -> bool:
@@ -26,9 +39,7 @@ def lacks_needed_npi(role: Role, numbers: Numbers) -> bool:
     """
     if role.is_resident:
         return not numbers.npi
-    # ``has_review_duty`` would include the pharmacists of a state that lets them have delegates.
-    is_prescriber = role.has_dea_number or role.profile == "prescriber_without_dea"
-    return is_prescriber and role.history == "treating" and not any(numbers)
+    return role.treats_people and _is_prescriber(role) and not any(numbers)
 
 
 def is_exempt_role(roles: Roles, name: str) -> bool:

@@ -14,7 +14,7 @@ from store.accounts.accounts import Account
 from store.accounts.addresses import KnownAccount
 from store.contract import Transaction
 from store.dispensing import contact_access
-from store.registration import agencies, registrations
+from store.registration import agencies, registrations, trainings
 
 ACCOUNT_UNKNOWN: Final = Defer("account_unknown", "No account with this ID exists.")
 
@@ -31,6 +31,8 @@ class Actor:
     """For a delegate, when the link to the supervisor began."""
     name: str = field(default="", compare=False)
     """The user's first and last name, if the account was loaded."""
+    supervisor_role: Role | None = field(default=None, compare=False)
+    """For a delegate, the role of the supervisor."""
 
 
 async def require_active_account(context: AnyContext, account_id: str, *, field: str) -> Account:
@@ -70,24 +72,39 @@ async def resolve_actor(context: AnyContext, account_id: str, on_behalf_of: str 
         )
     # This is None unless the supervisor has approved a link to this delegate.
     linked_since = await delegates.get_approval_time(context.tx, account_id, on_behalf_of)
-    if linked_since is None or not await can_have_delegates(context, on_behalf_of):
+    supervisor_role = await _load_role(context, on_behalf_of) if linked_since else None
+    if supervisor_role is None or not supervisor_role.delegates:
         raise Refuse(
             "not_linked",
             "This delegate is not authorized to act on behalf of this supervisor (rules 7, 23).",
             field="on_behalf_of",
         )
-    return Actor(account_id, role, acts_for=on_behalf_of, linked_since=linked_since, name=name)
+    return Actor(
+        account_id, role, acts_for=on_behalf_of, linked_since=linked_since, name=name, supervisor_role=supervisor_role
+    )
 
 
 async def can_have_delegates(context: Context, account_id: str) -> bool:
     """Return whether the account's role may supervise today. Its links stay stored while it may not (rule 7)."""
+    role = await _load_role(context, account_id)
+    return role is not None and role.delegates
+
+
+async def _load_role(context: Context, account_id: str) -> Role | None:
     account = await accounts.get(context.tx, account_id)
-    return account is not None and context.programme.roles.named_or_removed(account.role).delegates
+    return None if account is None else context.programme.roles.named_or_removed(account.role)
 
 
 async def has_full_access(tx: Transaction, account_id: str, role: Role) -> bool:
-    """Return whether an account may do all that its role allows. Law enforcement needs a training first (rules 8, 9)."""
-    return not role.training or await agencies.is_trained(tx, account_id)
+    """Return whether an account may do all that its role allows. Some roles need a training first (rules 8, 9)."""
+    if not role.training or await agencies.is_trained(tx, account_id):
+        return True
+    return allows_training_grace(role) and await trainings.has_grace(tx, account_id)
+
+
+def allows_training_grace(role: Role) -> bool:
+    """Return whether a role's users from before release 0.15.0 keep their access without the training, which they had then."""
+    return role.queries != "with_case"
 
 
 async def check_applicant(context: AnyContext, registration_id: str, field: str) -> None:

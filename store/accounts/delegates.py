@@ -22,6 +22,7 @@ class SupervisorLink:
     is_supervisor_active: bool
     email: str
     name: str
+    role: str = ""
 
     @property
     def is_open(self) -> bool:

@@ -39,7 +39,7 @@ WHERE delegate_id = :delegate_id AND supervisor_id = :supervisor_id AND delegate
 
 -- name: links
 -- Rule 7: The supervisors whom a delegate named, and the states of their accounts.
-SELECT supervisor_id, delegate_links.state, accounts.state AS account_state, email, first_name, last_name
+SELECT supervisor_id, delegate_links.state, accounts.state AS account_state, email, first_name, last_name, role
 FROM delegate_links JOIN accounts ON account_id = supervisor_id
 WHERE delegate_id = :delegate_id ORDER BY delegate_links.no
 

@@ -99,6 +99,11 @@ class Portal(People):
     def store(self):
         return self.processor.store
 
+    def use_roles(self, roles):
+        """Continue as the workers do after a restart with these roles."""
+        for processor in (self.processor, self.broker._processor, self.site.publisher._processor):
+            processor.programme = replace(processor.programme, roles=roles)
+
     async def deliver(self):
         await run_until_idle(DeferredProcessor(self.processor, 120), self.mail_sender)
 

@@ -40,6 +40,8 @@ _LINKS: Final[tuple[tuple[str, str, Right], ...]] = (
     ("Enter a prescription", "/reports/fill", "pharmacy"),
 )
 """The label, path and required permission of each link. A user's first link is the home page."""
+_REPORT_PATHS: Final = ("/search", "/activity", "/cases/activity", "/admin/copy", "/admin/searches")
+"""These pages, and those below them, need a role that has patient reports."""
 _GROUPS: Final = {
     "Users": ("Registrations", "Accounts", "Account changes", "Agencies", "Terms of use"),
     "Patients": (
@@ -55,18 +57,28 @@ _GROUPS: Final = {
 _GROUP_OF: Final = {label: group for group, labels in _GROUPS.items() for label in labels}
 
 
+def lacks_reports_for(user: SignedIn, path: str) -> bool:
+    """Return whether the workers would refuse this page's reports. Repeated refusals open a misconduct case (rule 116)."""
+    if "search" in user.rights or not path.startswith(_REPORT_PATHS):
+        return False
+    # Law enforcement can prepare its cases before the training, and the search tells it what is missing.
+    return user.history in ("cards", "none") or (user.is_limited and "cases" not in user.rights)
+
+
 def list_menu_links(user: SignedIn | None) -> list[tuple[str, str]]:
     """Return the label and path of each link in the user's menu."""
     if user is None:
         return []
-    links = [(label, path) for label, path, right in _LINKS if right in user.rights]
+    links = [
+        (label, path) for label, path, right in _LINKS if right in user.rights and not lacks_reports_for(user, path)
+    ]
     is_applicant = user.holder == "applicant"  # The user has no account yet, so the ID is that of a registration.
     if is_applicant and "registration" in user.rights:
         links.insert(0, ("My registration", f"/registrations/{user.id}"))
     # Users with the permission "reviews" have the link "Clinical alerts" instead.
     if "search" in user.rights and "reviews" not in user.rights:
         links.append(("Patient alerts", "/alerts/posted"))
-    if {"search", "supervise", "cases"} & set(user.rights):
+    if user.is_limited or {"search", "supervise", "cases"} & set(user.rights):
         links.append(("Tasks", "/to-do"))
     if "tickets" in user.rights:
         links.append(("My tickets", "/tickets"))

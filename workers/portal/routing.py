@@ -16,6 +16,7 @@ from messages.message import kinds
 from messages.session import Right, SessionLaunched, SignedIn
 from workers.portal import pages, request_context
 from workers.portal.acting import STAFF_RIGHTS
+from workers.portal.navigation import lacks_reports_for
 from workers.portal.request_context import RequestContext
 from workers.portal.site import PortalSettings
 from workers.server_common import reports
@@ -50,6 +51,8 @@ class Page:
         """Return whether the user may open the page. The back end still authorizes each message."""
         audiences = {"anyone"}
         if user is not None:
+            if lacks_reports_for(user, self.path):
+                return False
             audiences.update(("signed_in", *user.rights))
             if user.holder == "account":  # Applicants and users of a one-time link have no account.
                 audiences.add("account")

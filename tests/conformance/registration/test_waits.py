@@ -41,6 +41,7 @@ from tests.helpers.mornings import Mornings
 from tests.unit.handlers.bench import (
     DOCUMENTS,
     FORM,
+    OPTIONAL,
     HandlerBench,
     agency_list,
     decision,
@@ -497,6 +498,22 @@ async def test_an_untrained_officer_is_a_task_after_a_week(days, has_left):
     )
     await days.accept(leaves("REG-1") if has_left else training)
     assert await days.tasks(TRAINING) == []
+
+
+async def test_the_week_for_a_training_begins_with_the_role_that_needs_it(days):
+    await days.bench.open_account(role="Medical Marijuana Registry")
+    days.skip_to(40)
+    form = FORM.model_copy(update=dict.fromkeys(OPTIONAL - {"phone", "agency_name", "badge_number"}))
+    ids = {"account_id": "REG-1", "change_id": "C-1"}
+    await days.accept(
+        agency_list("robin@example.org", sent_on=days.bench.today),
+        AccountRoleRequested(role="Local", applicant=form, **ids),
+        AccountChangeDecided(decision="approve", administrator=ADMINISTRATOR, **ids),
+    )
+    days.skip_to(46)
+    assert await days.tasks(TRAINING) == []
+    days.skip_to(47)
+    assert await days.tasks(TRAINING) == ["REG-1: approved 7 days ago"]
 
 
 async def test_a_suspended_officer_is_not_promised_full_access(days):

@@ -276,7 +276,11 @@ def roles(*, json: AsJson = False) -> None:
 def _describe_patient_access(role: Role) -> str:
     if role.history == "administrator":  # Rule 100 applies regardless of ``queries``.
         return "with reason"
-    return role.queries.replace("_", " ")
+    if role.queries == "no" or (role.queries == "registry" and role.history == "none"):
+        return "no"
+    scope = role.queries.replace("_", " ")
+    lacks_reports = role.queries != "registry" and role.history in ("cards", "none")
+    return f"{scope} (no reports)" if lacks_reports else scope
 
 
 def _describe_requirements(role: Role) -> str:

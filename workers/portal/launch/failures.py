@@ -55,6 +55,7 @@ _REASONS: Final = {
         "The identifiers in your EHR profile match more than one PMP account. Please contact the program office.",
     ),
     "not_treating": (403, "Only users who treat patients can open a PMP report from the EHR."),
+    "training_missing": (403, "Patient reports require a training first. Please contact the program office."),
     "terms_not_accepted": (403, f"New terms of use have just taken effect. {_AGAIN}"),
     "supervisor_unclear": (
         403,

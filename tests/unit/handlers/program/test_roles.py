@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from handlers.program.roles import load_roles, standard_roles
+from handlers.program.roles import list_role_warnings, load_roles, standard_roles
+from handlers.rights.review_duty import has_review_duty
 from messages.errors import Misconfigured
 from messages.registration import Applicant
 
@@ -88,3 +89,43 @@ def test_a_wrong_file_stops_the_start(tmp_path: Path, text: str, named: str) -> 
     file.write_text(text)
     with pytest.raises(Misconfigured, match=named):
         load_roles(file)
+
+
+@pytest.mark.parametrize(
+    ("profile", "line", "narrowed"),
+    [
+        ("federal_dispenser", 'queries = "no"', 'history = "none"'),
+        ("unlicensed_delegate", 'queries = "no"', 'history = "none"'),
+        ("prescriber", 'queries = "no"', 'history = "none", delegates = false'),
+        ("law_enforcement", 'queries = "yes"', 'queries = "with_case"'),
+        ("licensed_delegate", "delegates = true", "delegates = false"),
+        ("admin", 'queries = "no"', None),
+        ("pharmacist", "delegates = true", None),
+        ("prescriber", 'history = "none"', None),
+    ],
+)
+def test_a_contradiction_causes_one_warning(tmp_path: Path, profile: str, line: str, narrowed: str | None) -> None:
+    file = tmp_path / "roles.toml"
+    file.write_text(f"[profile.{profile}]\n{line}\n")
+    warnings = list_role_warnings(file)
+    assert [profile in text and f"applies: {narrowed}." in text for text in warnings] == ([True] if narrowed else [])
+
+
+OWN_PROFILE = 'group = "Other"\nfields = []\ncredentials = []\nqueries = "yes"\nhistory = "treating"\ndelegates = '
+
+
+@pytest.mark.parametrize(
+    ("profile", "lines", "has_duty"),
+    [
+        ("prescriber_without_dea", "delegates = false", True),
+        ("prescriber", 'fields = ["phone"]\ndelegates = false', True),
+        ("prescriber", 'queries = "no"', True),
+        ("pharmacist", "delegates = true", False),
+        ("naturopath", f"{OWN_PROFILE}true", True),
+        ("nurse", f"{OWN_PROFILE}false", False),
+    ],
+)
+def test_rule_56_the_duty_to_review_is_a_prescribers(tmp_path: Path, profile: str, lines: str, has_duty: bool) -> None:
+    file = tmp_path / "roles.toml"
+    file.write_text(f'[profile.{profile}]\n{lines}\n[role]\nExample = "{profile}"\n')
+    assert has_review_duty(load_roles(file).named("Example")) == has_duty
