@@ -248,3 +248,20 @@ async def test_rule_115_new_patients_are_not_unusual_below_the_daily_threshold(b
     policy = office.programme.policy.model_copy(update={"history_unmatched_daily_max": 19})
     office.programme = replace(office.programme, policy=policy)
     assert await rows(office) == ("DR0: many unmatched people (1 occurrence)",)
+
+
+async def test_rule_115_the_audit_of_a_patient_without_a_first_name_does_not_stop_the_list(bench):
+    office = SearchOffice(bench.store)
+    await open_account(bench.store, "AL", "Admin", last_name="Rivera")
+    await office.fills("Ana", "Rivera", "1971-03-09")
+    await bench.change("UPDATE dispensations SET patient_first_name = ''")
+    await office.read_all()
+    await office.open(
+        HistoryPatientAudited,
+        requester="AL",
+        patient={"first_name": "FNU", "last_name": "Rivera", "date_of_birth": date(1971, 3, 9)},
+        patient_ids=(patient_key(Person("Rivera", "", "1971-03-09", "F", "")),),
+        period={"from_on": NOW.date(), "to_on": NOW.date()},
+        reason="A complaint.",
+    )
+    assert await rows(office) == ("AL: same last name (1 search)",)
