@@ -56,7 +56,8 @@ OPEN_WORK = {
     "history_requests_waiting outbox_due outbox_due_by_name outbox_leased outbox_undecided outbox_wanting "
     "registrations_waiting ticket_targets_running ticket_targets_speaking tickets_open "
     "credentials_awaiting_list credentials_on_hold open_errors_unregistered open_errors_unreported "
-    "dispenser_exemptions_shortened mail_failures_blocked outbox_rechecks outbox_unsent_by_address",
+    "dispenser_exemptions_shortened dispenser_exemptions_unchecked "
+    "mail_failures_blocked outbox_rechecks outbox_unsent_by_address",
 }
 """Partial indexes that may be read whole."""
 
@@ -165,7 +166,7 @@ BOUNDED = {
     "invitations.count_on:invitations invitations.forget_waiting:invitations invitations.in_line:invitations "
     "invitations.line_up:accounts invitations.waiting:accounts invitations.waiting:invitations "
     "numbers.repeated:accounts numbers.repeated:held_credentials bounces.stopped_with_accounts:accounts",
-    "a range of messages or rows, whose size the job limits": "clues.records:dispensations "
+    "a range of messages or rows, whose size the job limits": "clues.records:dispensations sign_search.records:dispensations "
     "index_check.active_fills:dispensations index_check.doubtful_fills:dispensations "
     "proposals.replaced_patients:dispensation_versions "
     "corrections.prescriptions:dispensation_versions corrections.prescriptions:dispensations "
@@ -179,6 +180,7 @@ BOUNDED = {
     "`pmp status` and the console count the work that waits now": "remaining_work.count:inbox "
     "overview.unprojected:inbox remaining_work.count:stale_patients remaining_work.count:patient_proposals",
     "one page, which passes over the open proposals of the other group": "proposals.current_first:patient_proposals",
+    "three months of one pharmacy, only if a voided file leaves a day in doubt": "reported_days.active_records:dispensations",
     "some days of one pharmacy, whose number the job limits": "catch_up.dispenser_patients:dispensations",
     "a range of one month's patients, whose size the job limits": "measures.records:patient_records "
     "treatments.drop_page:patient_records catch_up.records:patient_records",
