@@ -125,8 +125,9 @@ async def _update(context: AnyContext, row: ImportedDispenser, existing: Dispens
         await follow_program(tx, dispenser)
         for sender in dispenser.submitters[len(existing.submitters) :]:
             await publishers.allow(tx, sender, key)
-    if row.facility == "none":
-        await treatment_statuses.set_type_none(tx, key, is_none=True)
+    if row.facility is not None and "facility" not in update.kept_columns:
+        # If the flag disagreed with the stored type, a message that repeats that type would end a protection (rule 98).
+        await treatment_statuses.set_type_none(tx, key, is_none=row.facility == "none")
     if update.closed_on is not None and update.closed_on != details.closed_on:
         await imports.close_dispenser(tx, key, update.closed_on)
         if details.closed_on is not None and details.closed_on < update.closed_on:

@@ -49,6 +49,25 @@ async def test_an_absent_column_or_empty_cell_keeps_the_facility_and_the_phone(o
         assert await read(operator, "facility, contact_phone, closed_weekdays") == (PROGRAM, "860-555-0102", "[6]")
 
 
+@pytest.mark.parametrize("origin", ["edit", "import", "release 0.14.0"])
+async def test_repeating_a_facility_type_that_followed_none_ends_no_protection(operator, origin):
+    await imports(operator, ENTRY | {"facility": "none"})
+    entry = ENTRY | {"facility": "institutional"}
+    if origin == "edit":
+        await decide(operator, d.DispenserChanged, **entry)
+        assert await imports(operator, ENTRY | {"facility": "none"}) == (["facility"], [])
+    else:
+        await imports(operator, entry)
+    store = operator.portal.store
+    if origin == "release 0.14.0":
+        await change(store, "UPDATE dispensers SET has_type_none = 1")
+        (statement,) = split_script(next(script for name, script in migrations("sqlite") if name.startswith("0831")))
+        await change(store, statement)
+    await operator.imports([row("A", **{"dispenser.details.type": "05"})])
+    await decide(operator, d.DispenserChanged, **entry | {"contact_phone": "860-555-0199"})
+    assert await operator.rows("SELECT status FROM treatment_statuses") == [("records",)]
+
+
 async def test_a_second_row_for_an_exemption_keeps_the_facility(operator):
     await imports(operator, ENTRY | {"facility": PROGRAM}, EXEMPT)
     assert await read(operator, "facility") == PROGRAM
