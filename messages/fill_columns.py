@@ -75,21 +75,16 @@ _ROUNDED: Final = re.compile(r"[0-9][.,][0-9]+E\+[0-9]{2}")
 _LONG_NUMBERS: Final = ("prescription_number", "product_id", "dispenser.npi", "prescriber.npi")
 _FORMATTED_NUMBER: Final = re.compile(r"[0-9]+\.0|[1-9][0-9]{0,2}(,[0-9]{3})+")
 """How pandas writes a column of whole numbers that has an empty cell, and how a spreadsheet groups thousands."""
+_AMOUNTS: Final = ("quantity", "days_supply", "fill_number", "refills_authorized", "partial_fill")
+_IDENTIFIER_ENDINGS: Final = ("npi", "ncpdp", "dea_suffix", "zip", ".id", "_id", "_number", "rxnorm.code", "qualifier")
 _DIGIT_COLUMN_INDEXES: Final = tuple(
     _INDEX[column]
-    for column in (
-        *_LONG_NUMBERS,
-        "dispenser.ncpdp",
-        "prescriber.phone",
-        "patient.zip",
-        "patient.phone",
-        "patient.species",
-        "product_qualifier",
-        "payment_type",
-        "status",
-    )
+    for column, field in FIELDS.items()
+    if column not in _AMOUNTS
+    and (_FIELD_DEFINITIONS[field].type in ("N", "DT", "TM") or column.endswith(_IDENTIFIER_ENDINGS))
 )
-_AMOUNTS: Final = ("quantity", "days_supply", "fill_number", "refills_authorized", "partial_fill")
+"""The codes, dates and identifiers. A diagnosis is not among them, because 304.0 is an ICD-9 code."""
+_pick_digit_cells: Final = itemgetter(*_DIGIT_COLUMN_INDEXES)
 _SHORT_ZIP_DIGITS: Final = (3, 4, 7, 8)
 _REMEDY: Final = f"Export the column as text. If the value is correct, enter true in the {AS_IS} column"
 
@@ -150,15 +145,15 @@ class FillRows:
         if not is_as_is:
             self._check_numbers(cells)
         _encode_sex_and_species(cells, is_as_is=is_as_is)
-        return self._join_segments(cells, ingredients)
+        return self._join_segments(cells, ingredients, is_as_is=is_as_is)
 
-    def _join_segments(self, cells: Sequence[str], ingredients: str) -> str:
+    def _join_segments(self, cells: Sequence[str], ingredients: str, *, is_as_is: bool) -> str:
         *texts, air = (
             f"{name}{SEPARATOR}{SEPARATOR.join(pick(cells)).rstrip(SEPARATOR)}"
             for name, pick in self._cell_pickers.items()
         )
         if ingredients:
-            texts += _build_ingredient_segments(ingredients)
+            texts += _build_ingredient_segments(ingredients, is_as_is=is_as_is)
         if air != f"AIR{SEPARATOR}":  # An empty AIR segment is omitted.
             texts.append(air)
         # A cell may end with ASAP's escape character. The added space keeps it from escaping the separator.
@@ -240,11 +235,10 @@ def _build_cell_picker(segment: str) -> Callable[[Sequence[str]], Sequence[str]]
 
 
 def _find_formatted_numbers(cells: Sequence[str]) -> list[int]:
-    return [
-        index
-        for index in _DIGIT_COLUMN_INDEXES
-        if ("." in cells[index] or "," in cells[index]) and _FORMATTED_NUMBER.fullmatch(cells[index])
-    ]
+    text = "".join(_pick_digit_cells(cells))
+    if ".0" not in text and "," not in text:  # Nearly every row ends here.
+        return []
+    return [index for index in _DIGIT_COLUMN_INDEXES if cells[index] and _FORMATTED_NUMBER.fullmatch(cells[index])]
 
 
 def _encode_sex_and_species(cells: list[str], *, is_as_is: bool) -> None:
@@ -264,7 +258,7 @@ def _build_lost_zeros_error(column: str) -> WrongCell:
     return WrongCell(column, f"has too few digits, so its leading zeros may have been dropped. {_REMEDY}")
 
 
-def _build_ingredient_segments(cell: str) -> Iterator[str]:
+def _build_ingredient_segments(cell: str, *, is_as_is: bool) -> Iterator[str]:
     error = WrongCell(INGREDIENTS, 'must be a JSON list like [{"product_id": "00406055262", "quantity": "2.5"}]')
     try:
         ingredients = json.loads(cell, parse_int=str, parse_float=str)
@@ -278,6 +272,8 @@ def _build_ingredient_segments(cell: str) -> Iterator[str]:
         if not all(isinstance(value, str | None) for value in ingredient.values()):
             raise error
         values = {name: (ingredient.get(name) or "").translate(_CONTROLS_TO_SPACES) for name in INGREDIENT_FIELDS}
+        if not is_as_is:
+            values = {name: text if name == "quantity" else text.removesuffix(".0") for name, text in values.items()}
         values["number"] = values["number"] or str(number)
         values["product_qualifier"] = values["product_qualifier"] or NDC
         yield SEPARATOR.join(("CDI", *values.values())).rstrip(SEPARATOR)

@@ -75,7 +75,9 @@ class ColumnMap:
         translated = []
         for column, text in zip(columns, texts, strict=True):
             untranslated = "" if text in self.empty else text
-            value = self.values.get(column.name, {}).get(text.casefold(), untranslated)
+            our_values = self.values.get(column.name, {})
+            # In a numeric column that has an empty cell, pandas writes the vendor's code 5 as 5.0.
+            value = our_values.get(text.casefold(), our_values.get(text.removesuffix(".0"), untranslated))
             translated.append(value or self.defaults.get(column.name, ""))
         return translated
 

@@ -2,7 +2,9 @@
 
 import pytest
 
+from handlers.patients.originals import read_original
 from messages.sheets.column_map import ColumnMap, parse_column_map
+from store.dispensing.number_holders import find_treatment_numbers
 from tests.helpers.fill_extracts import HEADER, ROW, Switch
 from tests.helpers.records import know_drugs
 from workers.data_import.fills import FILLS
@@ -27,6 +29,31 @@ async def test_database_output_needs_no_editing(switch):
     assert await switch.fills("filled_on, fill_number, quantity, days_supply, patient_born_on, partial_fill") == [
         ("2026-05-02", 0, "1200", 30, "1955-03-04", 0)
     ]
+
+
+@pytest.mark.parametrize(
+    ("column", "cell", "field", "expected"),
+    [
+        ("treatment_type", "2.0", "DSP24", "02"),
+        ("dosage_units", "1.0", "DSP11", "01"),
+        ("prescriber.dea_suffix", "123.0", "PRE03", "123"),
+        ("patient.id", "123456789.0", "PAT03", "123456789"),
+        ("sold_on", "20260503.0", "DSP17", "20260503"),
+        ("diagnosis", "304.0", "DSP25", "304.0"),
+        ("as_is,prescriber.dea_suffix", "true,123.0", "PRE03", "123.0"),
+    ],
+)
+async def test_a_number_is_read_without_the_decimals_that_pandas_adds(switch, column, cell, field, expected):
+    assert await switch.imports(f"{HEADER},{column}\n{ROW},{cell}\n") == (1, 0, [])
+    ((original,),) = await switch.fills("original")
+    assert read_original(original)(field) == expected
+
+
+@pytest.mark.parametrize(("cell", "values"), [("5.0", {}), ("2.0", {"2": "05"})])
+async def test_a_dispenser_type_with_decimals_is_still_the_sign_of_a_program(switch, cell, values):
+    vendors = ColumnMap(values={"dispenser.details.type": values})
+    await switch.imports(f"{HEADER},dispenser.details.type\n{ROW},{cell}\n", vendors)
+    assert await switch.store.read(lambda tx: find_treatment_numbers(tx, ["BX1234563"])) == {"BX1234563"}
 
 
 @pytest.mark.parametrize(("other", "separator"), [("2,5", "|"), ("30", ";")])
