@@ -33,7 +33,7 @@ async def compare_with_earlier(
     needs_own_number = submission.report.form in ("records", "zero_report")
     if earlier is None or not earlier.is_used or not needs_own_number:
         return submission, ResentFile()
-    if not earlier.is_same(submission.content_digest, submission.created_at, body_bytes):
+    if not any(earlier.is_same(digest, submission.created_at, body_bytes) for digest in submission.digests):
         return _fail_for_used_number(submission), ResentFile()
     resent = await ResentFile.compare(context, submission, earlier.seq, json.loads(earlier.report))
     return resent.settled.drop_settled(submission), resent
@@ -69,7 +69,8 @@ def _salvage(submission: ParsedSubmission) -> SalvagedFile:
     for run in submission.runs:
         for content in run.contents:
             record = AwaitedRecord(content.prescription_number, content.filled_on, run.status, content.quantity)
-            pharmacies[run.pharmacy].records.append(record)
+            patient = content.patient_last_name + content.patient_first_name + content.patient_born_on
+            pharmacies[run.pharmacy].add(record, patient=patient)
             if run.status == "revise":
                 pharmacies[run.pharmacy].revision_texts[record] = content.original
     # The runs have only the valid records, so the list is incomplete if any record was invalid.

@@ -89,6 +89,13 @@ class ParsedSubmission:
     """The creation time that the sender states, even if that is later than its receipt."""
     salvaged: SalvagedFile | None = None
     """What could be read from it, if it failed."""
+    earlier_digest: str = ""
+    """The ``content_digest`` of a file as earlier releases computed it."""
+
+    @property
+    def digests(self) -> list[str]:
+        """Return the digests with which an earlier attempt of this submission may be stored. Nearly always there is one."""
+        return list(dict.fromkeys((self.content_digest, self.earlier_digest or self.content_digest)))
 
 
 _SUBMITTER_SEVERITIES: Mapping[str, Setting] = MappingProxyType({"accept": "off", "warn": "warning", "refuse": "error"})
@@ -154,6 +161,7 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
         patients=collect_patients(collector.runs),
         made_at=made_at,
         salvaged=salvage_file(body, rules, is_test=is_test) if reader.failed else None,
+        earlier_digest=reader.earlier_digest,
     )
 
 

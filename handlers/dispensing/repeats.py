@@ -119,9 +119,11 @@ async def backdate_to_first_attempt(context: AnyContext, read: ParsedSubmission,
     ``identity`` is its key. ``made_at``, the creation time that the file states, is cleared. ``control_number`` is the
     sender's ID for the submission.
     """
-    first = await repeats.find_first_attempt(
-        context.tx, context.envelope.sender, read.control_number, content_digest=read.content_digest, contact=contact
-    )
+    first = None
+    for digest in reversed(read.digests):
+        first = first or await repeats.find_first_attempt(
+            context.tx, context.envelope.sender, read.control_number, content_digest=digest, contact=contact
+        )
     if first is None:
         return read
     created_at = min(first.created_at, read.created_at)

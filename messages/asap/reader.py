@@ -32,6 +32,7 @@ class FileReader:
         self._blocks: BlockReader | None = None
         self.header: Header | None = None
         self.content_digest = ""  # Recognizes a file that is sent again.
+        self.earlier_digest = ""  # The same, as earlier releases computed it.
         if len(body) > rules.body_bytes_max:
             too_large = Finding(
                 "F15", field="", expected=f"{rules.body_bytes_max} bytes"
@@ -47,6 +48,7 @@ class FileReader:
             structure = StructureChecker(frame, self.header, rules, self._ledger)
             structure.walk()  # The first pass reports structural errors, and computes the digest ``structure.content``.
             self.content_digest = str(structure.content)
+            self.earlier_digest = structure.content.earlier_digest
             # This reader makes the second pass, later. It skips the search for spaces around fields if the first pass saw none.
             self._blocks = BlockReader(
                 frame, self.header, rules, self._ledger, may_be_padded=structure.content.may_be_padded

@@ -211,24 +211,38 @@ class ContentDigest:
 
     def __init__(self, separator: str = "") -> None:
         self._separator, escaped = separator, re.escape(separator)
-        self._padding = re.compile(rf" (?:\n|{escaped}|(?<={escaped} ))")  # a blank at either end of a field
+        self._padding = re.compile(rf" (?:\n|{escaped}|(?<={escaped} ))")  # a space at either end of a field
+        self._other_blanks = "\t\u00a0".replace(separator, "")
         self._hash = blake2b(digest_size=16)
+        self._earlier_hash: blake2b | None = (
+            None  # It exists from the first segments at which the two hashes may differ.
+        )
         self.may_be_padded = False
         """Whether any field so far may have surrounding spaces. The second pass looks for padding only then."""
+
+    @property
+    def earlier_digest(self) -> str:
+        """Return the digest that releases up to 0.14.0 stored. They saw other blanks as padding only beside padded spaces."""
+        return (self._earlier_hash or self._hash).hexdigest()
 
     def add_segments(self, pieces: Sequence[str]) -> None:
         """Add the texts of the next segments. Padding is rare, so fields are stripped only if a search finds some."""
         separator = self._separator
-        text = "\n".join([segment.rstrip(separator) for segment in pieces]) + "\n"
-        if "\u00a0" in text:
-            self.may_be_padded = True
+        text = earlier_text = "\n".join([segment.rstrip(separator) for segment in pieces]) + "\n"
         if self._padding.search(text):
-            self.may_be_padded = True
-            stripped = (
-                separator.join(map(str.strip, segment.split(separator))).rstrip(separator) for segment in pieces
-            )
-            text = "\n".join(stripped) + "\n"
+            text = earlier_text = self._strip_fields(pieces)
+        elif any(blank in text for blank in self._other_blanks):
+            self._earlier_hash = self._earlier_hash or self._hash.copy()
+            text = self._strip_fields(pieces)
         self._hash.update(text.replace(separator, "*").encode())
+        if self._earlier_hash:
+            self._earlier_hash.update(earlier_text.replace(separator, "*").encode())
+
+    def _strip_fields(self, pieces: Sequence[str]) -> str:
+        self.may_be_padded = True
+        separator = self._separator
+        stripped = (separator.join(map(str.strip, segment.split(separator))).rstrip(separator) for segment in pieces)
+        return "\n".join(stripped) + "\n"
 
     def add_record(self, text: str) -> None:
         """Add the next record of a list."""
