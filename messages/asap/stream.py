@@ -27,6 +27,9 @@ IMPORTED_VERSIONS: Final = (OLD_VERSION, *VERSIONS)
 _BLOCK_BYTES: Final = 64 * 1024
 _SEGMENT_BYTES_MAX: Final = 64 * 1024
 _RECORD_SEGMENTS_MAX: Final = 200  # a compound has at most 99 ingredients
+_TOO_MANY_SEGMENTS: Final = (
+    f"The record has more than {_RECORD_SEGMENTS_MAX} segments; a compound has at most 99 ingredients"
+)
 _PAT_FIELDS_MIN: Final = 17  # up to the date of birth
 _FOLLOWS_DSP: Final = frozenset({"PRE", "CDI", "AIR"})
 _ENDS_RECORD: Final = frozenset({"DSP", "PAT", "TP", "PHA", "IS", "TT", "TH"})
@@ -97,7 +100,10 @@ class _RecordSplitter:
         for segment in segments:
             self.line += 1
             name = segment.partition(self._separator)[0]
-            if self._record and name not in _ENDS_RECORD and len(self._record) < _RECORD_SEGMENTS_MAX:
+            if self._record and name not in _ENDS_RECORD:
+                if len(self._record) == _RECORD_SEGMENTS_MAX:
+                    self._fault = self._fault or _TOO_MANY_SEGMENTS
+                    self._record.pop()  # The last segment is kept, because it may have swallowed the next patient.
                 self._record.append(segment)
                 if name not in _FOLLOWS_DSP:
                     self._fault = self._fault or self._describe_unknown_segment()

@@ -191,11 +191,17 @@ class Table:
                 quoted = _parse_line(text, separator)
                 if quoted and (len(quoted) == self.width or len(cells) != self.width):
                     cells = quoted
-            if len(cells) < self.width and not text.endswith(_LINE_BREAKS) and text.strip(" \x1a"):
+            ending = self._classify_ending(text)
+            if len(cells) < self.width and ending == "none" and _may_be_row(text):
                 raise build_cell_error(
                     line, "columns", "the file ends in the middle of this row; download or copy it again"
                 )
-            yield line, cells, self._classify_ending(text)
+            yield line, cells, ending
+
+
+def _may_be_row(line: str) -> bool:
+    text = line.strip(" " + _END_OF_FILE)
+    return bool(text) and not (_FOOTER.fullmatch(text) or _DIVIDER_LINE.fullmatch(text))
 
 
 def build_cell_error(line: int, column: str, text: str) -> Invalid:
