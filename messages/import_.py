@@ -581,6 +581,8 @@ class ImportFills(TableBatch):
     """
     keeps_voids_before_seq: _Seq | None = None
     """For a batch that is applied again: a fill stays voided if a message before the one with this number voided it."""
+    created_at: Moment | None = None
+    """When the rows' ASAP file was created. It orders the batches that have the same ``extracted_at``."""
 
     @model_validator(mode="after")
     def _check_consistency(self) -> Self:

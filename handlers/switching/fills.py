@@ -31,6 +31,7 @@ from handlers.dispensing.treatment_programs import protect_records
 from handlers.outcomes import Outcome
 from handlers.program.policy import Policy
 from handlers.registry import handles
+from handlers.switching._former_numbers import keep_former_numbers
 from handlers.switching.key_conflicts import FillRow, KeyConflicts
 from handlers.switching.tally import RowRefused, Tally
 from messages.asap.blocks import read_pharmacy
@@ -45,12 +46,15 @@ from messages.files.text import UTF_8
 from messages.import_ import FillsContained, ImportFills, RefusedRow, joined_periods
 from messages.record_layout import JSON_NAMES
 from messages.values.person_names import placeholder_names
-from store.contract import parse_timestamp
-from store.dispensing import dispensations, other_numbers, registrants, unprojected_patients
+from store.contract import format_db_timestamp, parse_timestamp
+from store.dispensing import dispensations, other_numbers, pharmacy_numbers, registrants, unprojected_patients
 from store.dispensing.dispensations import Content, copy_with_flags
 from store.dispensing.extracts import IMPORTED, backdate_extract_time, restore_real_time
+from store.dispensing.pharmacy_numbers import PharmacyMatch
 from store.dispensing.registrants import Registrant, read_registrant
 from store.fill_rows import FillKey
+from store.switching import archived_batches
+from store.switching.archived_batches import ArchivedBatch
 
 _REQUIRED_FIELD_RULES: Mapping[str, str] = MappingProxyType(
     {
@@ -262,18 +266,24 @@ async def _store_batch(context: HandlerContext[ImportFills, ParsedFills]) -> Out
     # ``registrations`` says what the register of dispensers knows about each pharmacy. ``run.pharmacy`` is an index into both.
     checks, registrations = await load_checks_and_registrations(context, batch.pharmacies, products)
     pharmacies = {run.pharmacy: batch.pharmacies[run.pharmacy] for run in batch.runs}
-    numbers = {index: _list_pharmacy_numbers(pharmacy, registrations[index]) for index, pharmacy in pharmacies.items()}
-    rows: list[FillRow] = []
-    contents_by_source = []
+    matches = await pharmacy_numbers.find_pharmacies(
+        context.tx, {pharmacy.dispenser for pharmacy in pharmacies.values()}
+    )
+    numbers = {
+        index: _list_pharmacy_numbers(pharmacy.dispenser, matches.get(pharmacy.dispenser))
+        for index, pharmacy in pharmacies.items()
+    }
+    rows_as_sent: list[FillRow] = []
     for run in batch.runs:
-        contents = list(_flag_contents(run, checks, registrations[run.pharmacy], context.message.exemptions))
-        contents_by_source.append((registrations[run.pharmacy], contents))
-        rows += _build_rows(run, contents, dispenser=numbers[run.pharmacy][0])
-    applicable_rows = await _drop_superseded_rows(context, rows)
+        contents = _flag_contents(run, checks, registrations[run.pharmacy], context.message.exemptions)
+        rows_as_sent += _build_rows(run, contents, dispenser=numbers[run.pharmacy][0])
+    entries = {number: match.dispenser for match in matches.values() for number in match.dispenser.numbers}
+    rows = await keep_former_numbers(context.tx, rows_as_sent, entries)
+    applicable_rows = await _drop_overtaken_rows(context, await _drop_superseded_rows(context, rows))
     tally = await _store_rows(context, applicable_rows)
     tally.superseded = len(rows) - len(applicable_rows)
     tally.repeated += tally.superseded
-    await protect_records(context.tx, contents_by_source)
+    await protect_records(context.tx, _group_by_source(batch.runs, rows, registrations))
     if tally.stored:  # Searches can then find the patients before the background projection has indexed their records.
         await unprojected_patients.add(context.tx, batch.patients, seq=context.seq)
 
@@ -296,6 +306,34 @@ def _build_rows(run: Run, contents: Iterable[Content], *, dispenser: str) -> Ite
     for position, content in zip(run.lines, contents, strict=True):
         renumbered = content if content.dispenser == dispenser else content._replace(dispenser=dispenser)
         yield FillRow(position, run.status, renumbered)
+
+
+def _group_by_source(
+    runs: Sequence[Run], rows: Sequence[FillRow], registrations: Sequence[PharmacyRegistration]
+) -> Iterator[tuple[PharmacyRegistration, Sequence[Content]]]:
+    """Yield each run's pharmacy with its records as they are stored."""
+    contents = {row.position: row.content for row in rows}
+    for run in runs:
+        yield registrations[run.pharmacy], [contents[position] for position in run.lines]
+
+
+async def _drop_overtaken_rows(
+    context: HandlerContext[ImportFills, ParsedFills], rows: Sequence[FillRow]
+) -> Sequence[FillRow]:
+    """Return the rows of an archived file, except those whose fill a later file of the same extract has (rule 49)."""
+    created_at = context.message.created_at
+    if created_at is None:
+        return rows
+    batch = ArchivedBatch(context.seq, context.prepared.said_at, format_db_timestamp(created_at))
+    await archived_batches.insert(context.tx, batch)
+    if not await archived_batches.is_overtaken(context.tx, batch):
+        return rows
+    last_versions = await dispensations.lock_last_versions(context.tx, {row.content.identity for row in rows})
+    later_seqs = await archived_batches.select_later(
+        context.tx, batch, {last.said.seq for last in last_versions.values()}
+    )
+    overtaken_keys = {key for key, last in last_versions.items() if last.said.seq in later_seqs}
+    return [row for row in rows if row.content.identity not in overtaken_keys]
 
 
 async def _drop_superseded_rows(
@@ -328,7 +366,12 @@ async def _store_rows(context: HandlerContext[ImportFills, ParsedFills], rows: S
         remaining_rows = [row for row in rows if row.content.identity in remaining_keys]
     conflicts = KeyConflicts(tx, remaining_rows, context.message.earlier_batches or ())
     stored = await dispensations.store_imported(
-        tx, contents, now=context.now, seq=context.seq, may_replace=conflicts.may_replace
+        tx,
+        contents,
+        now=context.now,
+        seq=context.seq,
+        may_replace=conflicts.may_replace,
+        is_archived=context.message.created_at is not None,
     )
     return Tally(
         stored=stored,
@@ -345,11 +388,11 @@ def _describe_batch(
     days = map(date.fromisoformat, {row.content.filled_on for row in rows})
     all_numbers: set[str] = set()
     stored_under = {}
-    for index, pharmacy_numbers in numbers.items():
-        all_numbers.update(pharmacy_numbers)
+    for index, own_numbers in numbers.items():
+        all_numbers.update(own_numbers)
         number_in_rows = batch.pharmacies[index].dispenser
-        if number_in_rows != pharmacy_numbers[0]:
-            stored_under[number_in_rows] = pharmacy_numbers[0]
+        if number_in_rows != own_numbers[0]:
+            stored_under[number_in_rows] = own_numbers[0]
     return FillsContained(
         extracted_at=parse_timestamp(restore_real_time(batch.said_at)),
         periods=joined_periods((day, day) for day in days),
@@ -358,10 +401,12 @@ def _describe_batch(
     )
 
 
-def _list_pharmacy_numbers(pharmacy: Pharmacy, registration: PharmacyRegistration) -> tuple[str, ...]:
-    """Return all numbers of a pharmacy, first the one under which its fills are stored. The register decides, if it can."""
-    registered = registration.known.numbers if registration.known else ()  # ``known`` is its entry in the register.
-    return registered if pharmacy.dispenser in registered else (pharmacy.dispenser,)
+def _list_pharmacy_numbers(number: str, match: PharmacyMatch | None) -> tuple[str, ...]:
+    """Return all numbers of a row's pharmacy, first the one under which its new fills are stored."""
+    if match is None or match.kind == "unregistered":
+        return (number,)
+    numbers = match.dispenser.numbers
+    return numbers if match.kind == "current" else (number, *numbers)
 
 
 def _build_registrant(pharmacy: Pharmacy, number: str, registration: PharmacyRegistration) -> Registrant:

@@ -155,12 +155,14 @@ async def store_imported(
     now: datetime,
     seq: int,
     may_replace: Callable[[int, MessageStamp], Awaitable[bool]] | None = None,
+    is_archived: bool = False,
 ) -> int:
     """Store the rows of an extract in their order, including voided ones. Return how many of them changed a record.
 
     A row changes nothing if a pharmacy has sent a version of its record, or if a later extract contains it (rule 49).
     ``may_replace`` decides whether a row replaces an active imported fill that has different content. It receives the index
-    of the row, and the last message that contained the fill.
+    of the row, and the last message that contained the fill. With ``is_archived``, the rows are from one of the extract's ASAP
+    files, whose order matters, so even a row that repeats its own extract is recorded.
     """
     # The insert skips keys that exist already.
     changed_count = await tx.insert_all("dispensations.insert", [(*content, seq) for content in contents])
@@ -174,7 +176,7 @@ async def store_imported(
         stored = batch.records[key]
         last_message = confirmations.get(key, stored.last_message)
         this_message = MessageStamp(content.said_at, seq)
-        effect = _classify_imported_row(content, stored, last_message, this_message)
+        effect = _classify_imported_row(content, stored, last_message, this_message, is_archived=is_archived)
         if effect == "none":
             continue
         if effect == "confirms":  # Store its time, so that an extract dated between the two changes nothing.
@@ -208,7 +210,7 @@ def _select_skipped_rows(contents: Sequence[Content], batch: RecordBatch, seq: i
 
 
 def _classify_imported_row(
-    content: Content, stored: StoredRecord, last_message: MessageStamp, this_message: MessageStamp
+    content: Content, stored: StoredRecord, last_message: MessageStamp, this_message: MessageStamp, *, is_archived: bool
 ) -> Literal["none", "confirms", "replaces", "repeats_void", "changes_state"]:
     """Return what a row of an extract does to the stored record with its key.
 
@@ -222,7 +224,8 @@ def _classify_imported_row(
         return "changes_state"
     if is_active and stored.content["original"] != content.original:
         return "replaces"
-    if content.said_at == last_message.at:  # The same extract is being imported again.
+    is_same_source = last_message == this_message if is_archived else last_message.at == this_message.at
+    if is_same_source:
         return "none"
     return "confirms" if is_active else "repeats_void"
 

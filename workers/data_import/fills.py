@@ -58,6 +58,8 @@ _ASAP_ARCHIVE_LIMITS: Final = replace(LIMITS, members_max=10_000)
 """An archive may have the daily files of many years."""
 _ALL_BATCHES: Final = (BatchRange(first_seq=0, last_seq=SEQ_MAX),)
 """A file of refused rows continues an earlier import. Without an extract time, any stored batch may belong to its extract."""
+_CREATED: Final = ", created "
+"""The ``extracted_at`` cell of a refused row can end with this and the time of its ASAP file, so that it keeps its order."""
 _EXEMPTION_INDEX: Final = COLUMNS.index(EXEMPTION)
 _EXTRACTED_AT_INDEX: Final = COLUMNS.index(EXTRACTED_AT)
 
@@ -85,6 +87,8 @@ class _BatchHeader(NamedTuple):
     extracted_at: datetime | None
     earlier_batches: tuple[BatchRange, ...] | None = None
     """The batches that belong to the same extract, if no time identifies the extract."""
+    created_at: datetime | None = None
+    """The time in an ASAP file's header, if the operator has given the extract another."""
 
 
 class _FillRow(NamedTuple):
@@ -189,15 +193,18 @@ class FillReader:
         for (header, separator, terminator), records in groupby(_read_records(member), attrgetter("transaction")):
             # Finding the time may consume some records, so ``dated_records`` replaces ``records``.
             made_at, dated_records = find_transaction_time(header, records, self.policy.zone)
-            made_at = self.extracted_at or made_at
-            if made_at is None:
+            extracted_at = self.extracted_at or made_at
+            if extracted_at is None:
                 # TH05 and TH06 are the date and time fields of the transaction header.
                 raise Malformed(
                     "TH05 and TH06 do not contain a valid creation date and time. Specify it with --extracted-at."
                 )
-            batch_header = _BatchHeader(header.version, separator, terminator, made_at)
+            created_at = made_at if self.extracted_at else None
+            batch_header = _BatchHeader(header.version, separator, terminator, extracted_at, created_at=created_at)
             for record in dated_records:
-                origin = SourceRow(record.line, _CellsOfRecord(record, made_at), is_whole=not record.fault)
+                origin = SourceRow(
+                    record.line, _CellsOfRecord(record, extracted_at, created_at), is_whole=not record.fault
+                )
                 yield _FillRow(batch_header, origin, record.text, exemption=None, reason=record.fault)
 
     def _split_into_batches(
@@ -234,8 +241,9 @@ class FillReader:
             batch = validate_fill_batch(batch, message, now(), self.policy)
         if self.checks_rows:  # No worker will reply, so apply the errors that validation has just added.
             errors = list(batch.faults)
-            # ``batch.fills`` has the valid records, and a record's "line" is its index in the message.
+            # ``batch.fills`` has the valid records, and a record's "line" is its index in ``origins``.
             batch.origins = [batch.origins[record.line] for record in batch.fills]
+            batch.fills = [record._replace(line=index) for index, record in enumerate(batch.fills)]
         # ``batch.reason`` formats an error for the file of refused rows.
         batch.refused = [(origin, batch.reason(error.field, error.text)) for origin, error in errors]
         return batch
@@ -295,7 +303,7 @@ class _TableRows:
             cells = self._reorder_cells([*self._column_map.translate_cells(self.columns, origin.cells), ""])
             try:
                 if time_text := cells[_EXTRACTED_AT_INDEX]:
-                    batch_header = self._build_batch_header(self._parse_extract_time(time_text))
+                    batch_header = self._parse_batch_header(time_text)
                 else:
                     batch_header = default_header
                 asap_text = self._converter.text_of(cells)
@@ -307,9 +315,11 @@ class _TableRows:
         earlier_batches = _ALL_BATCHES if self._is_file_of_refused_rows and extracted_at is None else None
         return _BatchHeader(VERSION, fill_columns.SEPARATOR, fill_columns.TERMINATOR, extracted_at, earlier_batches)
 
-    def _parse_extract_time(self, text: str) -> datetime:
+    def _parse_batch_header(self, text: str) -> _BatchHeader:
+        extract_time, _, file_time = text.partition(_CREATED)
         try:
-            return parse_extract_time(text, self._calendar)
+            header = self._build_batch_header(parse_extract_time(extract_time, self._calendar))
+            return header._replace(created_at=parse_extract_time(file_time, self._calendar)) if file_time else header
         except ValueError as error:
             raise WrongCell(EXTRACTED_AT, str(error)) from None
 
@@ -335,13 +345,17 @@ def parse_extract_time(text: str, calendar: DateParser) -> datetime:
 class _CellsOfRecord(Sequence[str]):
     """A record of an ASAP file as a row of a table. Only refused records need that, so it is made on demand."""
 
-    def __init__(self, record: RawRecord, made_at: datetime) -> None:
+    def __init__(self, record: RawRecord, extracted_at: datetime, created_at: datetime | None) -> None:
         self._record = record
-        self._made_at = made_at
+        self._extracted_at = extracted_at
+        self._created_at = created_at
 
     @cached_property
     def _cells(self) -> list[str]:
-        return convert_record_to_row(self._record, min(self._made_at, now()))
+        cells = convert_record_to_row(self._record, min(self._extracted_at, now()))
+        if self._created_at is not None:
+            cells[_EXTRACTED_AT_INDEX] += _CREATED + min(self._created_at, now()).isoformat()
+        return cells
 
     def __getitem__(self, index: Any) -> Any:
         return self._cells[index]

@@ -212,7 +212,9 @@ class ImportJob:
             await self.license_list.settle(sender)
         if self.snapshot is not None:
             counts = self.counts
-            await self.snapshot.settle(sender, read=counts.read, stored=counts.stored, refused=counts.refused)
+            await self.snapshot.settle(
+                sender, read=counts.read, stored=counts.stored, refused=counts.refused, is_correction=is_correction
+            )
 
 
 def _read_ahead(batches: Iterable[ReadBatch]) -> Iterator[ReadBatch]:

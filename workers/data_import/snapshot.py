@@ -12,7 +12,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime
 from pathlib import Path
-from typing import Final
 
 from messages.import_ import (
     WITHDRAWALS_MAX,
@@ -23,13 +22,9 @@ from messages.import_ import (
     WithdrawnFills,
 )
 from workers.command_support.errors import WrongUse
-from workers.command_support.files import open_for_reading
 from workers.command_support.terminal import print_notice
-from workers.data_import.batches import REFUSAL_COLUMNS
 from workers.data_import.missing_fills import MISSING_PERCENT_MAX, MissingFills, exceeds_threshold
 from workers.data_import.sending import BatchSender, send_import_message
-
-_HEADER_BYTES: Final = 200
 
 
 @dataclass(slots=True)
@@ -50,7 +45,7 @@ class Snapshot:
     """What an operator says about the files of one run.
 
     Args:
-        files: the files.
+        files: unused. It keeps the released constructor working.
         extracted_at: when they were made.
         period: the days for which the extract is complete.
         confirmed: how many fills the operator expects to be withdrawn.
@@ -68,10 +63,13 @@ class Snapshot:
         if self.confirmed is not None and self.period is None:
             raise WrongUse("--confirm-withdrawal requires --complete-for.")
 
-    async def settle(self, sender: BatchSender | None, *, read: int, stored: int, refused: int) -> None:
+    async def settle(
+        self, sender: BatchSender | None, *, read: int, stored: int, refused: int, is_correction: bool = False
+    ) -> None:
         """Compare a finished run with earlier imports, and withdraw the missing fills if the operator requested it.
 
-        ``read``, ``stored`` and ``refused`` are the run's row counts. A dry run has no sender.
+        ``read``, ``stored`` and ``refused`` are the run's row counts. A dry run has no sender. ``is_correction`` means
+        that all files have rows that an earlier import refused, which say nothing about what an extract lacks.
         """
         if sender is None:
             if self.period is not None:
@@ -80,7 +78,6 @@ class Snapshot:
                     "fills are missing from the extract."
                 )
             return
-        is_correction = all(_is_file_of_refused_rows(file) for file in self.files)
         if sender.fills.periods and not is_correction:
             # ``sender.fills`` tracks the pharmacies and dates that were sent. ``before_seq`` leaves out what this run stored.
             counts, _ = await _compare(sender, sender.fills.comparison(before_seq=sender.started_seq))
@@ -234,11 +231,3 @@ async def _compare(sender: BatchSender, comparison: ImportComparison) -> tuple[C
         if page.next_seq is None:
             return ComparedFills.model_validate({**counts, "next_seq": None}), missing_fills
         comparison = comparison.model_copy(update={"after_seq": page.next_seq})
-
-
-def _is_file_of_refused_rows(file: Path) -> bool:
-    """Tell whether an import wrote the file for its refused rows. Those say nothing about what an extract lacks."""
-    with open_for_reading(file) as stream:
-        header = stream.read(_HEADER_BYTES).replace(b"\0", b"")  # A file in UTF-16 has a zero byte for each letter.
-    *_, reason_column = REFUSAL_COLUMNS
-    return reason_column.encode() in header

@@ -10,6 +10,7 @@ import pytest
 
 from handlers.switching import fills as fill_handlers
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
+from messages.dispenser import DispenserChanged, DispenserRegistered
 from messages.errors import BrokerAway
 from messages.import_ import FillPeriod, ImportWithdrawal
 from store.dispensing.dispensations import Content
@@ -214,6 +215,47 @@ async def test_an_extract_is_stored_under_the_registers_number(operator):
     assert await operator.active("dispenser, prescription_number") == [(DEA, "A"), (DEA, "B")]
     await operator.imports([row("GONE")], extracted_at=FIRST)
     assert await operator.active() == ["A", "B"]
+
+
+async def enter_program(operator, **fields):
+    entry = {
+        "dea": DEA,
+        "npi": NPI,
+        "name": "Elm Clinic",
+        "dispenser_kind": "pharmacy",
+        "contact_email": "e@example.org",
+    }
+    kind = DispenserChanged if "dispenser" in fields else DispenserRegistered
+    answer = await operator.sends(kind(**entry | fields))
+    assert answer.status == "accepted", answer
+
+
+@pytest.mark.parametrize("number", [DEA, "", OTHER], ids=["former number", "NPI", "buyer's number"])
+@pytest.mark.parametrize("change", [{}, {"patient.last_name": "Cedar"}, {"quantity": "60"}])
+async def test_a_sold_program_keeps_its_fills_under_the_hidden_number(operator, number, change):
+    await enter_program(operator, facility="treatment_programme", submitters=())
+    await operator.imports([row("A")], extracted_at=FIRST)
+    await enter_program(operator, dispenser=DEA, dea=OTHER, facility="none")
+    numbers = {"dispenser.dea": number, "dispenser.npi": NPI}
+    missing = int("quantity" in change)
+    table = [row("A", **numbers, **change), row("B", **numbers)]
+    assert await operator.imports(table, **COMPLETE, confirm_withdrawal=missing) == (0, missing, missing)
+    assert await operator.active("prescription_number, dispenser") == [("A", DEA), ("B", number or OTHER)]
+
+
+async def test_another_import_returns_the_fills_that_release_0_14_0_moved_to_the_buyer(operator, monkeypatch):
+    async def leave_rows(_tx, rows, _entries):
+        return rows
+
+    await enter_program(operator, facility="treatment_programme", submitters=())
+    await operator.imports([by_npi("A")], extracted_at=FIRST)
+    await enter_program(operator, dispenser=DEA, dea=OTHER, facility="none")
+    with monkeypatch.context() as patch:
+        patch.setattr(fill_handlers, "keep_former_numbers", leave_rows)
+        await operator.imports([by_npi("A")], extracted_at=LAST)
+    assert await operator.active("dispenser") == [OTHER]
+    await operator.imports([by_npi("A")], extracted_at=LATER)
+    assert await operator.active("dispenser") == [DEA]
 
 
 @pytest.mark.parametrize("is_extract_first", [True, False])

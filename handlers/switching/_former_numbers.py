@@ -1,0 +1,94 @@
+"""Keep an imported fill under the number that its pharmacy had before a sale (rules 48 and 98).
+
+For example, a treatment program is sold and becomes a pharmacy. Only its former DEA number stays hidden from law enforcement.
+A later extract must leave the program's fills there, whether it names that number, the buyer's, or the NPI that both have.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Mapping, Sequence
+from typing import NamedTuple
+
+from handlers.switching.key_conflicts import FillRow
+from store.contract import Transaction
+from store.dispensing import dispensations, number_holders
+from store.dispensing.dispensations import Content
+from store.dispensing.dispensers import Dispenser
+from store.dispensing.number_holders import FillId, StoredFill
+from store.fill_rows import FillKey
+
+
+class _Rank(NamedTuple):
+    """How well a number suits a row. The best one is the greatest."""
+
+    keeps_protection: bool
+    has_same_key: bool
+    has_same_fill: bool
+    is_of_row: bool
+
+
+async def keep_former_numbers(
+    tx: Transaction, rows: Sequence[FillRow], entries: Mapping[str, Dispenser]
+) -> Sequence[FillRow]:
+    """Return the rows, each under the number that its fill belongs to. ``entries`` has the pharmacy of each row's number."""
+    earlier_numbers = {number: _list_earlier_numbers(entry) for number, entry in entries.items()}
+    affected = [row for row in rows if earlier_numbers.get(row.content.dispenser)]
+    if not affected:
+        return rows
+    choices = {
+        number: sorted({number, entry.numbers[0], *earlier_numbers[number]}) for number, entry in entries.items()
+    }
+    keys = {_build_key(row.content, number) for row in affected for number in choices[row.content.dispenser]}
+    protected = await number_holders.find_treatment_numbers(tx, set().union(*earlier_numbers.values()))
+    fills = await number_holders.load_fills(tx, set(map(_identify_fill, keys)))
+    # Unlike ``fills``, this includes the records that an earlier release moved away from a protected number.
+    protected_keys = await dispensations.lock_last_versions(tx, {key for key in keys if key.dispenser in protected})
+
+    renumbered = {}
+    for row in affected:
+        content, entry = row.content, entries[row.content.dispenser]
+        ranks = {
+            number: _rank(content, number, entry, fills, protected, protected_keys)
+            for number in choices[content.dispenser]
+        }
+        best = max(ranks, key=ranks.__getitem__)
+        renumbered[row.position] = row._replace(content=content._replace(dispenser=best))
+        # A later row of this batch may revise or void the fill under another number.
+        fills[_identify_fill(_build_key(content, best))][content.quantity] = StoredFill(
+            content.quantity, row.status != "void", content.patient_last_name, content.patient_born_on, entry.dispenser
+        )
+    return [renumbered.get(row.position, row) for row in rows]
+
+
+def _rank(
+    content: Content,
+    number: str,
+    entry: Dispenser,
+    fills: Mapping[FillId, Mapping[str, StoredFill]],
+    protected: Container[str],
+    protected_keys: Container[FillKey],
+) -> _Rank:
+    key = _build_key(content, number)
+    stored = fills.get(_identify_fill(key), {})
+    own_quantities = {quantity for quantity, fill in stored.items() if fill.owner in ("", entry.dispenser)}
+    was_moved = key in protected_keys and content.quantity not in stored
+    is_of_row = number == content.dispenser
+    return _Rank(
+        keeps_protection=number in protected and (is_of_row or was_moved or bool(own_quantities)),
+        has_same_key=content.quantity in own_quantities,
+        has_same_fill=bool(own_quantities),
+        is_of_row=is_of_row,
+    )
+
+
+def _list_earlier_numbers(entry: Dispenser) -> set[str]:
+    """Return the numbers that a pharmacy has given up, including those that another one has registered since."""
+    return {*entry.former_numbers, *entry.shared_numbers}.difference(entry.current_numbers)
+
+
+def _build_key(content: Content, number: str) -> FillKey:
+    return FillKey._make(content.identity)._replace(dispenser=number)
+
+
+def _identify_fill(key: FillKey) -> FillId:
+    return key.dispenser, key.prescription_number, key.filled_on, key.fill_number, key.partial_fill
