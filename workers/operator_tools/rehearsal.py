@@ -55,11 +55,19 @@ class Rehearsal:
     superseded: list[SupersededLetter] = field(default_factory=list)
     untried: int = 0
     """How many were left out, because the time ran out or they were no longer open."""
+    partly_accepted: Counter[str] = field(default_factory=Counter)
+    """Those of the successful messages of which some part would not take effect, by code."""
 
     @property
     def has_success(self) -> bool:
         """Return whether at least one message would succeed."""
         return self.done > 0
+
+    @property
+    def is_full_success(self) -> bool:
+        """Return whether every message was tried, and would take effect in full."""
+        problems = (self.refused, self.waiting, self.failed, self.superseded, self.partly_accepted, self.untried)
+        return self.has_success and not any(problems)
 
     def count(self, state: str, code: str, mails: int) -> None:
         """Count one message by its state."""
@@ -77,8 +85,11 @@ class Rehearsal:
 class _RollBack(Exception):
     """Carries the result out of the transaction, so that the store rolls back."""
 
-    def __init__(self, state: str, code: str, mails: int, superseded: Sequence[SupersededLetter]) -> None:
+    def __init__(
+        self, state: str, code: str, mails: int, superseded: Sequence[SupersededLetter], *, is_partial: bool
+    ) -> None:
         super().__init__(state)
+        self.is_partial = is_partial
         self.state = state
         self.code = code
         self.mails = mails
@@ -138,6 +149,8 @@ async def _rehearse_dead_letter(processor: Processor, number: int, rehearsal: Re
             return
         rehearsal.count(outcome.state, outcome.code, outcome.mails)
         rehearsal.superseded += outcome.superseded
+        if outcome.is_partial:
+            rehearsal.partly_accepted[outcome.code or "partly_accepted"] += 1
     except OUTAGE_ERRORS:  # An unavailable service says nothing about the message.
         raise
     except Exception as error:  # noqa: BLE001 - this is what the operator wants to know
@@ -176,4 +189,4 @@ async def _read_outcome(tx: Transaction, seq: int, number: int, superseded_by: S
     mails = await _count_mails(tx, seq)
     later_ids = [later.message_id for later in superseded_by if later.message_id]
     superseded = [SupersededLetter(number, answer["text"], later_ids)] if code == SUPERSEDED else []
-    return _RollBack(message["state"], code, mails, superseded)
+    return _RollBack(message["state"], code, mails, superseded, is_partial=answer.get("status") == "partly_accepted")

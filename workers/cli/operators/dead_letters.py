@@ -219,7 +219,7 @@ async def rehearse_(
         print_json(_build_rehearsal_json(outcome))
     else:
         _print_rehearsal(outcome, total=len(selected))
-    return EXIT_OK if _would_all_succeed(outcome) else EXIT_FAILURE
+    return EXIT_OK if outcome.is_full_success else EXIT_FAILURE
 
 
 def _build_rehearsal_json(outcome: Rehearsal) -> dict[str, object]:
@@ -229,6 +229,7 @@ def _build_rehearsal_json(outcome: Rehearsal) -> dict[str, object]:
     ]
     return {
         "done": outcome.done,
+        "partly_accepted": dict(outcome.partly_accepted),
         "mails": outcome.mails,
         "superseded": superseded,
         "untried": outcome.untried,
@@ -243,6 +244,8 @@ def _print_rehearsal(outcome: Rehearsal, total: int) -> None:
         most_without_time_limit = max(total, _REHEARSED_MAX + 1)
         print_line(f"Tried {total - outcome.untried:,} of {total:,}. To try all, add --most {most_without_time_limit}.")
     print_line(f"Would succeed: {outcome.done}, with {format_count(outcome.mails, 'email')}. Nothing was changed.")
+    for code, count in outcome.partly_accepted.most_common():
+        print_line(f"Of these, only partly accepted: {count} ({code}).")
     codes_by_verb = {"be rejected": outcome.refused, "be deferred": outcome.waiting, "fail again": outcome.failed}
     for verb, codes in codes_by_verb.items():
         for code, count in codes.most_common():
@@ -251,11 +254,6 @@ def _print_rehearsal(outcome: Rehearsal, total: int) -> None:
         print_line(f"Dead letter {letter.number}: {letter.text}")
         for message_id in letter.later_message_ids:
             print_line(f"  Run `pmp trace {shlex.quote(message_id)}` to see the later message.")
-
-
-def _would_all_succeed(outcome: Rehearsal) -> bool:
-    has_problems = any((outcome.refused, outcome.waiting, outcome.failed, outcome.superseded, outcome.untried))
-    return outcome.has_success and not has_problems
 
 
 async def _require_open(store: Store, numbers: Sequence[int]) -> list[int]:
@@ -308,6 +306,8 @@ async def replay(
         print_line(
             f"The last message will start in {format_duration(duration)}, at {per_second:g} per second (--per-second)."
         )
+    if replayed and dry_run and not json:
+        print_line(f"No message was tried. To try one, run `pmp dead-letters rehearse {replayed[0]}`.")
     if replayed and not dry_run:
         async with open_existing_store(settings) as store:
             row = await read_dead_letter(store, replayed[0])

@@ -234,6 +234,10 @@ def _list_outcomes(rehearsal: Rehearsal) -> Sequence[tuple[bool, int, str]]:
         outcomes.append((True, rehearsal.done, "would succeed"))
     if rehearsal.mails:
         outcomes.append((True, rehearsal.mails, f"{'email' if rehearsal.mails == 1 else 'emails'} would be sent"))
+    outcomes += [
+        (False, count, f"of the successful messages would be only partly accepted ({code})")
+        for code, count in rehearsal.partly_accepted.most_common()
+    ]
     outcomes += [(False, count, f"would be rejected ({code})") for code, count in rehearsal.refused.most_common()]
     outcomes += [(False, count, f"would be deferred ({code})") for code, count in rehearsal.waiting.most_common()]
     outcomes += [(False, count, f"would fail again ({error})") for error, count in rehearsal.failed.most_common()]

@@ -21,6 +21,7 @@ from workers.operator_tools.operator_actions import (
     open_dead_letter,
     read_dead_letter,
 )
+from workers.operator_tools.rehearsal import Rehearsal
 from workers.web.console import safe_text, search
 from workers.web.console.request_context import ConsoleContext
 from workers.web.console.safe_text import SafeText
@@ -120,7 +121,8 @@ async def decide(context: ConsoleContext) -> Response:
     decision = context.decision()  # None if the operator gave no reason for the audit trail.
     button = context.field("do")
     if button == "rehearse":
-        return context.redirect(path, await _rehearse(context, letter_number))
+        rehearsal = await context.site.rehearse([letter_number])  # Its transaction is rolled back.
+        return context.redirect(path, _describe_rehearsal(rehearsal), is_refusal=not rehearsal.is_full_success)
     if button == "audience":
         audience = await preview_discard(context.site.store, context.site.programme, [letter_number], context.now)
         return context.redirect(path, f"No changes were made. If you discard this message: {audience.describe()}")
@@ -141,16 +143,15 @@ async def decide(context: ConsoleContext) -> Response:
     return context.redirect(path, confirmation)
 
 
-async def _rehearse(context: ConsoleContext, letter_number: int) -> str:
-    """Describe the outcome of a dry run of one dead letter. Its transaction is rolled back."""
-    rehearsal = await context.site.rehearse([letter_number])
+def _describe_rehearsal(rehearsal: Rehearsal) -> str:
+    """Describe the outcome of a dry run of one dead letter."""
     if rehearsal.superseded:
         return f"Dry run result: the sender would get this reply: {rehearsal.superseded[0].text} No changes were made."
-    # ``done`` counts the messages that would succeed. The other outcomes are collections of error codes.
-    if rehearsal.done:
+    if rehearsal.is_full_success:
         mails = f", and {safe_text.pluralize(rehearsal.mails, 'email')} would be sent" if rehearsal.mails else ""
         return f"Dry run result: the message would succeed{mails}. No changes were made."
     for outcome, codes in (
+        ("be only partly accepted", rehearsal.partly_accepted),
         ("be rejected", rehearsal.refused),
         ("be deferred", rehearsal.waiting),
         ("fail again", rehearsal.failed),

@@ -191,6 +191,8 @@ def test_a_dry_run_says_how_many_it_has_not_tried(site, pmp, monkeypatch):
     assert (code, "Tried 1 of 2." in out, "Would succeed: 1" in out) == (1, True, True)
     code, out, _ = pmp("dead-letters", "rehearse", "1", "2", "--json")
     assert (code, json.loads(out)["untried"]) == (0, 0)
+    code, out, _ = pmp("dead-letters", "replay", "1", "--dry-run", "--why", "A test.")
+    assert (code, "`pmp dead-letters rehearse 1`" in out) == (0, True)
 
 
 def test_a_dry_run_names_the_message_that_has_superseded_a_dead_letter(site, pmp, monkeypatch):

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from datetime import UTC, datetime, timedelta
+from unittest.mock import patch
 
 import pytest
 
@@ -23,6 +25,7 @@ from workers.operator_tools.rehearsal import Rehearsal, SupersededLetter
 from workers.settings import load_settings
 from workers.web.console import safe_text
 from workers.web.console.app import ROUTES
+from workers.web.console.request_context import ConsoleContext
 
 __all__ = ["bench", "desk", "threads"]  # fixtures
 
@@ -188,6 +191,20 @@ async def test_one_message_is_rehearsed(desk: Desk) -> None:
     await desk.sign_in()
     assert "the message would succeed" in await desk.said("/messages/1", {"do": "rehearse", "no": "1"})
     assert await desk.open_failures() == 1
+
+
+@pytest.mark.parametrize("outcome", ["refused", "waiting", "failed", "partly_accepted", None])
+async def test_only_a_dry_run_that_would_succeed_in_full_looks_like_a_success(desk: Desk, outcome) -> None:
+    async def rehearse(_):
+        codes = {outcome: Counter(["some_code"])} if outcome else {}
+        return Rehearsal(datetime.now(UTC), done=int(outcome in (None, "partly_accepted")), **codes)
+
+    await fail(desk.site.store, 1)
+    await desk.sign_in()
+    desk.site.rehearse = rehearse
+    with patch.object(ConsoleContext, "redirect", autospec=True, side_effect=ConsoleContext.redirect) as redirect:
+        page = await desk.said("/messages/1", {"do": "rehearse", "no": "1"})
+    assert redirect.call_args.kwargs["is_refusal"] == ("some_code" in page) == bool(outcome)
 
 
 async def test_a_dry_run_shows_why_a_message_is_superseded(desk: Desk) -> None:
