@@ -4,8 +4,12 @@ import json
 import re
 from collections import Counter
 from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
 
 from store.contract import is_postgres
+from store.operations import audit
 from tests.helpers.databases import change
 from tests.helpers.failover import open_accounts
 from tests.helpers.looking import connections_kept
@@ -48,6 +52,21 @@ async def test_an_idle_worker_leaves_the_recovery_complete(any_primary):
     await restored.site.start("worker")
     assert await restored.alerts() == []
     await restored.site.stop_all()
+
+
+@pytest.mark.parametrize(("job", "is_idle"), [("operators_on_call", True), ("credential_expiry", False)])
+async def test_a_relay_that_only_emails_alerts_is_idle(primary, job, is_idle):
+    forgotten = await primary.standby()
+    restored = await forgotten.standby("restored.db")
+    await open_accounts(primary, ann="active")
+    entry = audit.AuditEntry(f"sweep:{job}", f"sweep.{job}", "done")
+    keys = forgotten.site.settings().keys_of_audit()
+    await forgotten.store.write(lambda tx: audit.append(tx, [entry], now=datetime.now(UTC), keys=keys))
+    await forgotten.writer.flush()
+
+    relays_branch, _ = (await preview(restored.site))["branches"]
+
+    assert (relays_branch["is_idle"], relays_branch["is_chosen"]) == (is_idle, not is_idle)
 
 
 async def test_after_a_busy_worker_the_operator_can_take_the_other_branch(primary, tmp_path):

@@ -21,6 +21,8 @@ from store.recovery.changes import ChangedRow
 from workers.recovery.change_records import ChangeRecord
 
 WORK_TABLES: Final = ("inbox", "backlog", "audit")
+_ALERT_JOB: Final = "sweep:operators_on_call"
+"""Its audit entries are not work. In a restored backup, a forgotten relay runs it, and reports the missing processes."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -40,10 +42,10 @@ class Branch:
         for row in rows:
             if row.is_deleted:
                 continue
-            if row.table.name == "audit":
-                audit_hashes.add(row.values["hash"])
-            else:
+            if row.table.name != "audit":
                 tables_by_key[row.values["sender"], row.values["message_id"]] = row.table.name
+            elif row.values["actor"] != _ALERT_JOB:
+                audit_hashes.add(row.values["hash"])
 
         async def select_new(tx: Transaction) -> set[Key]:
             # An updated row, such as a renewed lease, looks like an inserted one.
