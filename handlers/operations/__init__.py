@@ -8,7 +8,8 @@ is also in the administrators' next daily email. When an operator has replayed o
 Words with a special meaning:
 
 * ``needs`` are the operator alerts that are firing. An alert's ``urgency`` is ``now`` or ``today``.
-* An *alarm* is the record that the operators on call have been emailed about an alert.
+* An *alarm* is the record that the operators on call have been emailed about an alert, and about which of its *sources*:
+  the servers, disks or components that fail.
 * A stored *failure* is a problem that a process has reported. Its ``part`` is the text of its ``AlertKey``.
 * An email fails by a *rejection*, which is our mail server's immediate answer, or by a *bounce*, which comes later.
 * A *strike* is a failure that counts against its address, and a *suppression* pauses the emails to that address.

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from handlers.operations.alert_help import HELP
-from store.operations.failures import SERVER_ENDED
+from store.operations.failures import RELAYED_BY, SERVER_ENDED
 from store.operations.intake import parse_intake_check
 
 COMPONENT_FAILS: Final = "part_fails"
@@ -49,9 +49,33 @@ class AlertKey:
         """Whether a server reported why it exited. It can do so only once, so the report counts until it starts again."""
         return self.alert == "server_fails" and self.subject.startswith(_ENDED)
 
+    @property
+    def exited_server(self) -> str:
+        """The name of the server whose exit this is."""
+        return self.text.removeprefix(SERVER_ENDED).strip()
+
+    @property
+    def is_relayed(self) -> bool:
+        """Whether a portal or an SFTP server sends this failure as a message."""
+        return RELAYED_BY in self.subject
+
+    @property
+    def host(self) -> str:
+        """The machine without the process ID, which changes with each restart."""
+        return self.machine.partition(":")[0]
+
+    @property
+    def source(self) -> str:
+        """The server, disk or component that fails. It is the same whichever process reports a shared one."""
+        if self.alert == "clock_wrong":  # If the database's clock is the wrong one, every machine reports it.
+            return ""
+        is_shared = self.alert in _ABOUT_THE_BROKER or (self.alert, self.subject) == ("disk_full", "database")
+        return self.subject if is_shared else f"{self.subject} {self.host}".strip()
+
 
 _PREFIXES: Final = {COMPONENT_FAILS: "", "intake_blocked": "intake", "queues_unchecked": "intake"}
 """The alerts whose stored text does not begin with their name."""
+_ABOUT_THE_BROKER: Final = frozenset({"intake_blocked", "journal_unconfirmed", "queue_stalled"})
 
 
 def name_job_component(job: str) -> str:
@@ -98,6 +122,6 @@ def parse_alert_key(text: str) -> AlertKey:
     if alert not in HELP:
         return AlertKey(COMPONENT_FAILS, description, machine)
     if alert in ("clock_wrong", "replicas_missing") and not machine:
-        # These two alerts are stored as ``ALERT MACHINE, SUBJECT``, without the word "on".
+        # Without a subject, both are stored as ``ALERT MACHINE``. With one, ``clock_wrong`` is ``ALERT MACHINE, SUBJECT``.
         machine, _, subject = subject.partition(", ")
     return AlertKey(alert, subject, machine)

@@ -1,13 +1,13 @@
 """Decide which stored failures of services, consumers, scheduled jobs and bulk processes are still true.
 
-Only the process that stored a failure can end it. So a failure counts only while that process runs, unless the processes that
-replace it keep failing too (a crash loop).
+Only the process that stored a failure can end it. So a failure counts only while that process runs, unless the process that
+replaces it fails too, or one process after another does (a crash loop).
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
@@ -20,10 +20,25 @@ HEARTBEAT_TIMEOUT: Final = timedelta(minutes=2)
 """Processes write a heartbeat every 30 seconds. After four missed ones they count as gone."""
 _RETRY_INTERVAL_MAX: Final = timedelta(minutes=6)
 """A failing component is tried again at least every five minutes, and the attempt itself takes time."""
+_LASTING_MIN: Final = timedelta(minutes=4)
+"""When a component's alert fires after five minutes, its last retry was at least this long after its first failure."""
+_RESTART_MAX: Final = timedelta(minutes=5)
+"""A restart or an upgrade takes less time than this."""
 _CRASH_LOOP_PROCESSES_MIN: Final = 3
 """Two processes in a row can be an operator who restarts twice."""
 _CRASH_LOOP_DURATION_MIN: Final = timedelta(minutes=3)
 """From the last failure in the first process to the first failure in the newest one."""
+
+
+def is_confirmed(failure: Failure, now: datetime, relay_delay: timedelta) -> bool:
+    """Return whether a health check has failed twice in a row and recently, or a server has exited.
+
+    The next report of a portal or an SFTP server may have been waiting for a worker for ``relay_delay``.
+    """
+    key = parse_alert_key(failure.part)
+    silence_max = HEARTBEAT_TIMEOUT + relay_delay if key.is_relayed else HEARTBEAT_TIMEOUT
+    is_repeating = failure.failures > 1 and now - failure.last_at <= silence_max
+    return is_repeating or key.is_server_exit
 
 
 def select_current(failures: Sequence[Failure], processes: Sequence[Process], now: datetime) -> list[Failure]:
@@ -35,14 +50,25 @@ def select_current(failures: Sequence[Failure], processes: Sequence[Process], no
         key = parse_alert_key(failure.part)
         belongs_to_process = key.alert == COMPONENT_FAILS and bool(key.machine)
         if belongs_to_process and _has_ended(processes_by_machine.get(key.machine), failure, now):
-            host = key.machine.partition(":")[0]
-            failures_of_ended_processes[replace(key, machine=host)].append(failure)
+            failures_of_ended_processes[replace(key, machine=key.host)].append(failure)
         else:
             current.append(failure)
+    current = [_continue_earlier(failure, failures_of_ended_processes) for failure in current]
     for key, ended in failures_of_ended_processes.items():
         if crash_loop := _find_crash_loop(key, ended, now):
             current.append(crash_loop)
     return current
+
+
+def _continue_earlier(failure: Failure, ended_by_key: Mapping[AlertKey, Sequence[Failure]]) -> Failure:
+    """Date a failure back if its component had been failing for long before the restart, so that the alert has no gap."""
+    key = parse_alert_key(failure.part)
+    start_times = [failure.since_at]
+    for earlier in ended_by_key.get(replace(key, machine=key.host), ()):
+        was_lasting = earlier.last_at - earlier.since_at >= _LASTING_MIN
+        if was_lasting and failure.since_at - earlier.last_at <= _RETRY_INTERVAL_MAX + _RESTART_MAX:
+            start_times.append(earlier.since_at)
+    return replace(failure, since_at=min(start_times))
 
 
 def _has_ended(process: Process | None, failure: Failure, now: datetime) -> bool:

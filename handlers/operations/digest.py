@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from handlers.digest import (
     DigestContext,
@@ -20,15 +20,17 @@ from handlers.digest import (
 from handlers.operations import license_lists, unverified_registrations
 from handlers.operations._failing_addresses import list_address_tasks, list_contact_tasks
 from handlers.operations._section_alerts import SECTION_UNAVAILABLE
-from handlers.operations.alert_keys import describe_component
-from handlers.operations.component_failures import select_current
+from handlers.operations.alert_checks import UPLOAD_ALERTS
+from handlers.operations.alert_keys import COMPONENT_FAILS, describe_component, parse_alert_key
+from handlers.operations.component_failures import is_confirmed, select_current
 from handlers.program.dates import format_count
 from messages.values.date_display import format_date
 from store.accounts import license_holds
 from store.accounts.license_lists import count_awaiting, load_awaiting
 from store.contract import format_db_timestamp
-from store.operations import audit, failures, flow, overview
+from store.operations import audit, failures, flow, overview, queue_samples
 from store.operations.failures import Failure
+from store.operations.flow import Process
 from store.operations.overview import FailureGroup, OutboxCount
 
 _FORWARD = "Please forward this list to your system administrator."
@@ -207,10 +209,33 @@ def _format_age(group: FailureGroup | OutboxCount, context: DigestContext) -> st
 async def failing(context: DigestContext) -> list[DigestEntry]:
     """Return the components that are failing now. An unavailable section has its own notice."""
     since, _ = context.since_last
-    stored = await failures.list_current(context.tx, after=since)
-    stored = [failure for failure in stored if not failure.part.startswith(SECTION_UNAVAILABLE)]
     processes = await flow.list_processes(context.tx, since=since)
-    return [_describe_failure(failure, context) for failure in select_current(stored, processes, context.now)]
+    now = _estimate_time(context, processes)
+    relay_delay = failures.measure_relay_delay(await queue_samples.load(context.tx), now)
+    stored = await failures.list_lasting(context.tx, after=since, relay_delay=relay_delay)
+    return [
+        _describe_failure(failure, context)
+        for failure in select_current(stored, processes, now)
+        if _is_task(failure, now, relay_delay)
+    ]
+
+
+def _estimate_time(context: DigestContext, processes: Sequence[Process]) -> datetime:
+    """Return the current time. The email's job sees the beginning of its day, so it takes that day's last heartbeat."""
+    if context.includes_today:
+        return context.now
+    heartbeats = [
+        process.seen_at for process in processes if context.policy.local_date(process.seen_at) == context.today
+    ]
+    return max([context.now, *heartbeats])
+
+
+def _is_task(failure: Failure, now: datetime, relay_delay: timedelta) -> bool:
+    """Return False for a health check that raises no alert, such as that of a stopped process."""
+    alert = parse_alert_key(failure.part).alert
+    if alert == SECTION_UNAVAILABLE:
+        return False
+    return alert == COMPONENT_FAILS or alert in UPLOAD_ALERTS or is_confirmed(failure, now, relay_delay)
 
 
 def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:

@@ -21,7 +21,7 @@ async def record_server_failures(context: HandlerContext[DispensationUploadsDela
     The server's name includes its broker user, so no other sender can clear its failures.
     """
     message = context.message
-    server = f"{message.server} (broker user {context.envelope.sender})"
+    server = f"{message.server} {failures.RELAYED_BY}{context.envelope.sender})"
 
     def describe_uploads(count: int, state: str) -> str | None:
         return f"{format_count(count, 'SFTP upload')} {state}" if count else None

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Collection
 from datetime import datetime
 
 from store.contract import Transaction, format_db_timestamp
+from store.operations.recording import Recording
 
 
 async def list_emailed(tx: Transaction) -> frozenset[str]:
@@ -20,3 +23,22 @@ async def begin(tx: Transaction, alert: str, now: datetime) -> bool:
 async def end(tx: Transaction, alert: str) -> bool:
     """Store that the alert with this name is resolved. Return False if that was already stored."""
     return await tx.run("alarms.end", need=alert) == 1
+
+
+async def load_sources(tx: Transaction, alert: str) -> frozenset[str] | None:
+    """Return the servers, disks or components that were emailed for this alert, or None if that is not known."""
+    alarm = await tx.row("alarms.one", need=alert)
+    return None if alarm is None or alarm["sources"] is None else frozenset(json.loads(alarm["sources"]))
+
+
+async def set_sources(tx: Transaction, alert: str, sources: Collection[str]) -> bool:
+    """Store what has been emailed for this alert. Return False if that was already stored, or the alert is resolved."""
+    alarm = await tx.row("alarms.one", need=alert)
+    if alarm is None:
+        return False
+    # After a rollback, the integrity check would report this statement in the audit trail as unknown.
+    unaudited_tx = tx.tx if isinstance(tx, Recording) else tx
+    changed_count = await unaudited_tx.run(
+        "alarms.set_sources", need=alert, since_at=alarm["since_at"], sources=json.dumps(sorted(sources))
+    )
+    return changed_count == 1

@@ -238,6 +238,16 @@ async def heads(tx: Transaction) -> list[ChainHead]:
     return [ChainHead(row["chain"], row["place"], row["hash"]) for row in await tx.rows("audit.heads") if row["place"]]
 
 
+async def list_missing_heads(tx: Transaction, expected: Sequence[ChainHead]) -> list[ChainHead]:
+    """Return those of the heads whose rows were removed or replaced."""
+    missing = []
+    for head in expected:
+        rows = await tx.rows("audit.page", chain=head.chain, after=head.place - 1, most=1)
+        if not any(row["place"] == head.place and row["hash"].startswith(head.hash) for row in rows):
+            missing.append(head)
+    return missing
+
+
 async def key_starts(tx: Transaction) -> list[KeyStart]:
     """Return where each key begins in each chain, oldest first."""
     rows = sorted(await tx.rows("key_uses.audit"), key=lambda row: row["no"])

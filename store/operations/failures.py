@@ -5,16 +5,21 @@ Each is identified by a text (``part``), which ``handlers.operations.alert_keys`
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
 from store.fields import build_from_row
+from store.operations.queue_samples import QueueSample
 
 SERVER_ENDED: Final = "server_fails ended:"
 """The prefix of the failure that says why a server has exited. It is reported once, and counts until the next start."""
+RELAYED_BY: Final = "(broker user "
+"""Occurs in the name of a portal or an SFTP server. These send their failures as messages, which a worker stores."""
+_REPORTS_QUEUE: Final = "pmp.dispensation"
+"""The queue of those messages."""
 _RESUMING_MAX: Final = timedelta(minutes=2)
 """Every service has tried again by then, and the heartbeats have reported its work."""
 
@@ -40,6 +45,11 @@ async def record(tx: Transaction, component: str, error: str, now: datetime) -> 
     await tx.run("troubles.note", part=component, error=error, at=format_db_timestamp(now))
 
 
+async def renew(tx: Transaction, component: str, now: datetime) -> None:
+    """Store that a failure still counts, although its check could not run."""
+    await tx.run("troubles.renew", part=component, at=format_db_timestamp(now))
+
+
 async def count(tx: Transaction, component: str) -> int:
     """Return the component's number of consecutive failures, or 0 if it works."""
     row = await tx.row("troubles.failures", part=component)
@@ -54,6 +64,24 @@ async def end(tx: Transaction, component: str, now: datetime) -> None:
 async def list_current(tx: Transaction, *, after: datetime) -> Sequence[Failure]:
     """Return the components that are still failing and last failed after this time, the longest failing first."""
     return [build_from_row(Failure, row) for row in await tx.rows("troubles.open", after=format_db_timestamp(after))]
+
+
+async def list_lasting(tx: Transaction, *, after: datetime, relay_delay: timedelta) -> Sequence[Failure]:
+    """Do as ``list_current``, but include all exits of servers, and allow for the delay of relayed failures."""
+    rows = await tx.rows(
+        "troubles.lasting",
+        after=format_db_timestamp(after),
+        exits=f"{SERVER_ENDED}%",
+        relayed=f"%{RELAYED_BY}%",
+        relayed_after=format_db_timestamp(after - relay_delay),
+    )
+    return [build_from_row(Failure, row) for row in rows]
+
+
+def measure_relay_delay(samples: Mapping[str, QueueSample], now: datetime) -> timedelta:
+    """Return for how long the newest report of a portal or an SFTP server may have been waiting for a worker."""
+    sample = samples.get(_REPORTS_QUEUE)
+    return timedelta() if sample is None else max(now - sample.watermark, timedelta())
 
 
 async def was_standby_just_lost(tx: Transaction, now: datetime) -> bool:

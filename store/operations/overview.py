@@ -142,6 +142,10 @@ class Status:
     """The mail server's reply to each rejected email that will be tried again, newest first. They raise no alert."""
     samples: Mapping[str, QueueSample] = field(default_factory=dict)
     unprojected: Unprojected = field(default_factory=Unprojected)
+    days_progress: tuple[Progress, ...] = ()
+    """The last progress of each job, since yesterday at least."""
+    first_run_times: Mapping[str, datetime] = field(default_factory=dict)
+    """When the first daily job ran, for each ISO date since yesterday at least."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -253,7 +257,9 @@ async def status(tx: Transaction, now: datetime) -> Status:
     overdue = await tx.row("deferred.overdue", now=format_db_timestamp(now))
     smtp_reply = await tx.row("overview.last_reply")
     last_runs = await _load_last_runs(tx, now)
-    component_failures = await failures.list_current(tx, after=now - DAY)
+    samples = await queue_samples.load(tx)
+    relay_delay = failures.measure_relay_delay(samples, now)
+    component_failures = await failures.list_lasting(tx, after=now - DAY, relay_delay=relay_delay)
     processes = await flow.list_processes(tx, since=now - DAY)
     traffic = await flow.list_slot_counts(tx, since=now - DAY)
     outbox_counts = await _count_outbox(tx, now)
@@ -275,9 +281,16 @@ async def status(tx: Transaction, now: datetime) -> Status:
         progress=await sweep_progress.list_recent(tx, now),
         unsent_reasons=await list_reasons(tx, limit=COUNTED_MAX),
         recheck_replies=tuple(await list_recheck_replies(tx, limit=COUNTED_MAX)),
-        samples=await queue_samples.load(tx),
+        samples=samples,
         unprojected=build_from_row(Unprojected, unprojected),
+        days_progress=await sweep_progress.list_recent(tx, now, within=2 * DAY),
+        first_run_times=await _load_first_run_times(tx, since=now - 2 * DAY),
     )
+
+
+async def _load_first_run_times(tx: Transaction, since: datetime) -> dict[str, datetime]:
+    rows = await tx.rows("sweeps.first_runs", since_on=since.date().isoformat())
+    return {row["for_date"]: parse_timestamp(row["ran_at"]) for row in rows}
 
 
 async def _load_last_runs(tx: Transaction, now: datetime) -> tuple[LastRun, ...]:

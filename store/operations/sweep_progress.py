@@ -9,8 +9,10 @@ from typing import Final
 from store.contract import Transaction, format_db_timestamp
 from store.fields import build_from_row
 
-_RECENT: Final = timedelta(minutes=10)
+PROGRESS_LASTS: Final = timedelta(minutes=10)
 """A job that completes no statement for this long is stuck. PostgreSQL cancels a statement after one minute."""
+_WAITING: Final = "waiting "
+"""Precedes the name of a job that has a reason not to run yet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,6 +23,17 @@ class Progress:
     started_at: datetime
     attempts: int
     """How many runs have begun since then, on all machines. It is 0 if one has completed."""
+    progressed_at: datetime | None = None
+
+    @property
+    def job(self) -> str:
+        """Return the name of the job."""
+        return self.sweep.removeprefix(_WAITING)
+
+    @property
+    def is_waiting(self) -> bool:
+        """Return whether the job has not started, so that it holds up no other job."""
+        return self.sweep.startswith(_WAITING)
 
 
 async def begin(tx: Transaction, sweep: str, now: datetime) -> None:
@@ -38,12 +51,18 @@ async def complete(tx: Transaction, sweep: str, now: datetime) -> None:
     await tx.run("sweep_progress.complete", sweep=sweep, now=format_db_timestamp(now))
 
 
-async def list_recent(tx: Transaction, now: datetime) -> tuple[Progress, ...]:
-    """Return the jobs that have made progress in the last minutes."""
-    rows = await tx.rows("sweep_progress.recent", **_build_recent_period(now))
+async def excuse(tx: Transaction, sweep: str, now: datetime) -> None:
+    """Store that a job could not start until now, because it was paused or has waited for a queue."""
+    await begin(tx, _WAITING + sweep, now)
+    await complete(tx, _WAITING + sweep, now)
+
+
+async def list_recent(tx: Transaction, now: datetime, *, within: timedelta = PROGRESS_LASTS) -> tuple[Progress, ...]:
+    """Return the jobs that have made progress in the last minutes, or within the given time."""
+    rows = await tx.rows("sweep_progress.recent", **_build_recent_period(now, within))
     return tuple(build_from_row(Progress, row) for row in rows)
 
 
-def _build_recent_period(now: datetime) -> dict[str, str]:
+def _build_recent_period(now: datetime, length: timedelta = PROGRESS_LASTS) -> dict[str, str]:
     """Return the times that count as recent. A time that is further in the future came from a wrong clock."""
-    return {"recent_from": format_db_timestamp(now - _RECENT), "recent_to": format_db_timestamp(now + _RECENT)}
+    return {"recent_from": format_db_timestamp(now - length), "recent_to": format_db_timestamp(now + PROGRESS_LASTS)}

@@ -115,7 +115,8 @@ INSERT INTO recovery_findings (code, text, found_at) VALUES (:code, :text, :foun
 SELECT code, text FROM recovery_findings WHERE checked_at IS NULL AND code <> 'not_routed' GROUP BY code, text ORDER BY min(no)
 
 -- name: check_findings
-UPDATE recovery_findings SET checked_at = :checked_at WHERE checked_at IS NULL
+-- Only a recovery closes not_routed, because until then its messages are only in the journal.
+UPDATE recovery_findings SET checked_at = :checked_at WHERE checked_at IS NULL AND code <> 'not_routed'
 
 -- name: last_finding
 SELECT max(found_at) AS found_at FROM recovery_findings WHERE code <> 'not_routed'

@@ -13,4 +13,5 @@ UPDATE sweep_progress SET progressed_at = :now WHERE sweep = :sweep
 UPDATE sweep_progress SET progressed_at = :now, attempts = 0 WHERE sweep = :sweep AND attempts > 0
 
 -- name: recent
-SELECT sweep, started_at, attempts FROM sweep_progress WHERE progressed_at BETWEEN :recent_from AND :recent_to ORDER BY sweep
+SELECT sweep, started_at, attempts, progressed_at FROM sweep_progress
+WHERE progressed_at BETWEEN :recent_from AND :recent_to ORDER BY sweep

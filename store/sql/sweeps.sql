@@ -27,6 +27,10 @@ SELECT sweep, max(for_date) AS for_date, max(ran_at) AS ran_at FROM sweep_runs W
 UNION ALL SELECT sweep, substr(slot, 1, 16), ran_at FROM interval_runs
 ORDER BY sweep
 
+-- name: first_runs
+-- When the first daily sweep ran for each of the last dates.
+SELECT for_date, min(ran_at) AS ran_at FROM sweep_runs WHERE for_date >= :since_on AND sweep NOT LIKE 'early %' GROUP BY for_date
+
 -- name: has_run
 SELECT 1 AS found FROM sweep_runs WHERE sweep = :sweep AND for_date = :for_date
 

@@ -12,6 +12,15 @@ SELECT failures FROM troubles WHERE part = :part AND ended_at IS NULL
 -- name: finish
 UPDATE troubles SET ended_at = :at WHERE part = :part AND ended_at IS NULL
 
+-- name: renew
+UPDATE troubles SET last_at = :at WHERE part = :part AND ended_at IS NULL
+
+-- name: lasting
+-- A server reports its exit only once. Its other reports can be late, because they pass through a queue.
+SELECT part, error, failures, since_at, last_at FROM troubles
+WHERE ended_at IS NULL AND (last_at > :after OR part LIKE :exits OR (part LIKE :relayed AND last_at > :relayed_after))
+ORDER BY since_at, part
+
 -- name: open
 -- Parts that do not work, oldest first. A failing part reports every few minutes. If it is silent, its machine is gone.
 SELECT part, error, failures, since_at, last_at FROM troubles WHERE ended_at IS NULL AND last_at > :after ORDER BY since_at, part

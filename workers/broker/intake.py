@@ -84,18 +84,17 @@ class IntakeCheck:
         probe = self._pending_probe
         await asyncio.wait([probe], timeout=_ANSWER_SECONDS)
         if not probe.done():
-            await self._report(
-                "broker", "RabbitMQ is not confirming messages, possibly because of a disk or memory alarm"
-            )
+            await self._report_broker("RabbitMQ is not confirming messages, possibly because of a disk or memory alarm")
             return 0
         self._pending_probe = None
         result = probe.result()
         if isinstance(result, str):
-            await self._report("broker", result)
+            await self._report_broker(result)
             return 0
         await self._report("broker", None)
         if isinstance(result, _MissingQueue):
             await self._report_routing(f"The queue {result.name} is missing")
+            await self._keep("queues", "unchecked")
         else:
             await self._check_bindings()
             await self._check_queues(result)
@@ -136,6 +135,11 @@ class IntakeCheck:
             return f"RabbitMQ did not accept a test message ({type(error).__name__})"
         return depths
 
+    async def _report_broker(self, failure: str) -> None:
+        """Report a failure of RabbitMQ, which also keeps the other checks from running."""
+        await self._report("broker", failure)
+        await self._keep("routing", "queues", "unchecked")
+
     async def _check_bindings(self) -> None:
         """Report the queues that lack a binding. Only the management API shows bindings."""
         if self._management is None:
@@ -143,7 +147,8 @@ class IntakeCheck:
             return
         try:
             bindings = await self._management.list_queue_bindings()
-        except PmpError:  # Nothing is known, so an alert neither begins nor ends.
+        except PmpError:
+            await self._keep("routing")
             return
         queues = ", ".join(sorted({binding.queue for binding in list_missing_bindings(plan_topology(), bindings)}))
         await self._report_routing(f"These queues are missing a binding: {queues}" if queues else None)
@@ -171,7 +176,10 @@ class IntakeCheck:
                     unchecked.append(name)
             elif depth and usage.is_full(depth):
                 full.append(name)
-        await self._report("queues", f"These queues are full or nearly full: {', '.join(full)}" if full else None)
+        if unchecked and not full:
+            await self._keep("queues")
+        else:
+            await self._report("queues", f"These queues are full or nearly full: {', '.join(full)}" if full else None)
         await self._report(
             "unchecked",
             f"These queues have a large backlog and may be full: {', '.join(unchecked)}" if unchecked else None,
@@ -189,3 +197,7 @@ class IntakeCheck:
     async def _report(self, check: Check, failure: str | None) -> None:
         component = format_intake_key(check, self._failures.machine)
         await self._failures.report(component, failure)
+
+    async def _keep(self, *checks: Check) -> None:
+        for check in checks:
+            await self._failures.keep(format_intake_key(check, self._failures.machine))

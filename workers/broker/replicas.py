@@ -12,15 +12,19 @@ from workers.infrastructure.service_loop import FailureTracker
 
 async def check_nodes(management: Management, failures: FailureTracker) -> int:
     """Report the nodes that are down. Return 0, so that the service loop sleeps."""
+    component = AlertKey("broker_node_down", machine=failures.machine).text
     try:
         stopped_nodes = await management.list_stopped_nodes()
-    except PmpError:  # Nothing is known, so an alert neither begins nor ends.
+    except PmpError:
+        stopped_nodes = None
+    if stopped_nodes is None:
+        await failures.keep(component)
         return 0
     failure = None
     if stopped_nodes:
         subject = "A RabbitMQ node is" if len(stopped_nodes) == 1 else "RabbitMQ nodes are"
         failure = f"{subject} down or unreachable: {', '.join(stopped_nodes)}"
-    await failures.report(AlertKey("broker_node_down", machine=failures.machine).text, failure)
+    await failures.report(component, failure)
     return 0
 
 
@@ -29,12 +33,16 @@ async def check_replicas(management: Management, failures: FailureTracker) -> in
 
     Return 0, so that the service loop sleeps.
     """
+    component = AlertKey("replicas_missing", machine=failures.machine).text
     try:
-        nodes = await management.nodes() or ()
-        queues = {queue.name: queue for queue in await management.queues()} if len(nodes) > 1 else {}
-    except PmpError:  # Nothing is known, so an alert neither begins nor ends.
+        nodes = await management.nodes()
+        queues = {queue.name: queue for queue in await management.queues()} if nodes and len(nodes) > 1 else {}
+    except PmpError:
+        nodes = None
+    if nodes is None:
+        await failures.keep(component)
         return 0
     names = ", ".join(finding.subject for finding in missing_replicas(plan_topology(), queues, nodes))
     failure = f"Too few replicas for a cluster of {len(nodes)} nodes: {names}" if names else None
-    await failures.report(AlertKey("replicas_missing", machine=failures.machine).text, failure)
+    await failures.report(component, failure)
     return 0

@@ -11,6 +11,9 @@ from handlers.operations.alert_keys import AlertKey
 from store.operations import clocks
 from workers.infrastructure.service_loop import FailureTracker
 
+_HARMLESS_SKEW = timedelta(seconds=30)
+"""A smaller difference makes no heartbeat look overdue. It is not corrected, because each measurement differs a little."""
+
 
 @dataclass(slots=True)
 class ClockCheck:
@@ -38,6 +41,14 @@ class ClockCheck:
         closest_local_time = min(max(database_time, requested_at), answered_at)
         self._ahead_by = closest_local_time - database_time
         return abs(self._ahead_by) > clocks.CLOCK_SKEW_MAX
+
+    def read_earlier_clock(self) -> datetime:
+        """Return this machine's time, or the database's if that was earlier at the last check.
+
+        To a clock that is a few minutes ahead, the heartbeats of all other machines would look overdue.
+        """
+        now = self.failures.clock()
+        return now - self._ahead_by if self._ahead_by > _HARMLESS_SKEW else now
 
     async def run_once(self) -> int:
         """Report the comparison. If the clocks agree, free stuck work, and return how much there was."""

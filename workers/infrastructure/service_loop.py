@@ -67,6 +67,11 @@ class FailureTracker:
         log.error("check_failed", role=part, reason=fault)
         await self.store.write(lambda tx: failure_table.record(tx, part, fault, self.clock()))
 
+    async def keep(self, part: str) -> None:
+        """Keep this process's last result of a health check that could not run, so that its alert neither begins nor ends."""
+        if self._counts.get(part):
+            await self.store.write(lambda tx: failure_table.renew(tx, part, self.clock()))
+
     async def clear(self, part: str) -> None:
         """End the failure of a component that works again."""
         count = self._counts.get(part)

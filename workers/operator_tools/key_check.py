@@ -56,11 +56,12 @@ class KeyCheck:
 
     async def run_once(self) -> int:
         """Raise or clear the alert. Return 0, which tells the service loop that no more work is waiting."""
-        await self.failures.store.read(self._check_stored_data)
         host = socket.gethostname()
-        problems = " ".join([*self._faults, *self._describe_sender_problems()])
         # The alert's key has no process ID, so that a restart with the right encryption key clears the alert at once.
         alert_key = AlertKey("key_unusable", machine=host)
+        await self.failures.keep(alert_key.text)  # The next step can fail.
+        await self.failures.store.read(self._check_stored_data)
+        problems = " ".join([*self._faults, *self._describe_sender_problems()])
         alert_text = f"On {host}: {problems.removesuffix('.')}" if problems else None
         await self.failures.report(alert_key.text, alert_text)
         return 0

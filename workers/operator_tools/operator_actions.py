@@ -245,8 +245,8 @@ async def read_alert(store: Store, alert_id: str, decision: Decision) -> tuple[R
 
 
 async def resume_component(tx: Transaction, component: str, *, operator: Operator, reason: str, now: datetime) -> bool:
-    """Do as ``paused.resume``. A scheduled job then counts as under way, so that it is not overdue before it can start."""
+    """Do as ``paused.resume``. A scheduled job then gets some minutes to start before it is overdue."""
     was_paused = await paused.resume(tx, component, operator=operator, reason=reason, now=now)
     if was_paused and component in JOBS:
-        await sweep_progress.begin(tx, component, now)
+        await sweep_progress.excuse(tx, component, now)
     return was_paused

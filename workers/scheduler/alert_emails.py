@@ -6,24 +6,28 @@ being sent twice.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from handlers.operations.sweeps import operators_on_call, report_wrong_clock
 from workers.infrastructure.clock_check import ClockCheck
 from workers.scheduler.scheduler import Scheduler
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class AlertEmails:
     """Emails every urgent alert while this machine's clock is right, and otherwise only ``clock_wrong``."""
 
     scheduler: Scheduler
     clock_check: ClockCheck
+    _on_earlier_clock: Scheduler = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._on_earlier_clock = replace(self.scheduler, clock=self.clock_check.read_earlier_clock)
 
     async def run_once(self) -> int:
         """Run the job if it is due. Return 0, because there is never more to do."""
         if not await self.clock_check.is_wrong():
-            await self.scheduler.run_due(only=[operators_on_call])
+            await self._on_earlier_clock.run_due(only=[operators_on_call])
         return 0
 
     async def check_clock(self) -> int:

@@ -78,8 +78,11 @@ class BulkWork:
         store = process.processor.store
         programme = process.processor.programme  # These are the settings of the state's monitoring program.
         clock = process.processor.clock
-        is_clock_wrong = ClockCheck(process.failures).is_wrong
-        scheduler = replace(process.build_scheduler(), is_clock_wrong=is_clock_wrong)
+        clock_check = ClockCheck(process.failures)
+        is_clock_wrong = clock_check.is_wrong
+        scheduler = replace(
+            process.build_scheduler(), is_clock_wrong=is_clock_wrong, alert_clock=clock_check.read_earlier_clock
+        )
         projection = TreatmentsProjection(_LockedStore(store, self._large_job_lock), programme, clock, machine)
         integrity_check = NightlyIntegrityCheck(
             store, programme.policy, clock, machine, process.stopping, is_clock_wrong=is_clock_wrong

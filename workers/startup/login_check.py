@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 
 from handlers.operations.alert_keys import COMPONENT_FAILS, AlertKey
-from messages.errors import Misconfigured, StoreAway
+from messages.errors import BrokerAway, Misconfigured, StoreAway
 from store.contract import is_postgres
-from workers.broker.connection import refuse_wrong_login
+from workers.broker.connection import connected
 from workers.broker.intake import CHECK_SECONDS
 from workers.consumer.queue_consumer import Consumer
 from workers.factory import open_store
 from workers.infrastructure.service_loop import FailureTracker, run_until_stopped, wait_for_any
 from workers.settings import Settings
 from workers.startup.process import Process
+
+_LOGIN_SECONDS = 10.0
+"""The same time as for the login at startup."""
 
 
 @dataclass(slots=True)
@@ -43,21 +45,33 @@ class LoginCheck:
         )
 
     async def run_once(self) -> int:
-        """Check once. A server that is merely unavailable has rejected nothing."""
+        """Check once. A server that is merely unavailable has neither rejected nor accepted anything."""
+        key = AlertKey(COMPONENT_FAILS, "new connections", self.failures.machine)
         try:
-            await self._log_in()
+            is_complete = await self._log_in()
         except Misconfigured as error:
             self._rejection = f"{error} If a password has changed, restart this process with the new one."
         else:
+            if not is_complete:
+                await self.failures.keep(key.text)
+                return 0
             self._rejection = None
-        key = AlertKey(COMPONENT_FAILS, "new connections", self.failures.machine)
         await self.failures.report(key.text, self._rejection)
         return 0
 
-    async def _log_in(self) -> None:
+    async def _log_in(self) -> bool:
+        """Try both logins, and return whether both servers have answered."""
+        is_complete = True
         if amqp_url := self.settings.amqp_url.get_secret_value():
-            await refuse_wrong_login(amqp_url)
+            try:
+                async with connected(amqp_url, _LOGIN_SECONDS):
+                    pass
+            except BrokerAway:
+                is_complete = False
         if is_postgres(self.settings.store.get_secret_value()):
-            with suppress(StoreAway):
+            try:
                 async with open_store(self.settings):
                     pass
+            except StoreAway:
+                is_complete = False
+        return is_complete

@@ -150,7 +150,10 @@ def _open_address(name: str, listen: str, certificate_file: Path | None, stack: 
 
 @dataclass(frozen=True, slots=True)
 class _ServerTasks:
-    """Creates the coroutines of servers. A server that cannot work raises the operator alert ``server_fails``."""
+    """Creates the coroutines of servers. Each raises the operator alert ``server_fails`` if it cannot work.
+
+    A console or a health endpoint without a port is not passed here, because a second process often has the same default ports.
+    """
 
     failures: FailureTracker
     """Records component failures in the database."""

@@ -85,7 +85,8 @@ class SnapshotCache:
         """
         async with self._lock:
             now = self.clock()
-            if self._last is None or now - self._last.status.seen_at > _CACHE_LIFETIME:
+            # A clock that was set back also ends the lifetime.
+            if self._last is None or abs(now - self._last.status.seen_at) > _CACHE_LIFETIME:
                 stored = await self.store.read(lambda tx: self._take_snapshot(tx, now))
                 self._last = await self._probe.complete(stored)  # Adds an alert if the trial write fails.
             return self._last

@@ -177,3 +177,32 @@ async def test_a_pause_that_silences_alerts_becomes_urgent_but_leaves_no_email_f
     await site.pass_minutes(1, site.build_relay())
     assert await site.list_urgent() == urgent
     assert await site.list_emails() == []
+
+
+@pytest.mark.parametrize("ahead_by", [110 * MINUTE / 60, 4 * MINUTE])
+async def test_a_relay_whose_clock_is_slightly_ahead_emails_only_a_real_stop(site, ahead_by):
+    relay = site.build_relay(wrong_by=ahead_by)
+    await site.pass_minutes(3, relay)
+    assert await site.list_emails() == []
+
+    await site.pass_minutes(3, relay, queues={"pmp.ticket": site.now})
+
+    assert [email[:2] for email in await site.list_emails()] == [("nobody_consumes", "now")]
+
+
+async def test_a_scheduler_whose_clock_is_slightly_ahead_emails_nothing(site, monkeypatch):
+    monkeypatch.setattr("workers.scheduler.scheduler.sweeps", lambda: {"": sweeps()["operators_on_call"]})
+    await site.pass_minutes(2)
+    relay = site.build_relay(wrong_by=3 * MINUTE)
+    stopping = asyncio.Event()
+
+    async def is_clock_wrong():
+        is_wrong = await relay.clock_check.is_wrong()
+        stopping.set()
+        return is_wrong
+
+    alert_clock = relay.clock_check.read_earlier_clock
+    await replace(relay.scheduler, is_clock_wrong=is_clock_wrong, alert_clock=alert_clock).run(stopping)
+
+    assert await rows(site.store, "SELECT sweep FROM interval_runs WHERE ran_by = 'one'") == [("operators_on_call",)]
+    assert await site.list_emails() == []

@@ -91,3 +91,22 @@ async def test_a_few_restarts_are_not_a_crash_loop(store, minutes):
         await fail(store, f"bulk process on app1:{pid}", number)
         await beat(store, f"app1:{pid}", number, is_stopped=True)
     assert await read_alerts(store, 5.5) == []
+
+
+@pytest.mark.parametrize("includes_today", [True, False], ids=["Dashboard", "email"])
+@pytest.mark.parametrize(
+    ("part", "minutes", "count"),
+    [
+        ("queue_stalled pmp.files on app3:31", (-362, -361, -360), 0),
+        ("queue_stalled pmp.files on app1:1", (0,), 0),
+        ("queue_stalled pmp.files on app1:1", (-1, 0), 1),
+        ("uploads_wait sftp1 (broker user sftp)", (-4,), 1),
+        ("server_fails ended: web1 (broker user portal)", (-9000,), 1),
+    ],
+)
+async def test_a_health_check_is_a_task_only_while_it_is_an_alert(store, includes_today, part, minutes, count):
+    await fail(store, part, *minutes)
+    await beat(store, "app1:1", 0)
+    now = START if includes_today else PROGRAMME.policy.day_begins(START.date())
+    context = partial(DigestContext, programme=PROGRAMME, now=now, includes_today=includes_today)
+    assert (await store.read(lambda tx: digest.failing(context(tx=tx)))).number == count

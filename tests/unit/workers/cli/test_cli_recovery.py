@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from datetime import timedelta
 from pathlib import Path
 
 import pytest
 
 from messages.envelope import ASAP, Envelope
+from messages.errors import BrokerAway
 from store.contract import format_db_timestamp
 from store.messaging import backlog
-from store.operations import unprocessed
+from store.operations import failures, integrity_checks, unprocessed
 from tests.helpers.pharmacy_files import CREATED, dispensing, file
 from tests.unit.workers.cli.filled_store import Pmp, change, in_store, rows
 from workers.broker.queue_depths import Depth
@@ -33,6 +35,79 @@ def test_a_proof_finds_faults_and_a_trail_that_was_cut_off(site: Path, pmp: Pmp)
     found = json.loads(out)
     assert (code, found["faults"], found["audit_breaks"][0]["what"]) == (1, 1, "the row of an expected head is missing")
     assert "The last integrity check found 1 error" in pmp("status")[1]
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_removed_audit_entry_fails_each_proof_until_an_operator_accepts_that(site, pmp, is_replaced):
+    def remove_last_entry():
+        change(site, "DELETE FROM audit WHERE no = (SELECT max(no) FROM audit)")
+        change(site, "UPDATE audit_heads SET (place, hash) = (SELECT max(place), hash FROM audit) WHERE chain = 0")
+
+    def list_breaks(*options):
+        return [found["place"] for found in json.loads(pmp("prove", "--json", *options)[1])["audit_breaks"]]
+
+    assert pmp("migrate")[0] == 0
+    for part in ("mail", "publish"):
+        assert pmp("pause", part, "--why", "A test.")[0] == 0
+    assert list_breaks("--checked", "Nothing is missing.") == []
+    remove_last_entry()
+    if is_replaced:
+        assert pmp("pause", "waiting", "--why", "A test.")[0] == 0
+    assert list_breaks() == list_breaks() == [2]
+    for part in ("retention", "review_due"):
+        assert pmp("pause", part, "--why", "A test.")[0] == 0
+    assert list_breaks() == [2]
+    remove_last_entry()
+    assert list_breaks() == [2, 3 + is_replaced]
+
+    code, out, _ = pmp("prove", "--checked", "A restore.")
+
+    assert (code, out.count("Accepted:"), list_breaks()) == (0, 2, [])
+    assert "The last integrity check found" not in pmp("status")[1]
+    assert rows(site, "SELECT actor FROM audit WHERE act = 'audit break accepted'") == [("operator:grace",)]
+
+
+def test_a_check_that_could_not_run_neither_passes_nor_ends_the_alert(site, pmp, monkeypatch):
+    async def unavailable(*_):
+        raise BrokerAway("No answer.")
+
+    in_store(site, lambda tx: integrity_checks.record(tx, integrity_checks.IntegrityResult(CREATED, faults=1)))
+    monkeypatch.setenv("PMP_AMQP_URL", "amqp://localhost")
+    monkeypatch.setattr("workers.broker.queue_depths.depths", unavailable)
+    code, out, _ = pmp("prove")
+    assert (code, out.splitlines()[-1].partition(":")[0]) == (69, "Integrity check INCOMPLETE")
+    found = json.loads(pmp("prove", "--json")[1])
+    assert (found["clean"], found["faults"], found["unchecked"]) == (False, 0, ["queues", "journal"])
+    assert json.loads(pmp("reconcile", "--json")[1])["clean"] is False
+    assert "The last integrity check found 1 error" in pmp("status")[1]
+
+
+def test_the_status_names_a_management_api_that_fails_alone(site, pmp, monkeypatch):
+    async def count_queues(_, management):
+        if management is not None:
+            raise BrokerAway("No answer.")
+        return [Depth("pmp.ticket", 0, 1, None)]
+
+    assert pmp("migrate")[0] == 0
+    monkeypatch.setenv("PMP_AMQP_URL", "amqp://localhost")
+    monkeypatch.setenv("PMP_MANAGEMENT_URL", "http://ops:secret@localhost")
+    monkeypatch.setattr("workers.broker.queue_depths.depths", count_queues)
+    code, out, errors = pmp("status")
+    assert (code, "management API" in errors, "not checked" in out + errors) == (69, True, False)
+
+
+@pytest.mark.parametrize("server", ["web1-portal-8443 (broker user portal)", "console 127.0.0.1:8080 on app1"])
+def test_the_alert_about_a_stopped_server_names_the_command_that_retires_it(site, pmp, server):
+    def list_details(*options):
+        alerts = json.loads(pmp(*options, "--json")[1])["needs"]
+        return [alert["detail"] for alert in alerts if alert["name"] == "server_fails"]
+
+    in_store(site, lambda tx: failures.record(tx, f"{failures.SERVER_ENDED} {server}", "It has stopped", CREATED))
+    for options in (["--retired", server], ["--retired", "typo", "--why", "Gone."]):
+        assert pmp("status", *options)[0] == 2
+    (detail,) = list_details("status")
+    assert list_details(*shlex.split(re.search("`pmp (.*)`", detail)[1])) == []
+    assert rows(site, "SELECT actor, act, record FROM audit") == [("operator:grace", "server retired", server)]
 
 
 def test_a_proof_names_a_remedy_that_repairs_the_patient_index(site, pmp):

@@ -1,0 +1,395 @@
+"""An operator alert lasts as long as its cause, and a second cause of the same kind is emailed too."""
+
+import json
+from dataclasses import replace
+from datetime import UTC, datetime
+from types import SimpleNamespace
+
+import pytest
+from pydantic import SecretStr
+
+from handlers.operations.alert_help import HELP
+from handlers.operations.alert_keys import AlertKey, build_server_exit_key
+from messages.errors import BrokerAway, Misconfigured, StoreTooSlow
+from store.dispensing import drugs
+from store.messaging import outbox
+from store.messaging.outbox import OutgoingMessage
+from store.operations import alarms, failures, integrity_checks, paused, sweep_progress
+from store.operations.audit import Operator
+from store.operations.integrity_checks import IntegrityResult
+from store.recovery import comparison, coverage, journal, unrouted
+from store.statements import migrations, split_script
+from tests.conformance.operations.alert_causes import NOW, fail, mail, pause, receive, wait
+from tests.conformance.operations.watched_site import DAY, MINUTE, PROGRAMME, WatchedSite
+from tests.helpers.databases import change, rows
+from tests.helpers.running import load_as_directory, sample_queue
+from workers.broker.intake import IntakeCheck
+from workers.broker.management import Management, MayNotLook
+from workers.broker.replicas import check_nodes, check_replicas
+from workers.broker.topology import JOURNAL
+from workers.operator_tools.key_check import KeyCheck
+from workers.operator_tools.operator_actions import resume_component
+from workers.startup.login_check import LoginCheck
+from workers.web.snapshot import SnapshotCache
+
+pytestmark = [pytest.mark.long, pytest.mark.concurrent]
+
+MIDNIGHT = PROGRAMME.policy.day_begins(NOW.date() + DAY)
+HOUR = 60 * MINUTE
+PORTAL, SFTP = "web1-portal-8443 (broker user portal)", "sftp1 (broker user sftp)"
+
+
+@pytest.fixture
+async def site(store):
+    return WatchedSite(store)
+
+
+def stored(write):
+    """Return a cause that is written once."""
+    return lambda site: site.store.write(write)
+
+
+def checked(alert, subject="", host=None):
+    """Return a cause that the site's process reports every minute. A server's report comes through a worker."""
+
+    async def check(site):
+        is_relayed = "(broker user" in subject
+        key = AlertKey(alert, subject, "" if is_relayed else host or site.machine)
+        if site.has_worker or not is_relayed:
+            await site.tracker.report(key.text, f"{subject} on {host} has failed since {site.now:%H:%M}")
+
+    async def cause(site):
+        site.checks.append(check)
+
+    return cause
+
+
+def exited(server):
+    key = build_server_exit_key(server).text
+    return lambda site: site.store.write(lambda tx: failures.record(tx, key, f"{server} has stopped", site.now))
+
+
+def stuck(job):
+    async def cause(site):
+        site.stuck_jobs.add(job)
+
+    return cause
+
+
+async def stop_worker(site):
+    site.has_worker = False
+
+
+async def slow_queue(site):
+    site.checks.append(lambda _: site.store.write(lambda tx: sample_queue(tx, site.now, "pmp.ticket", 9, 7200)))
+
+
+async def start_journal(tx):
+    await journal.move_head(tx, replace(await journal.head(tx), note_no=5, format=7))
+    await coverage.move_checkpoint(tx, None, coverage.Checkpoint("mark", 50, 5), format_=7, now=NOW - 8 * DAY)
+
+
+async def lose_records(tx):
+    await start_journal(tx)
+    await coverage.record_loss(tx, 5)
+
+
+_EVENT = OutgoingMessage("event", "a.b", "a.b", {})
+_OLD_DRUG = drugs.Drug("999010099", "Made-up", "V", "", "over_48_hours", for_animals=True)
+LASTING = [
+    ("nobody_consumes", stop_worker),
+    ("failures", stored(lambda tx: fail(tx, 1))),
+    ("mail_held", stored(lambda tx: mail(tx, "held"))),
+    ("mail_stands_still", stored(lambda tx: mail(tx, "due", 5))),
+    ("events_stand_still", stored(lambda tx: outbox.stage_all(tx, [_EVENT], NOW))),
+    ("retries_overdue", stored(wait)),
+    ("paused", stored(pause)),
+    ("backlog_late", slow_queue),
+    ("sweep_missed", stuck("ticket_targets")),
+    ("sweep_missed", stuck("review_due")),
+    ("sweep_missed", stuck("overdue_dispensers")),
+    ("proof_failed", stored(lambda tx: integrity_checks.record(tx, IntegrityResult(NOW, 2)))),
+    ("proof_failed", stored(lambda tx: receive(tx, NOW - 2 * DAY))),
+    ("recovery_incomplete", stored(lambda tx: journal.add_finding(tx, journal.RecoveryFinding("gap", "A gap."), NOW))),
+    ("commits_lost", stored(lambda tx: comparison.record_loss(tx, comparison.LostCommit(3, NOW)))),
+    ("journal_incomplete", stored(lose_records)),
+    ("backup_too_old", stored(start_journal)),
+    ("drugs_missing", WatchedSite.run),
+    ("drugs_stale", stored(lambda tx: load_as_directory(tx, [_OLD_DRUG], NOW - 40 * DAY))),
+    ("server_fails", exited(PORTAL)),
+    ("server_fails", checked("server_fails", SFTP)),
+    ("uploads_wait", checked("uploads_wait", SFTP)),
+    ("uploads_unfinished", checked("uploads_unfinished", SFTP)),
+    ("part_fails", checked("part_fails", "service mail")),
+    ("disk_full", checked("disk_full", "temporary")),
+    ("queue_stalled", checked("queue_stalled", "pmp.files")),
+    ("intake_blocked", checked("intake_blocked", "routing")),
+    ("queues_unchecked", checked("queues_unchecked", "unchecked")),
+    ("key_unusable", checked("key_unusable", host="app1")),
+    *((name, checked(name)) for name in ("clock_wrong", "journal_unconfirmed", "broker_node_down", "replicas_missing")),
+]
+EXPIRING = {
+    "many_failures": "It describes a burst of ten minutes. Its dead letters then remain as `failures`.",
+    "bounces_for_site": "Only a new failure shows that the cause remains, so it ends a day after the last one.",
+    "bounces_unread": "It describes the emails of the last 60 days.",
+    "section_unavailable": "Each daily email tries the section again, so three days without a failure are a repair.",
+    "licenses_missing": "It describes the lists of the last 30 days. If they stop, `licenses_stale` follows.",
+}
+"""The alerts that are meant to expire. So are a stopped process's own health checks, which nobody else can repeat."""
+TESTED_ELSEWHERE = {
+    "licenses_stale": "tests/conformance/accounts/test_unverified_registrations.py",
+    "licenses_unconfirmed": "tests/conformance/accounts/test_license_lists.py",
+    "mail_quota_too_small": "tests/conformance/messaging/test_mail_quota.py",
+    "standby_lost": "tests/integration/test_standby.py",
+}
+
+
+def test_each_alert_lasts_or_has_a_reason_to_expire():
+    assert sorted([*dict(LASTING), *EXPIRING, *TESTED_ELSEWHERE]) == sorted(HELP)
+
+
+@pytest.mark.parametrize(("name", "cause"), LASTING, ids=[name for name, _ in LASTING])
+async def test_an_alert_outlasts_midnight_a_week_and_a_restart(site, name, cause):
+    await cause(site)
+    await site.run()
+    await site.run(until=NOW + 2 * HOUR)
+    (alert,) = await site.find(name)
+    ended = []
+    for moment, time in {"midnight": MIDNIGHT + 2 * MINUTE, "week": MIDNIGHT + 7 * DAY + 8.5 * HOUR}.items():
+        await site.run(2, until=time)
+        ended += [] if await site.find(name) else [moment]
+    await site.restart(downtime=3 * MINUTE)
+    await site.run(2)
+    ended += [] if await site.find(name) else ["restart"]
+    assert (ended, await site.list_emails(name)) == ([], ["now"] if alert.urgency == "now" else [])
+
+
+@pytest.mark.parametrize("cause", [("part_fails", "service mail"), ("disk_full", "temporary")])
+async def test_a_restart_that_repairs_the_cause_resolves_the_alert(site, cause):
+    await checked(*cause)(site)
+    await site.run(6)
+    site.checks.clear()
+    await site.restart(downtime=MINUTE)
+    await site.run(3)
+    assert await site.list_emails(cause[0]) == ["now", "over"]
+
+
+async def test_an_ordinary_night_and_restart_send_no_email(site):
+    await site.run()
+    await site.run(3, until=MIDNIGHT + MINUTE)
+    await site.restart(downtime=3 * MINUTE)
+    await site.run(3)
+    assert await rows(site.store, "SELECT key FROM outbox") == []
+
+
+class Servers:
+    """RabbitMQ as the real health checks see it. One of its two nodes is down, and the login and a key are wrong."""
+
+    def __init__(self, site, monkeypatch):
+        self.error = None
+        settings = SimpleNamespace(amqp_url=SecretStr("unused"), store=SecretStr("pmp.db"))
+        management = Management("", "pmp")
+        monkeypatch.setattr(Management, "ask", self._ask)
+        monkeypatch.setattr(IntakeCheck, "_probe_broker", self._probe_broker)
+        monkeypatch.setattr("workers.broker.connection.open_connection", self._open_connection)
+        monkeypatch.setattr("workers.operator_tools.key_uses.describe_unusable_keys", self._describe_keys)
+        intake, login = IntakeCheck("", management, site.tracker), LoginCheck(settings, site.tracker, [])
+        self._keys = KeyCheck(settings, PROGRAMME.vault, site.tracker)
+        site.checks += [
+            lambda _: check_nodes(management, site.tracker),
+            lambda _: check_replicas(management, site.tracker),
+            lambda _: intake.run_once(),
+            lambda _: login.run_once(),
+            self._check_keys,
+        ]
+
+    async def _ask(self, method, path, **_):
+        if self.error:
+            raise self.error
+        if path == "nodes":
+            return json.dumps([{"name": "mq1", "running": True}, {"name": "mq2", "running": False}]).encode()
+        full_queue = {"name": "pmp.files", "message_bytes_ready": 9, "arguments": {"x-max-length": 600}}
+        queues = [{"name": JOURNAL, "members": ["mq1"]}, full_queue]
+        return json.dumps(queues if path.startswith("queues") else []).encode()
+
+    async def _probe_broker(self):
+        return "RabbitMQ is unavailable" if isinstance(self.error, BrokerAway) else {"pmp.files": 600}
+
+    async def _open_connection(self, *_, **__):
+        raise self.error if isinstance(self.error, BrokerAway) else Misconfigured("The login was rejected.")
+
+    async def _describe_keys(self, *_):
+        if self.error:
+            raise StoreTooSlow("The statement was canceled.")
+        return ["The key k1 is missing."]
+
+    async def _check_keys(self, _):
+        if self.error:
+            with pytest.raises(StoreTooSlow):
+                await self._keys.run_once()
+        else:
+            await self._keys.run_once()
+
+
+@pytest.mark.parametrize("error", [MayNotLook("The password has changed."), BrokerAway("No answer.")], ids=repr)
+async def test_an_alert_lasts_while_its_check_cannot_run(site, monkeypatch, error):
+    async def list_texts():
+        names = ("broker_node_down", "replicas_missing", "intake_blocked", "part_fails", "key_unusable")
+        return {alert.text[:30] for name in names for alert in await site.find(name)}
+
+    servers = Servers(site, monkeypatch)
+    await site.run(6)
+    firing = await list_texts()
+    assert len(firing) == 6
+    servers.error = error
+    for time in (site.now + 3 * MINUTE, site.now + 7 * DAY):
+        await site.run(until=time)
+        assert firing - await list_texts() == set()
+
+
+@pytest.mark.parametrize("name", ["server_fails", "disk_full", "uploads_wait"])
+async def test_a_servers_report_lasts_while_no_worker_can_read_the_next_one(site, name):
+    await checked(name, SFTP)(site)
+    await site.run(2)
+    site.has_worker = False
+    await site.run(3, until=site.now + 7 * DAY)
+    assert await site.list_emails(name) == ["now"]
+
+    site.checks.clear()  # The server was stopped in the meantime.
+    site.has_worker = True
+    await site.run()
+    assert await site.list_emails(name) == ["now", "over"]
+
+
+SECOND_CAUSES = [
+    ("server_fails", checked("server_fails", PORTAL), [exited(SFTP), exited(PORTAL)]),
+    ("server_fails", checked("server_fails", "console :80", "app1"), [checked("server_fails", "console :80", "app2")]),
+    ("disk_full", checked("disk_full", "mail"), [checked("disk_full", "temporary"), checked("disk_full", SFTP)]),
+    ("disk_full", checked("disk_full", "mail"), [checked("disk_full", "mail", "app2:1")]),
+    ("part_fails", checked("part_fails", "service mail"), [checked("part_fails", "consumer pmp.files")]),
+    ("uploads_wait", checked("uploads_wait", SFTP), [checked("uploads_wait", f"second-{SFTP}")]),
+    ("key_unusable", checked("key_unusable", host="app1"), [checked("key_unusable", host="app2")]),
+    ("queue_stalled", checked("queue_stalled", "pmp.files"), [checked("queue_stalled", "pmp.account")]),
+    ("intake_blocked", checked("intake_blocked", "routing"), [checked("intake_blocked", "broker")]),
+]
+
+
+@pytest.mark.parametrize(("name", "first", "later"), SECOND_CAUSES, ids=[row[0] for row in SECOND_CAUSES])
+async def test_further_causes_get_one_email(site, name, first, later):
+    for causes in ([first], later):
+        for cause in causes:
+            await cause(site)
+        await site.run(7 if name == "part_fails" else 3)
+    assert await site.list_emails(name) == ["now", "now"]
+
+
+async def test_a_disk_that_fills_up_again_beside_another_is_emailed_again(site):
+    await checked("disk_full", "mail")(site)
+    for _ in range(2):
+        await checked("disk_full", "temporary")(site)
+        await site.run(2)
+        site.checks.pop()
+        await site.run(3)
+    assert await site.list_emails("disk_full") == ["now", "now"]
+
+
+async def test_two_workers_that_find_the_database_full_cause_one_email(site):
+    for host in ("app1:1", "app2:1"):
+        await checked("disk_full", "database", host)(site)
+        await site.run(2)
+    assert await site.list_emails("disk_full") == ["now"]
+
+
+@pytest.mark.parametrize("was_rolled_back", [False, True])
+async def test_an_email_of_the_previous_release_is_not_repeated(site, was_rolled_back):
+    if was_rolled_back:
+        await exited("earlier")(site)
+        await site.run()
+        await change(site.store, "DELETE FROM alarms")
+        await change(site.store, "DELETE FROM outbox")
+    await exited(PORTAL)(site)
+    await site.store.write(lambda tx: alarms.begin(tx, "server_fails", site.now + MINUTE))
+    await site.run(2)
+    assert await site.list_emails("server_fails") == []
+
+    await exited(SFTP)(site)
+    await site.run(2)
+    assert await site.list_emails("server_fails") == ["now"]
+    audited = await rows(site.store, "SELECT changes FROM audit")
+    assert {name for (changes,) in audited for name, _ in json.loads(changes)} <= {"alarms.begin", "outbox.stage"}
+
+
+async def test_the_upgrade_revives_no_exit_that_is_older_than_a_day(site, store_url):
+    real_now = datetime.now(UTC)
+    for server, age in ((PORTAL, 25 * HOUR), (SFTP, 23 * HOUR)):
+        site.now = real_now - age
+        await exited(server)(site)
+    engine = "postgres" if store_url.startswith("postgres") else "sqlite"
+    for statement in split_script(next(sql for name, sql in migrations(engine) if "old_server_exits" in name)):
+        await change(site.store, statement)
+    site.now = real_now + 7 * DAY
+    assert [alert.text for alert in await site.find("server_fails")] == [f"{SFTP} has stopped"]
+
+
+async def pause_and_resume(site, job):
+    decision = {"operator": Operator("kim"), "reason": "Test", "now": site.now}
+    await site.store.write(lambda tx: paused.pause(tx, job, **decision))
+    await site.store.write(lambda tx: resume_component(tx, job, **decision))
+
+
+@pytest.mark.parametrize("is_overdue", [False, True])
+async def test_a_resume_excuses_no_other_job(site, is_overdue):
+    site.stuck_jobs = {"overdue_dispensers", "password_expiry"} if is_overdue else {"overdue_dispensers"}
+    await site.run()
+    await pause_and_resume(site, "password_expiry")
+    await site.run()
+    assert [alert.text for alert in await site.find("sweep_missed")] == [
+        "The scheduled job overdue_dispensers is overdue"
+    ]
+    assert await site.list_emails("sweep_missed") == ["now"]
+
+
+@pytest.mark.parametrize("excuse", ["resumed after midnight", "behind a long job", "new site", "none"])
+async def test_a_job_that_did_not_run_yesterday_is_overdue_until_it_runs(site, excuse):
+    site.stuck_jobs = {"review_due"}
+    if excuse == "behind a long job":
+        await site.store.write(lambda tx: sweep_progress.begin(tx, "retention", MIDNIGHT - MINUTE))
+    site.now = MIDNIGHT + HOUR
+    if excuse == "resumed after midnight":
+        await pause_and_resume(site, "review_due")
+    await site.run(until=MIDNIGHT + 3 * HOUR)
+    if excuse == "new site":
+        await change(site.store, f"DELETE FROM sweep_runs WHERE for_date = '{NOW.date()}'")
+    commands = [alert.command for alert in await site.find("sweep_missed")]
+    assert commands == ([f"pmp sweep review_due --on {NOW.date()}"] if excuse == "none" else [])
+
+    await site.run(until=MIDNIGHT + 7.5 * HOUR)
+    assert [alert.command for alert in await site.find("sweep_missed")] == ["pmp sweep review_due"]
+    site.stuck_jobs.clear()
+    await site.run()
+    assert await site.find("sweep_missed") == []
+
+
+async def test_long_findings_are_shortened_only_in_the_email(site):
+    for code in "ab":
+        finding = journal.RecoveryFinding(code, " ".join([code * 36] * 300))
+        await site.store.write(lambda tx, finding=finding: journal.add_finding(tx, finding, NOW))
+    await site.run()
+    ((facts,),) = await rows(site.store, "SELECT facts FROM outbox")
+    assert [len(reason) <= 10_000 for reason in json.loads(facts)["reasons"]] == [True]
+    assert len((await site.find("recovery_incomplete"))[0].detail.split()) == 600
+
+
+async def test_the_console_follows_a_clock_that_was_set_back(site):
+    snapshots = SnapshotCache(site.store, PROGRAMME.policy, lambda: site.now)
+    await snapshots.latest()
+    site.now -= DAY
+    assert (await snapshots.latest()).status.seen_at == site.now
+
+
+async def test_reviewing_the_findings_does_not_replace_the_recovery_of_unrouted_messages(store):
+    await store.write(start_journal)
+    await store.write(lambda tx: unrouted.require_recovery(tx, NOW))
+    await store.write(lambda tx: journal.add_finding(tx, journal.RecoveryFinding("gap", "A gap."), NOW))
+    assert await store.write(lambda tx: journal.acknowledge_findings(tx, NOW)) == 1
+    assert await store.read(unrouted.is_recovery_due)
