@@ -22,7 +22,7 @@ from pydantic import JsonValue, TypeAdapter, ValidationError
 from tenacity import stop_after_attempt
 
 from messages.errors import BrokerAway, Misconfigured
-from messages.tls import client_context, explain_certificate_error
+from messages.tls import current_client_context, explain_certificate_error
 from workers.broker import silent_nodes
 from workers.broker.snapshot import (
     COUNTS,
@@ -293,7 +293,7 @@ def _create_connection(scheme: str, host: str, port: int | None, timeout_seconds
             connection = http.client.HTTPConnection(host, port or _DEFAULT_PORTS[scheme])
             connection.sock = _connect_to_any_node(host, connection.port, timeout_seconds)
         case "https":
-            context = client_context()
+            context = current_client_context()
             connection = http.client.HTTPSConnection(host, port or _DEFAULT_PORTS[scheme], context=context)
             plain_socket = _connect_to_any_node(host, connection.port, timeout_seconds)
             connection.sock = context.wrap_socket(plain_socket, server_hostname=host)
