@@ -8,6 +8,7 @@ a program among the records that were stored before the drug table had their pro
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
 from functools import partial
 
 from handlers.context import Context
@@ -29,8 +30,9 @@ from store.dispensing import (
 )
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.extracts import IMPORTED
+from store.dispensing.pharmacy_numbers import PharmacyMatch
 from store.dispensing.program_numbers import MarksChange, PendingCheck
-from store.dispensing.treatment_statuses import TREATMENT_MARK
+from store.dispensing.treatment_statuses import PROGRAM, TREATMENT_MARK
 from store.reviews import catch_up, projection_progress
 
 
@@ -39,9 +41,11 @@ async def update_treatment_marks(context: Context) -> AsyncIterator[None]:
     tx = context.tx
     async for _ in search_early_records(context):
         yield
-    for check in await program_numbers.load_pending_checks(tx):
+    for pending in await program_numbers.load_pending_checks(tx):
         projected_seq = (await projection_progress.progress(tx)).passed_seq
-        dispenser = await pharmacy_numbers.load_entry(tx, check.number)
+        match = (await pharmacy_numbers.find_pharmacies(tx, [pending.number])).get(pending.number)
+        dispenser = match.dispenser if match else None
+        check = replace(pending, is_program=1) if _is_used_by_program(match, pending) else pending
         is_complete = True
         async for page in exempt_records.page_active(tx, check.number):
             if await _has_new_sign(tx, check, page):
@@ -58,6 +62,13 @@ async def update_treatment_marks(context: Context) -> AsyncIterator[None]:
         if is_complete:
             await change(context, partial(_finish, check=check))
         yield
+
+
+def _is_used_by_program(match: PharmacyMatch | None, check: PendingCheck) -> bool:
+    """Return whether a registered program uses the number today. It may have begun to after its entry was stored."""
+    if match is None or match.kind == "former":
+        return False
+    return match.dispenser.dispenser == check.dispenser and match.dispenser.facility == PROGRAM
 
 
 async def _has_new_sign(tx: Transaction, check: PendingCheck, rows: Sequence[Row]) -> bool:

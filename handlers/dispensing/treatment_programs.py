@@ -170,13 +170,22 @@ async def apply_decision(
         if before is not None and before.facility == PROGRAM:
             await treatment_statuses.set_status(tx, after.dispenser, "omitted")
         return
-    if before is not None and await is_undecided(tx, before):
-        # A decision that comes with a sale is about the buyer, and says nothing about the seller's numbers.
-        given_up = set(before.current_numbers) - set(after.current_numbers)
-        for number in sorted(given_up.intersection(hidden_before)):
-            await number_holders.keep_protected(tx, number, before.dispenser)
+    if before is not None and await counts_as_program(tx, before):
+        await _keep_seller_protected(tx, before, after, hidden_before)
     if await _has_sign(tx, before, after, hidden_before):
         await _deny(tx, after)
+
+
+async def _keep_seller_protected(
+    tx: Transaction, before: Dispenser, after: Dispenser, hidden_before: Collection[str]
+) -> None:
+    """Keep all of a seller's numbers protected. A decision that comes with a sale is only about the buyer."""
+    is_sale = not set(before.current_numbers).issubset(after.current_numbers)
+    if not is_sale:
+        return
+    sellers_numbers = set(before.numbers).difference(after.current_numbers)
+    for number in sorted(sellers_numbers.intersection(hidden_before)):
+        await number_holders.keep_protected(tx, number, before.dispenser)
 
 
 def _is_decision(message: DispenserRegistered | DispenserChanged, *, is_new_type: bool) -> bool:

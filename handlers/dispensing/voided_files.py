@@ -9,15 +9,18 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from datetime import date, timedelta
+from typing import Final
 
 from handlers.context import AnyContext
 from handlers.dispensing.gaps import restore_gaps, resume_exemptions, retreat_to_last_reported_day
 from handlers.dispensing.record_dates import read_dispensed_on
 from handlers.patients.originals import read_original
-from handlers.reviews.supply import SOLD_DAYS_MAX
 from store.contract import Row, Transaction
 from store.dispensing import pharmacy_numbers, reported_days
 from store.dispensing.dispensers import Dispenser
+
+_PICKUP_DELAY_MAX: Final = timedelta(days=90)
+"""No pharmacy holds a filled prescription for longer than this."""
 
 
 async def take_back_days(context: AnyContext, void_seq: int) -> None:
@@ -56,7 +59,7 @@ async def _subtract_records(tx: Transaction, dispenser: Dispenser, records: Sequ
 
 async def _has_sale(tx: Transaction, dispenser: Dispenser, day: date) -> bool:
     """Return whether an active record was sold on a day."""
-    first_day = day - timedelta(days=SOLD_DAYS_MAX)
+    first_day = day - _PICKUP_DELAY_MAX
     for number in await pharmacy_numbers.list_record_numbers(tx, dispenser):
         if day in map(_read_day_sold, await reported_days.load_active_records(tx, number, first_day, day)):
             return True

@@ -17,6 +17,7 @@ from store.accounts import accounts, prescriber_numbers
 from store.accounts.accounts import Account
 from store.contract import Row, Transaction
 from store.dispensing import dispensers, number_holders, pharmacy_numbers
+from store.dispensing.dispensers import Dispenser
 from store.history import fills
 from store.registration import registrations
 from store.reviews import reviews
@@ -85,13 +86,22 @@ async def identify_subject(tx: Transaction, entered: str) -> Subject:
     subject_type, number = entered.split()
     if subject_type == "prescriber":
         return await _identify_prescriber(tx, number)
-    pharmacy = await pharmacy_numbers.load_entry(tx, number)
+    pharmacy = await _find_pharmacy(tx, number)
     if pharmacy is None:
         return Subject(entered, [number])
-    numbers = sorted({*await pharmacy_numbers.list_record_numbers(tx, pharmacy), *pharmacy.shared_numbers})
+    own_numbers = pharmacy.numbers if pharmacy.dea else await pharmacy_numbers.list_record_numbers(tx, pharmacy)
+    numbers = sorted({*own_numbers, *pharmacy.shared_numbers})
     other_numbers = [number for number in numbers if number not in pharmacy.current_numbers]
     label = " ".join(("pharmacy", dispensers.choose_public_number(pharmacy), *other_numbers))
     return Subject(label, numbers, pharmacy.dispenser, pharmacy.name)
+
+
+async def _find_pharmacy(tx: Transaction, number: str) -> Dispenser | None:
+    """Return the pharmacy that a request is about. A second DEA number may be another site's, which it must not disclose."""
+    match = (await pharmacy_numbers.find_pharmacies(tx, [number])).get(number)
+    if match is None or (match.kind == "unregistered" and match.dispenser.dea):
+        return None
+    return match.dispenser
 
 
 async def identify_visible_subject(tx: Transaction, entered: str) -> Subject:
@@ -101,7 +111,7 @@ async def identify_visible_subject(tx: Transaction, entered: str) -> Subject:
     """
     subject = await identify_subject(tx, entered)
     _, number = entered.split()
-    pharmacy = await pharmacy_numbers.load_entry(tx, number) if subject.is_pharmacy else None
+    pharmacy = await _find_pharmacy(tx, number) if subject.is_pharmacy else None
     if pharmacy is None:
         return subject
     hidden = await number_holders.find_treatment_numbers(tx, subject.numbers)
@@ -157,7 +167,7 @@ async def find_subject_name(tx: Transaction, entered: str) -> str:
     """Return the name in the accounts or in the register, or an empty string. No fill is read."""
     subject_type, number = entered.split()
     if subject_type == "pharmacy":
-        pharmacy = await pharmacy_numbers.load_entry(tx, number)
+        pharmacy = await _find_pharmacy(tx, number)
         return pharmacy.name if pharmacy else ""
     return _join_names(await _load_holders(tx, number))
 

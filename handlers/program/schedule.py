@@ -77,7 +77,7 @@ JOBS: Final[Mapping[str, Job]] = {
     "history_expiry": Job(
         "Expires law enforcement requests whose reports were not retrieved", at="00:15", is_per_person=True
     ),
-    "exemption_marks": Job("Updates the records of exemptions that were shortened", at="00:30"),
+    "exemption_marks": Job("Updates the stored records of new and changed exemptions", at="00:30"),
     "retention": Job("Deletes data that is past its retention period", at="03:30"),
     "login_traces": Job("Deletes old failed sign-in attempts, links and sessions", at="03:40"),
     "factor_seeds": Job("Re-encrypts MFA secrets with the newest key", at="03:45", is_per_person=True),

@@ -231,3 +231,19 @@ async def test_a_later_exemption_reaches_the_methadone_that_was_sold_during_it_a
     assert await observe(registry) == TREATMENT
     await registry.send(DispenserExemptionEnded(dispenser=CLINIC, ended_on=date(2026, 6, 11)))
     assert await observe(registry) == COUNTED
+
+
+async def test_a_sale_keeps_the_fills_hidden_under_a_number_from_before_the_program_was_marked(registry):
+    await registry.fill(CLINIC, 80)
+    await registry.change(CLINIC, dea=NEW)
+    await registry.change(NEW, facility=PROGRAM)
+    await registry.change(NEW, dea="AS1234563", facility="none")
+    assert await registry.disclosed() == set()
+
+
+@pytest.mark.long
+async def test_a_check_leaves_the_marks_under_a_program_s_number_that_its_entry_lacks(registry):
+    await registry.change(STORE, dea=None, ncpdp="1234563", facility=PROGRAM)
+    await registry.fill(NEW, 80, PHA02="1234563")
+    await registry.fill(NEW, 40, PHA02="1234563", DSP24="02")
+    assert await observe(registry) == TREATMENT

@@ -161,6 +161,7 @@ class Story:
     async def exempt(self, site):
         await self.registry.exempt(site.dea)
         site.is_exempt = True
+        self.claimed_fills |= site.fills
         site.sign = "registry"
 
     async def backdate_exemption(self, site):
@@ -171,7 +172,9 @@ class Story:
 
     async def sell(self, site):
         facility = self.random.choice((site.facility, None, "none"))
-        if site.sign == "registry" or (site.sign and site.is_decided_by(facility)):
+        if site.sign and site.is_decided_by(facility):
+            self.of_sold_programs |= site.fills
+        elif site.sign == "registry":
             self.of_sold_programs |= {quantity for quantity in site.fills if self.numbers[quantity] == site.dea}
         seller, site.dea = site.dea, next(self.deas)
         await self.registry.change(seller, dea=site.dea, npi=site.npi, facility=facility)

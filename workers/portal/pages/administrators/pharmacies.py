@@ -444,9 +444,11 @@ async def end_exemption(context: RequestContext) -> Response:
             pharmacy,
             f"The pharmacy must resume reporting after {wording.format_date(form.values['ended_on'])}.",
         )
-    return _render_action_form(
-        context, pharmacy, form, "End exemption", "The pharmacy must resume reporting the day after the exemption ends."
+    advice = (
+        "This ends all of the pharmacy's exemptions and temporary closures, and it must resume reporting the next day. If one "
+        "of them still applies, add it again."
     )
+    return _render_action_form(context, pharmacy, form, "End exemption", advice)
 
 
 @page("/admin/pharmacies/{number}/close", "administer")
