@@ -100,10 +100,18 @@ async def separate_prescribers(
 async def _join_by_npi(
     tx: Transaction, records: Sequence[AttributedRow], separated: Mapping[RecordKey, str]
 ) -> dict[RecordKey, str]:
-    """Return for each record that is still under its NPI the identifier of the same prescriber's other records, if any."""
+    """Return for each record that is still under its NPI the identifier in the same prescriber's latest other record."""
+    under_npi = [record for record in records if record.prescriber.isdigit()]
+    if not under_npi:
+        return {}
+    others_by_npi: dict[str, list[AttributedRow]] = defaultdict(list)
+    for record in sorted(records, key=_filling_order, reverse=True):
+        _dea, npi = read_number_pair(record.row)
+        if record.prescriber != npi:
+            others_by_npi[npi].append(record)
     joined: list[tuple[AttributedRow, str]] = []
-    for record in records:
-        if record.prescriber.isdigit() and (other := _find_same_prescriber(record, records)):
+    for record in under_npi:
+        if other := _find_similar_name(record, others_by_npi[record.prescriber]):
             joined.append((record, separated.get(other.key, other.prescriber)))
     # The others may be under a supervisor's DEA number. A prescriber with an account must not lose her own alerts to that.
     matches = await prescriber_numbers.match_npis(tx, {record.prescriber for record, _ in joined})
@@ -115,11 +123,9 @@ async def _join_by_npi(
     }
 
 
-def _find_same_prescriber(record: AttributedRow, records: Iterable[AttributedRow]) -> AttributedRow | None:
-    """Return the latest record that has this record's NPI and a similar last name, but counts under another number."""
-    npi = record.prescriber
-    candidates = [other for other in records if other.prescriber != npi and read_number_pair(other.row)[1] == npi]
-    for other in sorted(candidates, key=_filling_order, reverse=True):
+def _find_similar_name(record: AttributedRow, others: Iterable[AttributedRow]) -> AttributedRow | None:
+    """Return the first of the other records whose prescriber has a last name similar to this one's."""
+    for other in others:
         if is_similar_name(_read_reported(record).last_name, _read_reported(other).last_name):
             return other
     return None

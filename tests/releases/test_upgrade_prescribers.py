@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from datetime import timedelta
 
 import pytest
@@ -82,10 +83,24 @@ WITH_DEA = {"dea": story.PRESCRIBER, "last_name": "BIRCH", "first_name": "KIM"}
 COLLEAGUE = {"dea": SECOND_DEA, "last_name": "ASH", "first_name": "AL"}
 
 
-async def report_fill(site, number, last_name, ndc, prescriber):
-    today = site.clock.now.date().isoformat()
+@contextmanager
+def counting_as_0_14_0(monkeypatch):
+    """Match no record that has only an NPI. The frozen database has no such record, so the tests add them in this context."""
+
+    async def match_nothing(_tx, _numbers):
+        return []
+
+    with monkeypatch.context() as release:
+        release.setattr(threshold_crossings, "_SCHEDULES_EDITION", "4")
+        release.setattr(threshold_crossings, "_ALERTS_EDITION", "8")
+        release.setattr(prescriber_numbers, "match_npis", match_nothing)
+        yield
+
+
+async def report_fill(site, number, last_name, ndc, prescriber, *, days_ago=0):
+    day = str(site.clock.now.date() - timedelta(days=days_ago))
     patient = story.patient(last_name, "LEE", "1961-04-17")
-    fill = story.record(number, patient, ndc, written_on=today, filled_on=today, prescriber=prescriber)
+    fill = story.record(number, patient, ndc, written_on=day, filled_on=day, days_supply=60, prescriber=prescriber)
     body = {"transaction": number, "created_at": site.clock.now.isoformat(), "records": [fill]}
     assert (await site.send("dispensation.records_submitted", body, sender="gateway"))["status"] == "accepted"
 
@@ -104,16 +119,10 @@ async def email_alerts(site):
 async def test_alerts_of_0_14_0_under_an_npi_are_recounted_and_emailed_once(
     was_emailed, emails_after, empty_store_url, tmp_path, monkeypatch
 ):
-    async def match_nothing(_tx, _numbers):
-        return []
-
     policy = {"mails_per_recipient_hour": 1000, "alert_prescribers": 2}
     alerted = "SELECT prescriber FROM clinical_alerts WHERE rule = 'prescribers_and_dispensers' ORDER BY 1"
     async with copies.upgraded("format15", empty_store_url, tmp_path, programme=policy) as site:
-        with monkeypatch.context() as release_14:  # The frozen database has no such fills.
-            release_14.setattr(threshold_crossings, "_SCHEDULES_EDITION", "4")
-            release_14.setattr(threshold_crossings, "_ALERTS_EDITION", "8")
-            release_14.setattr(prescriber_numbers, "match_npis", match_nothing)
+        with counting_as_0_14_0(monkeypatch):
             await report_fill(site, "RX50", "HAZEL", story.LORAZEPAM, WITH_DEA)
             await report_fill(site, "RX51", "HAZEL", UNLISTED, ONLY_NPI)  # She counts twice, so this alert is false.
             await report_fill(site, "RX52", "QUINCE", story.LORAZEPAM, COLLEAGUE)
@@ -127,3 +136,26 @@ async def test_alerts_of_0_14_0_under_an_npi_are_recounted_and_emailed_once(
         assert await site.rows(alerted) == [(story.PRESCRIBER,), (SECOND_DEA,)]
         assert await site.rows(MISSED) == missed
         assert await email_alerts(site) == []
+
+
+async def test_a_treatment_that_0_14_0_split_gets_its_due_date_and_no_new_missed_review(
+    empty_store_url, tmp_path, monkeypatch
+):
+    patient = story.patient("HAZEL", "LEE", "1961-04-17")
+    facts = {name: patient[name] for name in ("last_name", "first_name", "date_of_birth", "gender", "zip")}
+    async with copies.upgraded("format15", empty_store_url, tmp_path) as site:
+        today = site.clock.now.date()
+        with counting_as_0_14_0(monkeypatch):
+            await report_fill(site, "RX50", "HAZEL", story.LORAZEPAM, WITH_DEA, days_ago=10)
+            await report_fill(site, "RX51", "HAZEL", story.LORAZEPAM, WITH_DEA | ONLY_NPI)
+            # A controlled drug is accepted without a DEA number only as long as the drug table lacks it.
+            await change(site.store, "UPDATE dispensations SET prescriber_dea = '' WHERE prescription_number = 'RX51'")
+            review = {"reviewer": "doctor", "patient": {"facts": facts}, "reviewed_at": site.clock.now.isoformat()}
+            patient_id = (await site.send("review.recorded", review))["result"]["patient_id"]
+            await site.project()
+            treatments = f"SELECT prescriber, due_on FROM treatments WHERE patient_id = '{patient_id}' ORDER BY 1"
+            assert await site.rows(treatments) == [(NPI, None), (story.PRESCRIBER, None)]
+            missed = await site.rows(MISSED)
+        await site.project()
+        assert await site.rows(treatments) == [(story.PRESCRIBER, str(today + timedelta(days=90)))]
+        assert await site.rows(MISSED) == missed
