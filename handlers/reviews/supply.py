@@ -21,6 +21,7 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, Literal
 
+from handlers.dispensing.record_dates import read_record_day
 from handlers.drugs.derived_fields import complete_drug, is_identified, is_methadone, is_treatment_medicine
 from handlers.drugs.doses import Dose, daily_dose
 from handlers.drugs.ingredients import load_mme_factors
@@ -377,7 +378,7 @@ def _convert_to_treatment_dose(methadone_dose: Dose) -> Dose:
 
 def _read_date_sold(fields: Original, filled_on: date, today: date) -> date | None:
     """Return the date sold, unless it is missing, in the future, before the date filled or implausibly long after it."""
-    sold_on = parse_day(fields(_DATE_SOLD_FIELD))
+    sold_on = read_record_day(fields, _DATE_SOLD_FIELD)
     if sold_on is None:
         return None
     latest_sold_on = min(today, filled_on + DAY * SOLD_DAYS_MAX)
