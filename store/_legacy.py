@@ -22,7 +22,7 @@ from store.accounts.delegates import RosterEntry
 from store.contract import Row, Transaction, Value, format_db_timestamp, parse_timestamp
 from store.dispensing.dispensation_history import RecordState, Version, VersionResult
 from store.dispensing.dispensations import withdraw_message
-from store.dispensing.dispensers import load_incomplete, load_submitter_contacts
+from store.dispensing.dispensers import Dispenser, load_incomplete, load_submitter_contacts
 from store.dispensing.drugs import Drug, DrugEntry, _by_number, _values, resolve_drug
 from store.dispensing.equivalent_keys import (
     EquivalentRecord,
@@ -31,6 +31,7 @@ from store.dispensing.equivalent_keys import (
     is_other_patient,
     read_key_columns,
 )
+from store.dispensing.exempt_records import ShortenedExemption, page_active
 from store.dispensing.failed_files import FailedFile, _read_failed_file
 from store.dispensing.order import MessageStamp
 from store.dispensing.program_numbers import request_check_of_programs
@@ -838,3 +839,26 @@ async def count_prescriptions(tx: Transaction, prescriber: str, *, from_on: date
     first_month = to_month_number(period["from_on"])
     (row,) = await tx.rows("treatments.prescription_count", prescriber=prescriber, first_month=first_month, **period)
     return int(row["number"])
+
+
+async def load_shortened_exemptions(tx: Transaction) -> Sequence[ShortenedExemption]:
+    """Return the exemptions whose records must be checked."""
+    return [build_from_row(ShortenedExemption, row) for row in await tx.rows("exempt_records.shortened")]
+
+
+async def page_marked(tx: Transaction, dispenser: Dispenser, marks: str) -> AsyncIterator[Sequence[Row]]:
+    """Yield a dispenser's active records that have exactly these marks, page by page."""
+    for number in sorted(dispenser.numbers):
+        async for page in page_active(tx, number):
+            yield [row for row in page if row["marks"] == marks]
+
+
+async def subtract_voided(tx: Transaction, seq: int) -> dict[str, set[date]]:
+    """Subtract the fills that a message has voided. Return the days that are no longer reported, by their records' number."""
+    emptied_days: dict[str, set[date]] = {}
+    for number, day, fills in sorted(map(tuple, await tx.rows("reported_days.voided_by", seq=seq))):
+        row = await tx.row("reported_days.subtract", number=number, day=day, fills=fills)
+        days = emptied_days.setdefault(number, set())
+        if row is not None and not row["is_reported"]:
+            days.add(date.fromisoformat(day))
+    return emptied_days

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from typing import Final
 
 from store.contract import Row, Transaction
-from store.dispensing.dispensers import Dispenser
 from store.fields import build_from_row
 from store.fill_rows import FillKey
 
@@ -41,21 +40,9 @@ async def load_changed_exemptions(tx: Transaction) -> Sequence[ChangedExemption]
     return [build_from_row(ChangedExemption, row) for row in await tx.rows("exempt_records.changed")]
 
 
-async def load_shortened_exemptions(tx: Transaction) -> Sequence[ShortenedExemption]:
-    """Return the exemptions whose records must be checked."""
-    return [build_from_row(ShortenedExemption, row) for row in await tx.rows("exempt_records.shortened")]
-
-
 async def finish_exemption(tx: Transaction, exemption: ShortenedExemption) -> None:
     """Store that an exemption's records were checked, unless its end was moved again meanwhile."""
     await tx.run("exempt_records.finish", no=exemption.no, to_on=exemption.to_on)
-
-
-async def page_marked(tx: Transaction, dispenser: Dispenser, marks: str) -> AsyncIterator[Sequence[Row]]:
-    """Yield a dispenser's active records that have exactly these marks, page by page."""
-    for number in sorted(dispenser.numbers):
-        async for page in page_active(tx, number):
-            yield [row for row in page if row["marks"] == marks]
 
 
 async def page_active(tx: Transaction, number: str) -> AsyncIterator[Sequence[Row]]:

@@ -52,17 +52,6 @@ async def add(
         await tx.run("reported_days.add", fills=json.dumps(days))
 
 
-async def subtract_voided(tx: Transaction, seq: int) -> dict[str, set[date]]:
-    """Subtract the fills that a message has voided. Return the days that are no longer reported, by their records' number."""
-    emptied_days: dict[str, set[date]] = {}
-    for number, day, fills in sorted(map(tuple, await tx.rows("reported_days.voided_by", seq=seq))):
-        row = await tx.row("reported_days.subtract", number=number, day=day, fills=fills)
-        days = emptied_days.setdefault(number, set())
-        if row is not None and not row["is_reported"]:
-            days.add(date.fromisoformat(day))
-    return emptied_days
-
-
 async def load_voided_records(tx: Transaction, seq: int) -> Sequence[Row]:
     """Return the number, date filled and original text of each record that a message has voided."""
     return await tx.rows("reported_days.voided_records", seq=seq)
