@@ -1,7 +1,7 @@
 -- name: count
 -- Rule 29: A prescriber's open clinical alerts, as in lists.alerts, without those that cause no email.
 SELECT prescriber, noticed_on, count(*) AS alerts, CAST(sum(is_doubtful) AS bigint) AS doubtful,
-    CAST(sum(has_doubted_fill) AS bigint) AS with_doubted_fill
+    CAST(sum(has_doubted_fill) AS bigint) AS with_doubted_fill, 0 AS unsent
 FROM clinical_alerts
 WHERE prescriber = :prescriber AND CASE WHEN continued_on > raised_on THEN continued_on ELSE raised_on END >= :raised_from
     AND viewed_on < noticed_on AND noticed_on || '' < :today AND is_quiet = 0
