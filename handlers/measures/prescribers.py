@@ -113,7 +113,11 @@ class Prescribers:
             for account in self._accounts_by_number.get(fill.prescriber, ())
             if _has_account_name(fill, account)
         }
-        numbers = {fill.prescriber for fill in fills if fill.prescriber}
+        numbers = {
+            fill.prescriber
+            for fill in fills
+            if fill.prescriber in account_row_by_number or (fill.prescriber and not _has_other_number(fill, fills))
+        }
         prescribers = {account_row_by_number.get(number, number) for number in numbers}
         return len(prescribers)
 
@@ -167,6 +171,16 @@ class Prescribers:
 
 def _read_prescriber_name(fill: Fill) -> str:
     return f"{fill.original(_FIRST_NAME_FIELD)} {fill.original(_LAST_NAME_FIELD)}".strip()
+
+
+def _has_other_number(fill: Fill, fills: Iterable[Fill]) -> bool:
+    """Return whether a fill has only an NPI, and another of these fills names the same prescriber with a DEA number."""
+    npi = fill.prescriber
+    if not npi.isdigit():
+        return False
+    others = (read_prescriber(other.original) for other in fills if other.prescriber != npi)
+    last_name = fill.original(_LAST_NAME_FIELD)
+    return any(other.npi == npi and _is_similar_name(other.last_name, last_name) for other in others)
 
 
 def _has_account_name(fill: Fill, account: Account) -> bool:

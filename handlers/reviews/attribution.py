@@ -48,12 +48,23 @@ def read_number_pair(row: Row) -> NumberPair:
 
 async def attribute_records(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
     """Return records that the projection has read, in the same order, with one number for all records of an account."""
-    return await additional_dea_numbers.apply_main_numbers(tx, await attribute_by_npi(tx, records))
+    matched = await _load_and_apply(tx, records, await _load_matches(tx, records))
+    return await additional_dea_numbers.apply_main_numbers(tx, matched)
 
 
 async def attribute_by_npi(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
-    """Return the records in the same order. Those that are an account's only by NPI have that account's main number."""
-    matches = await _load_matches(tx, records)
+    """Return the records in the same order. Those that are an account's only by NPI have that account's main number.
+
+    This is for callers that know all numbers of each account. So a record without a DEA number stays under its NPI.
+    """
+    matches = await prescriber_numbers.load_npi_matches(tx, {record.prescriber for record in records})
+    return await _load_and_apply(tx, records, matches)
+
+
+async def _load_and_apply(
+    tx: Transaction, records: Sequence[PatientRecord], matches: Sequence[AccountMatch]
+) -> Sequence[PatientRecord]:
+    """Load the texts of the records that the matches may concern, and apply the matches."""
     if not matches:
         return records
     matched_numbers = set(map(_get_record_number, matches))

@@ -16,7 +16,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
-from store.accounts import credentials, numbers
+from store.accounts import numbers
 from store.contract import Row, Transaction
 from store.reviews import additional_dea_numbers, reviews
 
@@ -177,12 +177,14 @@ async def _find_npi_holders(tx: Transaction, npis: Collection[str]) -> dict[str,
 
 async def _find_main_number(tx: Transaction, account_id: str) -> str:
     """Return the number under which the records with an account's own DEA number are counted. Without any, it is the NPI."""
-    own_numbers = await reviews.load_prescriber_numbers(tx, account_id)
-    current_dea = await credentials.get_number(tx, account_id, "dea")
-    held_number = additional_dea_numbers.format_reported_number(current_dea or "")
+    (row,) = await tx.rows("reviews.numbers", account_id=account_id)
+    own_numbers = reviews.read_numbers(row)
+    held_number = additional_dea_numbers.format_reported_number(row["held_dea"])
     # ``own_numbers.dea`` is from the registration form, and ``others`` has the account's remaining DEA numbers.
     candidates = (held_number, own_numbers.dea, *own_numbers.others, own_numbers.npi)
     number = next(candidate for candidate in candidates if candidate in own_numbers)
+    if not row["further"]:  # Most accounts have no additional numbers, and a patient report waits for each query.
+        return number
     main_numbers = await additional_dea_numbers.load_main_numbers(tx, [number])
     return main_numbers.get(number, number)
 

@@ -104,6 +104,16 @@ async def test_a_pharmacy_with_a_new_number_is_one_provider(office):
     assert values(await figures_of(office), "multiple_providers") == [0]
 
 
+@pytest.mark.parametrize(("last_name", "has_many"), [("ASH", 0), ("BEECH", 1)])
+async def test_a_prescriber_who_is_named_only_by_the_npi_is_one_provider(office, last_name, has_many):
+    ash = {"npi": "1970000216", "last_name": "ASH", "first_name": "AL"}
+    await bring(office.store, *(fill(1, OXYCODONE, 10, 10, -80, pharmacy=number, doctor=number) for number in range(3)))
+    for pharmacy, prescriber in ((3, ash | {"dea": dea_number(500)}), (4, ash | {"last_name": last_name})):
+        await bring(office.store, fill(1, OXYCODONE, 10, 10, -80, pharmacy=pharmacy, prescriber=prescriber))
+    await bring(office.store, *each_month(2))
+    assert values(await figures_of(office), "multiple_providers") == [has_many]
+
+
 async def test_a_quarter_without_true_figures_is_refused(store):
     assert await refusal(store) == "no_drugs"
     office = await quarter.open_office(store)
