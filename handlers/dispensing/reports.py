@@ -211,7 +211,7 @@ async def find_sender_contact(context: Context, sender: str) -> str | None:
 
 async def find_failure_recipients(context: Context, sender: str) -> Sequence[str]:
     """Return who gets the report on a failed file of a sender that has no address in the settings."""
-    if shared_contacts := await dispensers.load_submitter_contacts(context.tx, sender):
+    if shared_contacts := await dispensers.load_submitter_contacts(context.tx, sender, today=context.today):
         return shared_contacts
     address = await find_sender_contact(context, sender)
     return [address] if address else []
