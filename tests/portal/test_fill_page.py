@@ -497,6 +497,31 @@ async def test_a_rejected_void_offers_to_void_and_not_to_enter_the_fill_again(po
     assert "There are no records to correct" in (await page.open("/reports")).text
 
 
+async def test_one_missing_record_of_a_failed_file_is_dismissed_alone(portal, practice):
+    own = await pharmacy(portal, email=practice.vet.email)
+    page = await practice.browser.open("/reports/new")
+    name, body = own.file("1", own.record("7", DSP09="10", DSP13="01"), own.record("7", DSP09="20", DSP13="02"))
+    await page.press("Upload file", {"ASAP file": (name, body.replace(b"TT*", b"XX*"))})
+    await page.open("/reports")
+    (label,) = re.findall(r"for prescription 7, filled [^<]*, quantity 10", page.response.text)
+    await page.press(f"Mark as not dispensed {label}")
+    await page.press("Dismiss error")
+    assert ("quantity 10" in page.text, "quantity 20" in page.text) == (False, True)
+
+
+async def test_no_form_is_offered_for_a_pharmacy_that_reports_in_another_way(portal, practice):
+    other = await pharmacy(portal, email=practice.vet.email)
+    page = practice.browser
+    await upload_records(page, other, "1", other.record("8006", DSP10="0"))
+    click = page.filled("Re-enter this prescription")
+    await portal.does(
+        DispenserRegistered, dea=other.dea, name=other.name, dispenser_kind="pharmacy", contact_email=other.email,
+        submitters=("vendor",),
+    )  # fmt: skip
+    assert (await page.send(click)).title == "Submissions"
+    assert ("Prescription 8006" in page.text, "Re-enter" in page.text) == (True, False)
+
+
 async def test_the_instructions_name_the_reportable_drugs(portal):
     practice = await unregistered(portal)
     texts = [(await (await portal.browser()).open("/reports/how")).text]

@@ -98,6 +98,9 @@ async def submit_fill_form(context: RequestContext) -> Response:
         return context.redirect("/reports/how")
     pharmacy_page = await context.read_list("pharmacies")
     pharmacies = [row for row in pharmacy_page.items if isinstance(row, OwnPharmacy)]
+    number = context.posted.get("dispenser") if context.posted.get("_form") == _PREFILL_FORM else ""
+    if number and not await can_report_for(context, pharmacies, number):
+        return context.redirect("/reports")  # The form would put another of the user's pharmacies in its place.
     # These are the pharmacies for which the portal's broker user may report.
     portal_pharmacies = [pharmacy for pharmacy in pharmacies if pharmacy.allows_sender]
     form = await _build_form(context, state, portal_pharmacies)
@@ -125,6 +128,16 @@ async def submit_fill_form(context: RequestContext) -> Response:
         answers=_collect_inputs(context, form),
         back=_BACK,
     )
+
+
+async def can_report_for(context: RequestContext, pharmacies: Sequence[OwnPharmacy], number: str) -> bool:
+    """Return whether the portal may report for the one of a user's pharmacies that a record with this number belongs to."""
+    if all(pharmacy.allows_sender for pharmacy in pharmacies):
+        return True
+    if not number:
+        return False
+    matches = await context.read_list("pharmacies", only=number)  # A pharmacy has several numbers.
+    return any(isinstance(match, OwnPharmacy) and match.allows_sender for match in matches.items)
 
 
 def prefill_from_error(error: OpenError) -> dict[str, str]:

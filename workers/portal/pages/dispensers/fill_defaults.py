@@ -17,7 +17,7 @@ async def load_default_answers(context: RequestContext, pharmacies: Sequence[Own
     programme = await context.read_one("programme", ListedProgramme)
     answers = {"PAT15": programme.state or "", "DSP04": "0"}
     # Only veterinary practices have a number of days between their reports.
-    is_veterinary_practice = all(pharmacy.report_days is not None for pharmacy in pharmacies)
+    is_veterinary_practice = bool(pharmacies) and all(pharmacy.report_days is not None for pharmacy in pharmacies)
     if is_veterinary_practice or context.user.history == "animals":  # That is the access type of veterinarians.
         answers["PAT20"] = ANIMAL
     account = await _load_prescriber_account(context)

@@ -22,7 +22,12 @@ from messages.results import ReportedFault, SubmissionReport
 from workers.portal import wording
 from workers.portal.fields import Checkbox, Choice, Date, File
 from workers.portal.forms import Form
-from workers.portal.pages.dispensers.fill import WEB_FORM_FILE_NAMES, prefill_from_error, prefill_from_fill
+from workers.portal.pages.dispensers.fill import (
+    WEB_FORM_FILE_NAMES,
+    can_report_for,
+    prefill_from_error,
+    prefill_from_fill,
+)
 from workers.portal.pages.dispensers.missing_days import list_periods
 from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import page
@@ -57,6 +62,8 @@ class Correction:
     """What to call it, if it is not about a prescription."""
     error: OpenError | None = None
     """The open error, which decides what the user can do about it."""
+    has_form: bool = True
+    """Whether the portal's form can correct the record. It cannot if the portal may not report for its pharmacy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +89,12 @@ async def show_submissions(context: RequestContext) -> Response:
     errors = await context.read_list("open_errors")
     submissions = await context.read_list("submissions")
     missing_days = await context.read_list("missing_days")
-    corrections = [_describe_open_error(error, names) for error in errors.items if isinstance(error, OpenError)]
+    open_errors = [error for error in errors.items if isinstance(error, OpenError)]
+    numbers = sorted({error.dispenser for error in open_errors})
+    has_form = {number: await can_report_for(context, pharmacies, number) for number in numbers}
+    corrections = [
+        replace(_describe_open_error(error, names), has_form=has_form[error.dispenser]) for error in open_errors
+    ]
     return context.render(
         "pharmacy/reports.html",
         "Submissions",
