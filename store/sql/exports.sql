@@ -17,8 +17,9 @@ WHERE a.no > :no ORDER BY a.no LIMIT :most
 SELECT credential, number_key FROM held_credentials WHERE account_id = :account_id
 
 -- name: suspension
--- That of an administrator comes first: no renewed credential ends it.
-SELECT cause, until_on FROM suspensions WHERE account_id = :account_id AND ended_at IS NULL ORDER BY cause LIMIT 1
+-- That of an administrator comes first: no renewed credential ends it. The account stays suspended until all causes end.
+SELECT min(cause) AS cause, CASE WHEN count(until_on) = count(*) THEN max(until_on) END AS until_on
+FROM suspensions WHERE account_id = :account_id AND ended_at IS NULL
 
 -- name: documents
 SELECT document, location, media_type, size_bytes, sha256 FROM registration_documents
