@@ -17,6 +17,8 @@ from store.dispensing.dispensations import Content
 
 MINOR_FIELDS: Final = frozenset({"DSP03", "DSP16"})
 """The date written and the payment type change neither who has a drug nor its dose."""
+_DETAILS: Final = ("PAT19", "PAT11", "PAT09", "PRE05", "PRE06", "DSP04", "DSP24")
+"""The patient's sex, suffix and middle name, the prescriber's names, the refills authorized, and the treatment type."""
 
 
 def list_differing_fields(one: Content, other: Content) -> list[str]:
@@ -36,16 +38,26 @@ def list_differing_fields(one: Content, other: Content) -> list[str]:
 def list_ignored_fields(sent: Content, stored: Content) -> list[str]:
     """Return the fields that a duplicate fails to correct, with the minor ones last.
 
-    The unit and the ingredients' amounts count only here. They cannot say which record a void means, because a void may
-    already have the corrected ones.
+    The unit, the ingredients' amounts and the details count only here. They cannot say which record a void means, because a
+    void may already have the corrected ones.
     """
-    fields = list_differing_fields(sent, stored) + _list_differing_amounts(sent, stored)
+    fields = list_differing_fields(sent, stored)
+    if sent.original != stored.original:
+        fields += _list_differing_amounts(sent, stored) + _list_differing_details(sent, stored)
     return sorted(fields, key=MINOR_FIELDS.__contains__)
 
 
+def _list_differing_details(one: Content, other: Content) -> list[str]:
+    read_one, read_other = read_original(one.original), read_original(other.original)
+    values = {field: (read_one(field), read_other(field)) for field in _DETAILS}
+    return [
+        field
+        for field, (first, second) in values.items()
+        if first and second and is_other_name(first.lstrip("0"), second.lstrip("0"))
+    ]
+
+
 def _list_differing_amounts(one: Content, other: Content) -> list[str]:
-    if one.original == other.original:
-        return []
     amounts, other_amounts = _read_amounts(one), _read_amounts(other)
     shared = [place for place in amounts if place in other_amounts]
     return [field for field, product in shared if _contradict(amounts[field, product], other_amounts[field, product])]

@@ -145,7 +145,7 @@ class _Checker:
     def check(self, context: RecordContext, message: DispensationRecordSubmitted) -> _Record | Defer:
         """Return a normalized message's record with its errors or warnings, unless it must wait for its dispenser."""
         registration = self._look_up_pharmacy(message, context.envelope.sender)
-        if registration.is_unknown and context.policy.unknown_dispenser_holds:
+        if registration.is_unknown and context.policy.unknown_dispenser_holds and self._has_valid_dispenser(message):
             return defer_until_registered(*get_dispenser_numbers(message.dispenser))
         # A record never counts as created after it was received (rule 49).
         created_at = min(context.envelope.sent_at or context.received_at, context.received_at)
@@ -161,6 +161,9 @@ class _Checker:
         elif record.faults or flags:
             record.content = copy_with_flags(content, flags, " ".join(fault.check for fault in record.faults))
         return record
+
+    def _has_valid_dispenser(self, message: DispensationRecordSubmitted) -> bool:
+        return all(self._rules.severity(finding.check) != "error" for finding in dispenser_findings(message.dispenser))
 
     def _look_up_pharmacy(self, message: DispensationRecordSubmitted, sender: str) -> PharmacyRegistration:
         """Find the pharmacy in the register of dispensers, and check that the sender may report for it."""

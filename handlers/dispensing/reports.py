@@ -135,7 +135,7 @@ async def mail_reports(
     dispensers. ``contact`` is the person who uploaded the file, if any.
     """
     full_report = checked.report
-    recipients = await _find_recipients(context, sources, contact)
+    recipients = await _find_recipients(context, sources, contact, _list_contacts(read, sources))
     # A sender's address in the settings is no pharmacy's contact, so its files need no query.
     sender_address = context.programme.submitters.get(context.envelope.sender)
     advice = await ContactAdvice.load(context, [address for address in recipients if address != sender_address])
@@ -174,7 +174,10 @@ async def mail_reports(
 
 
 async def _find_recipients(
-    context: HandlerContext[Any, Any], sources: Sequence[PharmacyRegistration], uploader: str
+    context: HandlerContext[Any, Any],
+    sources: Sequence[PharmacyRegistration],
+    uploader: str,
+    contacts: Sequence[Sequence[str]],
 ) -> Mapping[str, Sequence[int]]:
     """Return each address that gets the report, with the indexes of the pharmacies that it may see.
 
@@ -186,13 +189,13 @@ async def _find_recipients(
     all_indexes = range(len(sources))
     configured_addresses = context.programme.submitters
     if uploader:
-        return {**_group_by_contact(sources, exclude=uploader), uploader: all_indexes}
+        return {**_group_by_contact(contacts, exclude=uploader), uploader: all_indexes}
     if address := configured_addresses.get(sender):
         return {address: all_indexes}
     if not sources:
         return dict.fromkeys(await find_failure_recipients(context, sender), all_indexes)
-    recipients = dict(_group_by_contact(sources))
-    untold = [index for index, source in enumerate(sources) if not recipients or _reaches_no_contact(source)]
+    recipients = dict(_group_by_contact(contacts))
+    untold = [index for index, source in enumerate(sources) if not recipients or _is_untold(source, contacts[index])]
     if untold and (fallback := await find_sender_contact(context, sender)):
         spellings = {normalize_address(address): address for address in recipients}
         address = spellings.get(normalize_address(fallback), fallback)
@@ -200,8 +203,17 @@ async def _find_recipients(
     return recipients
 
 
-def _reaches_no_contact(source: PharmacyRegistration) -> bool:
-    return source.is_unknown or source.is_foreign or (source.known is not None and not source.known.contacts)
+def _list_contacts(read: ParsedSubmission, sources: Sequence[PharmacyRegistration]) -> list[Sequence[str]]:
+    """Return each pharmacy's contacts. They are not told of the records of a sender that is refused for it (rule 61)."""
+    refuses_foreign = read.rules.severity("R21.submitter") == "error"
+    return [
+        source.known.contacts if source.known and not (source.is_foreign and refuses_foreign) else ()
+        for source in sources
+    ]
+
+
+def _is_untold(source: PharmacyRegistration, contacts: Sequence[str]) -> bool:
+    return source.is_unknown or (source.known is not None and not contacts)
 
 
 async def find_sender_contact(context: Context, sender: str) -> str | None:
@@ -217,13 +229,11 @@ async def find_failure_recipients(context: Context, sender: str) -> Sequence[str
     return [address] if address else []
 
 
-def _group_by_contact(sources: Sequence[PharmacyRegistration], exclude: str = "") -> Mapping[str, Sequence[int]]:
+def _group_by_contact(addresses_by_index: Sequence[Sequence[str]], exclude: str = "") -> Mapping[str, Sequence[int]]:
     """Return the indexes of each contact's pharmacies. Of several spellings of an address, the first one is used."""
     contacts: dict[str, tuple[str, list[int]]] = {}
-    for index, source in enumerate(sources):
-        if source.known is None or source.is_foreign:  # It is unregistered, or this sender may not report for it.
-            continue
-        for address in source.known.contacts:
+    for index, addresses in enumerate(addresses_by_index):
+        for address in addresses:
             _, indexes = contacts.setdefault(normalize_address(address), (address, []))
             indexes.append(index)
     contacts.pop(exclude, None)

@@ -110,7 +110,7 @@ def _defer_if_unregistered(attempt: SubmissionAttempt) -> None:
     if not waits_for_registration:
         return
     for pharmacy, registration in attempt.pharmacies():
-        if registration.is_unknown:
+        if registration.is_unknown and pharmacy.is_valid:  # Nobody can register an invalid number.
             raise defer_until_registered(pharmacy.dea, pharmacy.npi, pharmacy.ncpdp)
 
 

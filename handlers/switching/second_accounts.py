@@ -53,7 +53,8 @@ async def _iter_registered_users(
 ) -> AsyncIterator[tuple[KnownAccount, PersonDetails]]:
     """Yield the other accounts that have the row's license number or email address, each with its user.
 
-    An imported account does not count, because the previous system knew of it when it approved the row's account.
+    An imported account counts only if it was suspended or revoked here. The previous system knew of its own bans when it
+    approved the row's account.
     """
     for account_id in await imports.list_registered_matches(tx, row):
         account = await accounts.get(tx, account_id)

@@ -19,7 +19,7 @@ Form = Literal["records", "zero_report", "test", "void", "failed"]
 """The kind of submission: records, only zero reports, a test, a void of an entire earlier file, or a file that failed."""
 
 Verdict = Literal["accepted", "partly_accepted", "refused", "failed", "zero_report", "test", "void"]
-"""One word for the result: the status if the file has records, and otherwise its form."""
+"""One word for the result: the status if the file has records or is a refused zero report, and otherwise its form."""
 
 RESULT_CHECKS = frozenset({"R32", "R33", "R34"})
 """The warnings that an accepted fill is missing from patient reports, different there, or there more often than intended."""
@@ -79,7 +79,7 @@ class FileReport:
 
     @property
     def verdict(self) -> Verdict:
-        """Return the status, or the form if the file has no records."""
+        """Return the status, or the form if the file has no records. A refused zero report has the status too."""
         if self.form == "records" or (self.form == "zero_report" and self.status == "refused"):
             return cast("Verdict", self.status)
         return self.form

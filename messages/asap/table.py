@@ -71,7 +71,7 @@ def _load_fields() -> Mapping[str, Mapping[str, tuple[Field, ...]]]:
     return MappingProxyType(tables)
 
 
-# If a segment matches its pattern, each of its fields is valid by itself. A segment that does not match may still be
+# If a segment matches its pattern, each of its fields has a valid form. A segment that does not match may still be
 # valid: ``fields.FieldChecks`` checks them field by field, which takes ten times as long.
 
 # These fields have a check of their own that fits into a pattern. The rest of their check is in records.py.
@@ -90,7 +90,10 @@ _SPECIAL_PATTERNS: Mapping[str, str] = MappingProxyType(
 
 @lru_cache(maxsize=64)
 def compile_segment_pattern(version: str, segment: str, separator: str) -> re.Pattern[str]:
-    """Return a pattern that matches a segment only if each of its fields is valid by itself."""
+    """Return a pattern that matches a segment only if each of its fields has a valid form.
+
+    The caller must still check that a date exists, and that a quantity is a number.
+    """
     sep = re.escape(separator)
     fields = (_build_field_pattern(field, sep) for field in get_segment_fields(version)[segment])
     return re.compile(sep.join([segment, *fields]) + f"{sep}?+")

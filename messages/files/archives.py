@@ -71,7 +71,8 @@ def open_members(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Me
     """Open the files in a seekable stream, which may be an archive or a single file. Nothing is extracted to disk.
 
     Raises:
-        Malformed: the file exceeds a limit, or is unsupported, encrypted or damaged. This can also be raised while reading.
+        Malformed: the file exceeds a limit, or is unsupported, encrypted or damaged. This can also be raised while reading,
+            so the caller's block must not raise ``EOFError`` or ``NotImplementedError`` for another reason.
     """
     size = file.seek(0, io.SEEK_END)
     _check_size(size, limits)

@@ -1,4 +1,4 @@
-"""Read JSON and TOML in any encoding that editors use. Errors give the line and column, but never quote the text."""
+"""Read JSON and TOML in any encoding that editors use. Errors say where the problem is, but never quote a value."""
 
 from __future__ import annotations
 

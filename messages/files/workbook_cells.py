@@ -70,7 +70,7 @@ def _format_datetime(value: object) -> str:
 
 
 def _format_number(number: float, number_format: str) -> str:
-    """Return a number as Excel shows it. For example, 6103 with the format ``00000`` becomes ``06103``."""
+    """Return a number as text. Only a format of zeros and hyphens applies: 6103 with ``00000`` becomes ``06103``."""
     if abs(number) >= 10**_EXACT_DIGITS:
         return f"{number:.{_EXACT_DIGITS - 1}E}"  # Digits were lost, so it must not pass for an identifier.
     rounded = Decimal(f"{number:.{_EXACT_DIGITS}g}")

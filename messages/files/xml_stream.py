@@ -25,7 +25,7 @@ def stream_elements(stream: IO[bytes], text_chars_max: int) -> Iterator[Element]
     """Yield each element at its end, so children come before their parent.
 
     Raises:
-        ExpatError: the XML is damaged, has a DTD, or is past a limit.
+        ExpatError: the XML is damaged, has a DTD, or is past a limit. A limit can be exceeded by up to one block.
     """
     finished: list[Element] = []
     open_elements: list[tuple[str, dict[str, str]]] = [("", {})]

@@ -72,7 +72,8 @@ def build_awaited_change(
 
 def read_awaited_change(fields: Sequence[Any]) -> AwaitedChange:
     """Return an awaited change from the JSON list in which it was stored."""
-    return AwaitedChange(*(tuple(value) if isinstance(value, list) else value for value in fields))
+    awaited = AwaitedChange(*fields)
+    return awaited._replace(other_quantities=tuple(awaited.other_quantities))
 
 
 def drop_undone(changes: Sequence[Change]) -> list[Change]:

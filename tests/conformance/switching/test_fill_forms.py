@@ -5,7 +5,7 @@ import pytest
 from handlers.patients.originals import read_original
 from messages.sheets.column_map import ColumnMap, parse_column_map
 from store.dispensing.number_holders import find_treatment_numbers
-from tests.helpers.fill_extracts import HEADER, ROW, Switch
+from tests.helpers.fill_extracts import HEADER, ROW, Switch, asap, fill
 from tests.helpers.records import know_drugs
 from workers.data_import.fills import FILLS
 
@@ -54,6 +54,12 @@ async def test_a_dispenser_type_with_decimals_is_still_the_sign_of_a_program(swi
     vendors = ColumnMap(values={"dispenser.details.type": values})
     await switch.imports(f"{HEADER},dispenser.details.type\n{ROW},{cell}\n", vendors)
     assert await switch.store.read(lambda tx: find_treatment_numbers(tx, ["BX1234563"])) == {"BX1234563"}
+
+
+async def test_a_record_with_too_many_segments_is_refused_as_a_whole(switch):
+    body = asap(fill("RX1"), fill("RX2")).replace(b"PRE*", b"CDI*1*01*00093005801*1~" * 250 + b"PRE*", 1)
+    stored, _, [(_, reason)] = await switch.imports(body)
+    assert (stored, await switch.fills("prescription_number"), "99 ingredients" in reason) == (1, [("RX2",)], True)
 
 
 @pytest.mark.parametrize(("other", "separator"), [("2,5", "|"), ("30", ";")])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import json
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
@@ -110,8 +111,18 @@ async def test_refused_rows_stop_the_withdrawal_until_they_are_corrected(operato
     corrected.write_bytes(corrected.read_bytes().replace(b"many", b"30"))
     assert await operator.imports(corrected, **COMPLETE) == (0, 1, 1)
     assert await operator.active() == [f"M{no:03}" for no in range(59)]
+    packed = corrected.with_suffix(".csv.gz")
+    packed.write_bytes(gzip.compress(corrected.read_bytes()))
+    assert (await operator.imports(packed, extracted_at=LAST), operator.notes) == ((0, None, 0), "")
     assert await operator.imports(corrected) == (0, None, 0)
     assert await operator.imports(corrected, **COMPLETE | {"extracted_at": LATER}, confirm_withdrawal=58) == (1, 58, 0)
+
+
+async def test_a_dry_run_counts_a_rejected_row_that_comes_before_an_animal(operator):
+    table = [row(f"R{no}", **{"patient.animal_name": "Rex" if no == 6 else ""}) for no in range(7)]
+    table[0]["patient.date_of_birth"] = ""
+    await operator.imports(table, dry_run=True)
+    assert (operator.told["read"], operator.told["stored"], operator.told["refused"]) == (7, 6, 1)
 
 
 @pytest.mark.parametrize("stops_at", ["import.fills", "import.withdrawal"])

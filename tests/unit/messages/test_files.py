@@ -29,6 +29,7 @@ FORMS = {
     **{repr(end): CLEAN.replace("\n", end).encode() for end in ("\r\n", "\r", "\n\n", "\n,,\n")},
     "mixed": CLEAN.encode().replace("Š".encode(), b"\x8a"),
     "title": f"People, by name\n\n{CLEAN}".encode(),
+    "footer without a line break": f"{CLEAN}(2 rows)".encode(),
     "header twice": f"{CLEAN}name,zip_code,town\n".encode(),
     "other columns": '"Town","Note","ZIP Code","NAME"\nHartford,"a, b",06103,Šimek\n,,"06901",Peña\n'.encode(),
     "zip": zipped({"a/people.csv": CLEAN, "__MACOSX/a/._people.csv": "\0"}),

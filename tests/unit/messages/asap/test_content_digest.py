@@ -29,11 +29,24 @@ def digest(body: bytes, today: date = TODAY) -> str:
         BODY.replace(b"20260610*100000", b"20260611*2359"),
         BODY.replace(b"LAST*", b"LAST   *  "),
         BODY.replace(b"ROBIN ANN~", b"ROBIN ANN* ** ~").replace(b"STORE***", b"STORE"),
+        BODY.replace(b"ANN~", b"ANN\t~"),
+        BODY.replace(b"ANN~", "ANN\u00a0~".encode()),
         BODY.replace(b"*", b"|"),
         BODY.decode().encode("latin-1"),
         BODY + b"\r\n\x1a",
     ],
-    ids=["line ends", "BOM", "TH05, TH06", "padding", "empty at the end", "separator", "encoding", "end of file"],
+    ids=[
+        "line ends",
+        "BOM",
+        "TH05, TH06",
+        "padding",
+        "empty at the end",
+        "tab",
+        "no-break space",
+        "separator",
+        "encoding",
+        "end of file",
+    ],
 )
 def test_check_f11_the_format_does_not_change_the_digest(new: bytes) -> None:
     assert digest(new) == digest(BODY) != ""
