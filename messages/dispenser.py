@@ -152,6 +152,7 @@ class DispenserRegistered(_DispenserData):
     and ``closed_weekdays`` are kept if you omit them. Set ``is_new`` to true to return an error instead. ``facility`` determines
     which reporting exemptions apply (rule 43). It ends a treatment program's protection only if ``keeps_protection`` is false. If
     either site is a treatment program, a registration with another entry's NPI and a different DEA number is rejected.
+    Registering a closed dispenser reopens it. The days that it owed at its closing stay missing.
 
     ``submitters`` lists the RabbitMQ users that are authorized to submit records for the dispenser. If the list is empty, only
     users created with ``pmp publishers add`` remain authorized.
@@ -372,9 +373,9 @@ class DispenserExemptionDeclared(AboutDispenser):
 
 
 class DispenserExemptionEnded(AboutDispenser):
-    """Ends a dispenser's exemption from reporting.
+    """Ends all of a dispenser's exemptions from reporting, including temporary closings.
 
-    ``ended_on`` is the last day on which the dispenser is exempt.
+    ``ended_on`` is the last day on which the dispenser is exempt. If one of the exemptions still applies, declare it again.
     """
 
     refusals = codes("no_exemption")
