@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 from unittest.mock import ANY
 
@@ -104,8 +104,12 @@ _ROW_NAMES = ("prescription_number", "problem", "key", "account_id", "dispenser"
 """The first of these fields that a row has names the row in a path."""
 
 
-def find_reason(difference: Difference, excused: Mapping[str, Collection[str]]) -> RightDifference | None:
-    for right in RIGHT_DIFFERENCES:
+def find_reason(
+    difference: Difference,
+    excused: Mapping[str, Collection[str]],
+    among: Iterable[RightDifference] = RIGHT_DIFFERENCES,
+) -> RightDifference | None:
+    for right in among:
         match = re.fullmatch(right.path, difference.path)
         if match is None or right.values not in (None, (difference.clean, difference.faulty)):
             continue

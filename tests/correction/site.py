@@ -126,17 +126,23 @@ class InProcessSite:
         Raises:
             StepFailed: the reply has another status.
         """
-        answer = await _Connection(sender, self).ask(message, timeout_seconds=600)
+        answer = await self.try_to_send(message, sender=sender)
         if answer.status != status:
             raise StepFailed(f"{message.kind} at {self.clock.now} should be {status}: {answer}")
         return answer.result or {}
 
+    async def try_to_send(self, message: Message, *, sender: str = PORTAL) -> Answer:
+        """Send a message, and return its reply, whatever the status is."""
+        return await _Connection(sender, self).ask(message, timeout_seconds=600)
+
     async def ask(self, kind: type[Message], **fields: Any) -> dict[str, Any]:
         """Send a message whose reply is encrypted. Return the decrypted reply, or the error code of a rejection."""
         message = kind.model_validate(fields | {"answer_key": public_part(_ANSWER_KEY)})
-        answer = await _Connection(PORTAL, self).ask(message, timeout_seconds=600)
+        answer = await self.try_to_send(message)
         if answer.status != "accepted":
             return {"rejected": answer.code}
+        if answer.result.get("outcome") == "deferred":  # This reply has no patient data, and is not encrypted.
+            return dict(answer.result)
         return json.loads(open_sealed(answer.result["sealed"], _ANSWER_KEY))
 
     async def read_list(self, name: str, **reader: str) -> list[dict[str, Any]]:
@@ -170,6 +176,11 @@ class InProcessSite:
     async def project(self) -> None:
         """Bring the projection up to date, including its search for possible patient matches."""
         await run_until_idle(self._projection)
+
+    async def project_without_matching(self) -> None:
+        """Bring the projection up to date as on a busy site, where the search for possible patient matches is behind."""
+        with patch.object(TreatmentsProjection, "_search_for_duplicate_patients", return_value=False):
+            await self.project()
 
     async def run_jobs(self) -> None:
         """Run the scheduled jobs that are due, and send everything that waits in the outbox."""

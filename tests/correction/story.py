@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import count, groupby
+from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from messages import import_ as i
@@ -376,18 +377,18 @@ def as_row(fill: Fill) -> dict[str, str]:
 
 
 def import_fills(rows: Sequence[dict[str, str]], **flags: Any) -> Action:
-    """Return an action that runs `pmp import fills`. The operator confirms the number of fills to void, if asked to."""
+    """Return an action that imports the rows of an extract."""
+    return lambda site: import_files(site, spreadsheet(site.folder / "fills.csv", rows), **flags)
 
-    async def run(site: InProcessSite) -> None:
-        file = spreadsheet(site.folder / "fills.csv", rows)
-        extracted_at = f"{site.clock.now.astimezone(ZONE):%Y-%m-%dT%H:%M}"
-        all_flags = flags | {"options": Options(why="The migration", json=True), "extracted_at": extracted_at}
-        output = await site.run_import(commands.fills, file, **all_flags)
-        if output["exit_code"] and "complete_for" in flags:
-            output = await site.run_import(
-                commands.fills, file, **all_flags, confirm_withdrawal=output["snapshot"]["lacking"]
-            )
-        if output["exit_code"]:
-            raise StepFailed(f"The import at {extracted_at} failed: {output}")
 
-    return run
+async def import_files(site: InProcessSite, *files: Path, **flags: Any) -> None:
+    """Run `pmp import fills`. The operator confirms the number of fills to void, if asked to."""
+    extracted_at = f"{site.clock.now.astimezone(ZONE):%Y-%m-%dT%H:%M}"
+    all_flags = flags | {"options": Options(why="The migration", json=True), "extracted_at": extracted_at}
+    output = await site.run_import(commands.fills, *files, **all_flags)
+    if output["exit_code"] and "complete_for" in flags:
+        output = await site.run_import(
+            commands.fills, *files, **all_flags, confirm_withdrawal=output["snapshot"]["lacking"]
+        )
+    if output["exit_code"]:
+        raise StepFailed(f"The import at {extracted_at} failed: {output}")

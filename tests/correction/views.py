@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import asdict
 from datetime import datetime
 from email import message_from_bytes, policy
 from functools import partial
 from operator import itemgetter
-from typing import Any
+from typing import Any, Protocol
 
 from handlers.operations.status_snapshot import take_snapshot
 from messages.history import HistoryActivityRequested, HistoryCopyRequested
 from store.fill_rows import FillKey
 from tests.correction.site import InProcessSite
-from tests.correction.story import Action, Story, search
+from tests.correction.story import Action, search
 from tests.helpers.databases import rows
-from tests.simulation.story.cast import Patient, Person
+from tests.simulation.story.cast import Dispenser, Patient, Person
 from tests.simulation.story.script import CHIEF, DEPUTY
 
 _ADMINISTRATORS_LISTS = (
@@ -30,12 +30,22 @@ _ADMINISTRATORS_LISTS = (
 _SAME_FILL = " AND ".join(f"v.{column} = d.{column}" for column in FillKey._fields)
 
 
+class People(Protocol):
+    """The people of a story, whose views are read."""
+
+    administrator: Person
+    pharmacist: Person
+    prescribers: Sequence[Person]
+    pharmacies: Sequence[Dispenser]
+    patients: Sequence[Patient]
+
+
 def report_of(patient: Patient) -> str:
     """Return the name of the view that has a patient's report."""
     return f"report of {patient.first_name} {patient.last_name} {patient.born_on}"
 
 
-def list_views(story: Story) -> dict[str, Action]:
+def list_views(story: People) -> dict[str, Action]:
     """Return the action that reads each view, by the view's name."""
     views: dict[str, Action] = {
         "operator alerts": _read_operator_alerts,
