@@ -25,7 +25,7 @@ from handlers.rights.users import resolve_actor
 from messages.review import ReviewCaseClosed, ReviewCaseOpened, ReviewRecorded, ReviewRequested
 from store.accounts import last_uses
 from store.contract import Transaction
-from store.patients import identities
+from store.patients import identities, patients, proposals
 from store.reviews import reviews
 
 _PEOPLE_AT_ONCE = 50  # All unread records with their birth dates are loaded, which can be 1,000 for each date.
@@ -113,6 +113,7 @@ async def find_alternate_key(tx: Transaction, person: Person) -> str:
     """Return a second key under which a review counts, or an empty string.
 
     If the person's sex is known, it is the key without a sex. Otherwise it is the key of the only sex that has fills.
+    A patient whom an administrator has kept apart from this person is not credited (rule 117).
     """
     return (await find_alternate_keys(tx, [person]))[person]
 
@@ -123,7 +124,24 @@ async def find_alternate_keys(tx: Transaction, people: Iterable[Person]) -> dict
     without_sex = sorted((person for person, key in alternate_keys.items() if not key), key=attrgetter("born_on"))
     for start in range(0, len(without_sex), _PEOPLE_AT_ONCE):
         alternate_keys |= await _find_keys_of_only_sex(tx, without_sex[start : start + _PEOPLE_AT_ONCE])
-    return alternate_keys
+    return alternate_keys | dict.fromkeys(await _select_kept_apart(tx, alternate_keys), "")
+
+
+async def _select_kept_apart(tx: Transaction, alternate_keys: Mapping[Person, str]) -> list[Person]:
+    """Return the people whose match with the patient under their alternate key was declined, or whose merge was undone."""
+    pairs = {person: {patient_key(person), key} for person, key in alternate_keys.items() if key}
+    birth_dates = {key: person.born_on for person, keys in pairs.items() for key in keys}
+    indexed_keys = await identities.select_indexed(tx, birth_dates) if birth_dates else set()
+    # Few people have fills under both keys, so an import needs few further queries.
+    return [person for person, keys in pairs.items() if keys <= indexed_keys and await _were_kept_apart(tx, keys)]
+
+
+async def _were_kept_apart(tx: Transaction, keys: Iterable[str]) -> bool:
+    patient_ids = set((await patients.find_patient_ids(tx, keys)).values())
+    if len(patient_ids) == 1:
+        return False
+    matches = await proposals.load_by_patients(tx, *sorted(patient_ids))
+    return any([await proposals.was_declined(tx, match) for match in matches])
 
 
 async def _find_keys_of_only_sex(tx: Transaction, people: Iterable[Person]) -> dict[Person, str]:
@@ -156,8 +174,8 @@ async def _find_keys_with_fills(unprojected: UnprojectedRecords, birth_dates: Ma
     if not other_keys:
         return indexed_keys
     unprojected.note(birth_dates)  # It needs the birth date to find the records of a key.
-    patients = await load_patients_with_unprojected(unprojected, other_keys)
-    return indexed_keys | {entry.key for patient in patients for entry in patient.entries}
+    loaded = await load_patients_with_unprojected(unprojected, other_keys)
+    return indexed_keys | {entry.key for patient in loaded for entry in patient.entries}
 
 
 @handles(ReviewRequested)

@@ -10,14 +10,18 @@ import pytest
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.patients.keys import patient_key
 from handlers.patients.lookup import build_person
+from handlers.reviews.reviews import key_without_sex
 from messages.delegate import DelegateLinked
-from messages.patient import NamedPatient, PatientToldApart
+from messages.patient import NamedPatient, PatientMergeDeclined, PatientToldApart
 from messages.review import ReviewCaseClosed, ReviewCaseOpened, ReviewRecorded, ReviewRequested
 from store.reviews import reviews
+from tests.helpers.databases import rows
+from tests.helpers.idle import run_until_idle
 from tests.helpers.people import DELEGATE, OFFICER, PRESCRIBER, link, open_account
 from tests.helpers.records import bring, know_drugs, record
 from tests.unit.handlers.bench import NOW, HandlerBench
 from tests.unit.handlers.reviews.people import ROBIN, train
+from workers.scheduler.projection import TreatmentsProjection
 
 
 @pytest.fixture
@@ -112,6 +116,23 @@ async def test_rule_106_a_review_counts_for_the_sexes_that_a_pharmacy_may_report
     assert (outcome.code or None) == warning
     keys = {sex: patient_key(build_person(facts)._replace(gender=sex)) for sex in "FMU"}
     assert [sex for sex, key in keys.items() if await reviewed(clinic, key)] == list(counts_for)
+
+
+@pytest.mark.parametrize("is_declined", [False, True])
+async def test_rule_117_a_review_does_not_count_for_a_namesake_who_was_kept_apart(
+    clinic: HandlerBench, is_declined: bool
+) -> None:
+    await know_drugs(clinic.store)
+    for sex in "FU":
+        await bring(clinic.store, record(f"RX{sex}", patient={"date_of_birth": "1980-01-31", "gender": sex}))
+    await run_until_idle(TreatmentsProjection(clinic.store, clinic.programme, lambda: NOW, "one"))
+    ((match_number,),) = await rows(clinic.store, "SELECT no FROM patient_proposals WHERE state = 'open'")
+    if is_declined:
+        decision = PatientMergeDeclined(proposal=match_number, administrator="a@example.org", reason="Two people.")
+        assert isinstance(await clinic.send(decision), Done)
+    await clinic.send(review("DR-1"))
+    assert ROBIN.facts is not None
+    assert bool(await reviewed(clinic, key_without_sex(build_person(ROBIN.facts)))) is not is_declined
 
 
 async def test_rule_51_a_review_is_of_its_own_local_day(clinic: HandlerBench) -> None:
