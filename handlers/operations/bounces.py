@@ -51,7 +51,7 @@ async def record_bounce(context: HandlerContext[MailBounced]) -> Done:
         )
         return DONE
     status = message.status
-    bounced_at = min(message.bounced_at or context.now, context.now)
+    bounced_at = min(message.bounced_at or context.received_at, context.now)
     # Without a status, we trust whoever reported the bounce. Other permanent bounces are stored as transient.
     is_gone = message.permanence == "permanent" and (status is None or is_mailbox_gone(status))
     bounce = Bounce(message.address, "permanent" if is_gone else "transient", bounced_at, context.seq, status)
