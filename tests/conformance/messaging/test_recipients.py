@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
+import pytest
+
 from store.contract import Store
 from store.messaging import bounces, outbox
 from store.messaging.bounces import Bounce
 from store.messaging.outbox import LeasedMessage, OutgoingMessage, SendingOutcome
 from store.messaging.recipients import RecipientRules, lease_mails
 from store.operations.audit import Operator
+from tests.helpers.mail_site import MailSite
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 THREE = RecipientRules(per_hour=3, urgent=frozenset({"ticket.critical"}))
@@ -75,6 +78,20 @@ async def test_mails_over_the_hourly_limit_are_delayed(store: Store) -> None:
     assert await send(store, 90) == []
     assert await send(store, 120.2) == [BO] * 2
     assert {row[0] for row in await rows(store)} == {"sent"}
+
+
+async def test_notices_that_leave_as_one_email_count_once(store: Store) -> None:
+    rules = RecipientRules(per_hour=3, combined=frozenset({"submission.overdue"}))
+    for minutes, sent_count in enumerate([5, 5, 5, 0]):
+        await stage(store, 5, name="submission.overdue")
+        assert len(await send(store, minutes, rules)) == sent_count
+
+
+@pytest.mark.parametrize(("name", "delayed_count"), [("submission.overdue", 0), ("ticket.answered", 1)])
+async def test_the_relay_limits_ticket_updates_but_sends_a_whole_list(store: Store, name, delayed_count) -> None:
+    await stage(store, 31, name=name)
+    await MailSite(store, now=NOW).send()
+    assert sum("per hour" in reply for _, _, reply in await rows(store)) == delayed_count
 
 
 async def test_the_hour_slides(store: Store) -> None:

@@ -96,3 +96,5 @@ async def test_of_one_need_only_the_newest_mail_is_sent(store):
         await tell(store, state, occasion)
     await lease(store)
     assert await states(store) == ["sent", "claimed", "discarded", "discarded", "claimed"]
+    discarded = [row for row in await store.read(outbox.list_messages) if row["state"] == "discarded"]
+    assert ["newer email" in row["reply"] for row in discarded] == [True, True]
