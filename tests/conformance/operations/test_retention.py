@@ -20,6 +20,7 @@ from store.messaging.dead_letters import Reason
 from store.messaging.outbox import OutgoingMessage, SendingOutcome
 from store.operations import audit, message_history, overview, retention
 from store.operations.audit import AuditEntry
+from tests.helpers.databases import rows as select
 from tests.helpers.help_desk import opened
 from tests.unit.handlers.bench import example_programme
 from workers.scheduler.scheduler import Scheduler
@@ -239,3 +240,13 @@ async def test_a_stopping_process_does_not_wait_for_the_sweep(store: Store) -> N
     assert await scheduler.run_sweep(ChoreSweep("retention", NOW.time(), (one_and_stop,)), DAY, stopping) == 1
     assert await run(store) is None
     assert await run(store, DAY + timedelta(days=1)) == 2
+
+
+@pytest.mark.parametrize(("ages", "kept"), [((2, 3000, 0), 3), ((3000, -3000, 2999, 2, 0), 2)], ids=["back", "ahead"])
+async def test_a_wrong_clock_neither_deletes_recent_rows_nor_holds_up_old_ones(store: Store, ages, kept) -> None:
+    for age in ages:
+        await store_message(store, f"m{age}", ago(age), "done", OutgoingMessage("event", "a.b", "a.b", {}))
+    for delete in (retention.delete_messages, retention.delete_sent):
+        while await store.write(partial(delete, before=ago(30), page=500, now=NOW)):
+            pass
+    assert [len(await select(store, f"SELECT seq FROM {table}")) for table in ("inbox", "outbox")] == [kept, kept]
