@@ -24,6 +24,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from messages.errors import AuditKeyMissing, StoreAway
+from messages.message import normalize_address
 from store.contract import Row, Transaction, Value, format_db_timestamp
 from store.paging import SortColumn, paged
 
@@ -180,6 +181,11 @@ async def begin_key(tx: Transaction, *, now: datetime, keys: AuditKeys) -> None:
             await tx.run("audit.move_head", chain=head["chain"], place=0, hash="", key_id=key_id)
 
 
+def is_key_start(act: str, outcome: str) -> bool:
+    """Return whether an entry only begins a key's section. A message may have such a kind, but is never done."""
+    return (act, outcome) == (_KEY_BEGINS, "done")
+
+
 def _format_key_record(key_id: str) -> str:
     return f"audit key {key_id}"
 
@@ -274,7 +280,8 @@ async def verifies_any_row(tx: Transaction, key: bytes, first: KeyStart | ChainH
     # Start one row early, because each row's hash depends on the previous one. ``after`` is exclusive, hence the 2.
     for row in await tx.rows("audit.page", chain=first.chain, after=first.place - 2, most=rows + 1):
         fields = [row[name] for name in _HASHED_FIELDS]
-        if row["hash"] == _chain_hash(last_hash, first.chain, row["place"], fields, hasher):
+        is_in_range = first.place <= row["place"] < first.place + rows
+        if is_in_range and row["hash"] == _chain_hash(last_hash, first.chain, row["place"], fields, hasher):
             return True
         last_hash = row["hash"]
     return False
@@ -353,7 +360,7 @@ class _ChainVerifier:
     def check(self, row: Row) -> None:
         """Compare the next row with the row before it, with its key and with the expected head."""
         position = row["place"]
-        if (row["act"], row["outcome"]) == (_KEY_BEGINS, "done"):  # a message may have such a kind, but is never done
+        if is_key_start(row["act"], row["outcome"]):
             self._switch_key(position, row["record"])
         if position != self.place + 1:
             self._report_break(self.place + 1, f"{position - self.place - 1} rows are missing before entry {position}")
@@ -409,12 +416,17 @@ async def list_for_record(
     tx: Transaction, record: str, *, actor: str = "", since: str = "", limit: int = 1000
 ) -> Sequence[Row]:
     """Return the last acts on a record, of everyone or of one actor, oldest first."""
-    return (await tx.rows("audit.of_record", record=record, actor=actor, since=since, most=limit))[::-1]
+    return (await tx.rows("audit.of_record", record=record, since=since, most=limit, **_identify(actor)))[::-1]
 
 
 async def list_for_actor(tx: Transaction, actor: str, *, since: str = "", limit: int = 1000) -> Sequence[Row]:
     """Return the last acts of an actor, including those through a portal, oldest first."""
-    return (await tx.rows("audit.of_actor", actor=actor, since=since, most=limit))[::-1]
+    return (await tx.rows("audit.of_actor", since=since, most=limit, **_identify(actor)))[::-1]
+
+
+def _identify(actor: str) -> dict[str, str]:
+    """Return the parameters that select an actor. An address also stands for its other spellings, and its accounts."""
+    return {"actor": actor, "address": normalize_address(actor) if "@" in actor else ""}
 
 
 async def list_recent(tx: Transaction, start: str, *, limit: int = 1000) -> Sequence[Row]:

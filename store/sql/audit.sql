@@ -47,13 +47,20 @@ SELECT no, acted_at, actor, act, message_id, record FROM audit WHERE no = :no
 -- name: of_record
 -- The newest acts on a record. An empty actor selects all.
 SELECT no, chain, place, acted_at, actor, on_behalf, act, outcome, message_id, record, changes, hash FROM audit
-WHERE record = :record AND record <> '' AND acted_at >= :since AND (:actor = '' OR on_behalf = :actor OR actor = :actor)
+WHERE record = :record AND record <> '' AND acted_at >= :since AND (:actor = '' OR on_behalf = :actor OR actor = :actor
+    OR (:address <> '' AND (lower(on_behalf) = :address OR on_behalf IN (
+        SELECT account_id FROM accounts WHERE email_key = :address
+        UNION ALL SELECT registration_id FROM registrations WHERE email_key = :address))))
 ORDER BY acted_at DESC, no DESC LIMIT :most
 
 -- name: of_actor
 -- The acts of a broker user, an operator, a sweep, or a person whom a portal names.
 SELECT no, chain, place, acted_at, actor, on_behalf, act, outcome, message_id, record, changes, hash FROM audit
-WHERE acted_at >= :since AND (on_behalf = :actor OR actor = :actor) ORDER BY acted_at DESC, no DESC LIMIT :most
+WHERE acted_at >= :since AND (on_behalf = :actor OR actor = :actor
+    OR (:address <> '' AND (lower(on_behalf) = :address OR on_behalf IN (
+        SELECT account_id FROM accounts WHERE email_key = :address
+        UNION ALL SELECT registration_id FROM registrations WHERE email_key = :address))))
+ORDER BY acted_at DESC, no DESC LIMIT :most
 
 -- name: since
 SELECT no, chain, place, acted_at, actor, on_behalf, act, outcome, message_id, record, changes, hash FROM audit

@@ -16,7 +16,7 @@ from messages.envelope import Key
 from messages.values.date_display import format_datetime
 from store.contract import Store, Transaction
 from store.messaging import inbox
-from store.operations import unprocessed
+from store.operations import audit, unprocessed
 from store.recovery.changes import ChangedRow
 from workers.recovery.change_records import ChangeRecord
 
@@ -44,7 +44,7 @@ class Branch:
                 continue
             if row.table.name != "audit":
                 tables_by_key[row.values["sender"], row.values["message_id"]] = row.table.name
-            elif row.values["actor"] != _ALERT_JOB:
+            elif _is_work(row):
                 audit_hashes.add(row.values["hash"])
 
         async def select_new(tx: Transaction) -> set[Key]:
@@ -67,6 +67,12 @@ class Branch:
         entries = format_count(len(self.audit_hashes), "audit entry", "audit entries")
         ended_at = format_datetime(self.path[-1].noted_at, seconds=True)
         return f"{messages} and {entries} since the backup, and last wrote on {ended_at}"
+
+
+def _is_work(entry: ChangedRow) -> bool:
+    """Return whether an audit entry is more than bookkeeping. The first entry of any chain is preceded by its key's start."""
+    values = entry.values
+    return values["actor"] != _ALERT_JOB and not audit.is_key_start(values["act"], values["outcome"])
 
 
 async def _has_message(tx: Transaction, table: str, key: Key) -> bool:

@@ -91,7 +91,7 @@ async def show(
     *,
     record: Annotated[str, Parameter(help="The ID of a registration, account, ticket, dispenser or patient.")] = "",
     actor: Annotated[
-        str, Parameter(help="A broker user, operator:NAME, sweep:NAME, or a person's email address.")
+        str, Parameter(help="A broker user, operator:NAME, sweep:NAME, or a person's email address or account ID.")
     ] = "",
     since: Annotated[
         str,
@@ -120,7 +120,8 @@ async def show(
 
     async with open_existing_store(settings) as store:
         entries = [_parse_entry(row) for row in await store.read(read_entries)]
-    _add_previous_hashes(entries)
+    if not actor:  # Otherwise somebody else may have changed a field between two of these entries.
+        _add_previous_hashes(entries)
     if json:
         print_json(entries)
         return
@@ -137,7 +138,7 @@ def _parse_entry(row: Row) -> dict[str, Any]:
     columns = ("acted_at", "actor", "on_behalf", "act", "outcome", "message_id", "record", "chain", "place")
     changes = jsonlib.loads(row["changes"]) if row["changes"] else []
     parsed_changes = [
-        {"statement": statement, "fields": {name: {"after": after} for name, after in fields.items()}}
+        {"statement": statement, "fields": {name: {"after": after, "before": None} for name, after in fields.items()}}
         for statement, fields in changes
     ]
     return {name: row[name] for name in columns} | {"changes": parsed_changes}

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.workers.cli.filled_store import Pmp, change, rows
+from store.operations import audit
+from tests.unit.workers.cli.filled_store import NOW, Pmp, change, in_store, rows
 from workers.cli.output import format_stored_timestamp
 
 
@@ -37,6 +38,16 @@ def test_rule_60_the_newest_are_shown_and_fields_by_table(store: Path, pmp: Pmp)
     discarded = pmp("audit", "show", "--record", "dead letter 2")[1].splitlines()
     assert discarded[-1] == "    dead_letters: state, decided_at; outbox: state"
     assert pmp("audit", "show", "--record", "nothing")[1] == "No entries were found.\n"
+
+
+@pytest.mark.parametrize("options", [[], ["--record", "R"]])
+def test_an_actors_entries_show_a_field_that_another_had_changed_in_between(site, pmp, options):
+    entries = [
+        audit.AuditEntry(actor, "a.b", "done", record="R", changes=[("accounts.update", {"last_name": value})])
+        for actor, value in (("first", "a"), ("second", "b"), ("first", "a"))
+    ]
+    in_store(site, lambda tx: audit.append(tx, entries, now=NOW, keys=audit.AuditKeys()))
+    assert pmp("audit", "show", "--actor", "first", *options)[1].count("last_name") == 2
 
 
 def test_rule_60_a_change_is_found_and_told_where(store: Path, pmp: Pmp) -> None:
