@@ -2,7 +2,7 @@
 
 For example, a message becomes a dead letter. ``take_snapshot`` reads the state of the database and runs the checks, one of which
 now yields an ``OperatorAlert``. `pmp status`, the console and the metrics all show that snapshot. If an alert is urgent, the job
-``operators_on_call`` emails it once, and again when it is over, but only if the site has named operators on call. The dead letter
+``operators_on_call`` emails it, and again when it spreads or ends, if the site has named operators on call. The dead letter
 is also in the administrators' next daily email. When an operator has replayed or discarded it, the alert ends.
 
 Words with a special meaning:

@@ -20,7 +20,7 @@ class ProjectionStatus:
     rebuild_percent: int | None
     """It is None unless the projection is being rebuilt."""
     limit: int
-    """The number at which each count has stopped."""
+    """The number at which each count has stopped, except that of the messages to recompute."""
 
     def describe(self) -> list[str]:
         """Return a sentence for each kind of remaining work, or one that says that there is none."""
@@ -37,7 +37,7 @@ class ProjectionStatus:
 
 
 async def read_projection_status(tx: Transaction, policy: Policy, *, limit: int) -> ProjectionStatus:
-    """Return the projection's remaining work. Each count stops at ``limit``."""
+    """Return the projection's remaining work. Each count stops at ``limit``, except that of the messages to recompute."""
     progress = await projection_progress.progress(tx)
     history = await catch_up.count_remaining(tx, limit=limit)
     if not progress.numbers and await treatments.load_record_months(tx):  # A recount is requested, but has not begun.

@@ -37,12 +37,12 @@ async def sealed_bodies(tx: Transaction, table: MessageTable, key_id: str, *, li
     bodies: list[bytes] = []
     async for page in paged(tx, list_statement, page=_PAGE, after={"after": SortColumn("no", starts_after=0)}):
         for row in page:
+            if len(bodies) >= limit:
+                return bodies
             if _read_key_id(row) == key_id:
                 bodies += [
                     body_row["body"] for body_row in await tx.rows(body_statement, no=row["no"]) if body_row["body"]
                 ]
-            if len(bodies) == limit:
-                return bodies
     return bodies
 
 

@@ -69,7 +69,7 @@ class Recording:
 
 
 class Counting(Recording):
-    """Wraps a transaction, and records only the row counts of bulk inserts. It is for many messages at once."""
+    """Wraps a transaction, and records only the counts and signatures of bulk inserts. It is for many messages at once."""
 
     def _record_if_changed(self, writes_before: int, statement: str, values: Mapping[str, Value]) -> None:
         """Record nothing, because the change belongs to no single message."""

@@ -113,6 +113,7 @@ class Discarder:
             await self.store.write(write)
         if was_open and is_awaited:
             self.audience.senders.add(envelope.sender)
+        if was_open:
             self.audience.recipients.update(recipients)
         return was_open
 

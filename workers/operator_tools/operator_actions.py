@@ -176,7 +176,7 @@ async def find_dead_letters(store: Store, criteria: Filter) -> list[Row]:
 
 async def find_outgoing_numbers(store: Store, action: Action, *, channel: str, name: str, state: str) -> list[int]:
     """Return the numbers of all outgoing messages that match and on which the action is possible, oldest first."""
-    states = {state} if state else action.states - action.only_if_named
+    states = action.states & {state} if state else action.states - action.only_if_named
     with long_reads():
         return await store.read(lambda tx: outbox.list_numbers(tx, states, channel=channel, name=name))
 

@@ -105,6 +105,13 @@ async def test_a_dry_run_fails_over_the_time_limit_and_counts_what_it_has_not_tr
     assert (too_slow.done, too_slow.failed.total()) == (0, 1)
 
 
+async def test_a_dry_run_names_a_file_that_would_be_only_partly_accepted(office):
+    await office.fail(DispensationFileSubmitted(body=file("T1", dispensing(), dispensing("2", DSP09="many"))))
+    outcome = await rehearse(office.processor, [1])
+    assert (outcome.has_success, outcome.is_full_success) == (True, False)
+    assert outcome.partly_accepted == {"partly_stored": 1}
+
+
 async def test_files_and_other_messages_are_retried_apart(office):
     await office.fail(FILE, is_retried=True)
     await office.fail(

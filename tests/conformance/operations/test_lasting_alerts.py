@@ -135,7 +135,9 @@ EXPIRING = {
     "section_unavailable": "Each daily email tries the section again, so three days without a failure are a repair.",
     "licenses_missing": "It describes the lists of the last 30 days. If they stop, `licenses_stale` follows.",
 }
-"""The alerts that are meant to expire. So are a stopped process's own health checks, which nobody else can repeat."""
+"""The alerts that are meant to expire. So are a stopped process's own health checks, which nobody else can repeat, and
+the checks that count recent events: the HTTP API's 503 responses, and the secrets that a worker could not open. A paused job is
+not overdue, because `paused` takes over."""
 TESTED_ELSEWHERE = {
     "licenses_stale": "tests/conformance/accounts/test_unverified_registrations.py",
     "licenses_unconfirmed": "tests/conformance/accounts/test_license_lists.py",
