@@ -379,7 +379,9 @@ class AccountEmailChangeConfirmed(Message):
     about = "change_id"
     acted_by = person(change_id="account_holders")
     rights = allow(change_id="anyone")
-    refusals = codes("account_closed", "address_in_use", "address_unchanged", "link_not_valid", "token_not_readable")
+    refusals = codes(
+        "account_closed", "account_not_active", "address_in_use", "address_unchanged", "link_not_valid", "token_not_readable"
+    )  # fmt: skip
     events = publishes("account.email_changed")
     returns = ConfirmedAddress
 

@@ -35,15 +35,15 @@ async def store_pending_request(context: Context, account: Account, request: Cha
     same_type = [
         other for other in await change_requests.list_open(tx, account.account_id) if other.what == request.what
     ]
-    if len(same_type) >= _OPEN_NUMBERS_MAX:
+    replaced = [other for other in same_type if request.what != "dea_number" or other.value == request.value]
+    if len(same_type) - len(replaced) >= _OPEN_NUMBERS_MAX:
         raise Refuse(
             "too_many_requests",
             f"No more than {_OPEN_NUMBERS_MAX} DEA number requests can be pending at the same time.",
             field="dea_number",
         )
-    for other in same_type:
-        if request.what != "dea_number" or other.value == request.value:
-            await end_request(context, account, other, "replaced")
+    for other in replaced:
+        await end_request(context, account, other, "replaced")
     await change_requests.insert(tx, request)
 
 

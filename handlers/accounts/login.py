@@ -140,9 +140,9 @@ async def log_in(context: HandlerContext[AccountLoginAttempted, LoginCredentials
         await check_session_unused(context, message.session)
     await check_not_locked(context, message.address)
     if owner is None or not password.is_right:
-        account_to_notify = owner if isinstance(owner, Account) and owner.is_open else None
+        owner_to_notify = owner if owner is not None and _has_proven_address(owner) else None
         # This returns the refusal to raise: the one that is passed, or a lockout after too many failures.
-        raise await count_login_failure(context, message.address, account_to_notify, _WRONG_LOGIN)
+        raise await count_login_failure(context, message.address, owner_to_notify, _WRONG_LOGIN)
     if isinstance(owner, Account):
         return await _check_account_and_code(context, owner, context.prepared.code, message.session)
 
@@ -153,6 +153,11 @@ async def log_in(context: HandlerContext[AccountLoginAttempted, LoginCredentials
         context, message.session, holder="applicant", holder_id=owner.registration_id, address=owner.email
     )
     return Done({"user": (await describe_new_session_user(context, session)).as_json()})
+
+
+def _has_proven_address(owner: Account | Registration) -> bool:
+    """Return whether the address is known to be the owner's. A closed account's, or an unverified one, may be a stranger's."""
+    return owner.is_open if isinstance(owner, Account) else owner.verified_at is not None
 
 
 async def _lock_owner(tx: Transaction, owner: Account | Registration | None) -> Account | Registration | None:
@@ -290,8 +295,11 @@ async def _announce_new_terms(context: AnyContext, account: Account) -> str | No
 async def publish_terms(context: HandlerContext[AccountTermsPublished]) -> Done:
     """Store new terms of use. Users get an email at the first login after they take effect (rule 26)."""
     message = context.message
+    published_at = (
+        context.received_at
+    )  # Of two versions with one effective date, a replay must not make this the later.
     if not await terms.publish(
-        context.tx, message.version, message.effective_on, by=message.administrator, now=context.now, text=message.text
+        context.tx, message.version, message.effective_on, by=message.administrator, now=published_at, text=message.text
     ):
         raise Refuse("version_exists", "This version of the terms of use has already been published.", field="version")
     context.publish("account.terms_published", {"version": message.version})

@@ -67,8 +67,8 @@ async def is_additional_dea_number(tx: Transaction, account_id: str, number: str
 async def add_dea_number(tx: Transaction, account_id: str, number: str, *, field: str) -> None:
     """Add a valid DEA number to an account. If the account has none yet, it becomes the main number (rule 21).
 
-    A number that the account already has changes nothing. Neither does the number of the user's institution, which
-    identifies a person only together with a suffix. ``field`` is the message field that a refusal points to.
+    The account's numbers stay the same if it already has this one, or if this is the number of the user's institution,
+    which identifies a person only together with a suffix. ``field`` is the message field that a refusal points to.
 
     Raises:
         Refuse: The account is open, and another open account has the number.

@@ -132,8 +132,6 @@ async def reset_password(context: HandlerContext[AccountPasswordReset, NewPasswo
         raise Conflict("This link was just used or replaced by another request.")
     emailed_at = reset_link.expires_at - timedelta(minutes=context.policy.reset_minutes)
     await bounces.restore_if_reached(context.tx, owner.email, emailed_at=emailed_at, now=context.now)
-    # Clearing the failed sign-in attempts also ends a lockout.
-    await logins.clear(context.tx, owner.email)
     if isinstance(owner, Account):
         return await _store_for_account(context, owner, context.prepared, context.today)
     return await _store_for_applicant(context, owner, context.prepared)
@@ -144,6 +142,7 @@ async def _store_for_applicant(context: AnyContext, applicant: Registration, pas
     await applicants.set_password(
         context.tx, applicant.registration_id, password_hash=password.password_hash, replaces=password.compared_with
     )
+    await logins.clear(context.tx, applicant.email)
     template_vars = {"name": _greeting_name(applicant), "changed_on": context.today.isoformat()}
     context.notify("account.password_changed", applicant.email, template_vars)
     return Done({"expires_on": compute_password_expiry(context.today, context.policy).isoformat()})
@@ -196,7 +195,7 @@ def _check_unchanged(owner: Account | Registration, new_password: NewPassword) -
 
 
 async def _store_for_account(context: AnyContext, account: Account, password: NewPassword, set_on: date) -> Done:
-    """Store the password, end all sessions and links, and email the user."""
+    """Store the password, end all sessions, links and lockouts, and email the user."""
     expiry = compute_password_expiry(set_on, context.policy)
     await accounts.set_password(
         context.tx,
@@ -206,6 +205,7 @@ async def _store_for_account(context: AnyContext, account: Account, password: Ne
         set_on=set_on,
         expires_on=expiry,
     )
+    await logins.clear(context.tx, account.email)
     await reset_links.invalidate_all(context.tx, account.account_id)
     await _cancel_unconfirmed_address_change(context, account)
     await sessions.end_all_for_holder(context.tx, account.account_id)

@@ -6,8 +6,10 @@ and the time. The vault holds the private keys and computes the hashes.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from datetime import date, timedelta
+from functools import cache
 
 from handlers.context import Context, PrepareContext
 from handlers.outcomes import Refuse
@@ -30,11 +32,22 @@ _COMMON_WORDS = frozenset(
 )
 """The words in the most common passwords, and words from this field. Adding ``1!`` would meet the other requirements."""
 _UNDO_SUBSTITUTIONS = str.maketrans("@4301!$5", "aaeoiiss")
+_SUBSTITUTES = {"a": "@4", "e": "3", "i": "1!", "l": "1!", "o": "0", "s": "$5", "t": "7"}
+
+
+@cache
+def _compile_common_words() -> re.Pattern[str]:
+    """Return a pattern for a common word with any substituted letters, between any digits and symbols."""
+    words = ("".join(f"[{letter}{_SUBSTITUTES.get(letter, '')}]" for letter in word) for word in sorted(_COMMON_WORDS))
+    return re.compile(rf"[\W\d_]*(?:{'|'.join(words)})[\W\d_]*")
 
 
 def is_common_password(password: str) -> bool:
     """Return whether the password is a common word with digits and symbols: ``Password1!``, ``P@ssw0rd``, ``Summer-2026``."""
     lowercase = password.casefold()
+    if _compile_common_words().fullmatch(lowercase):
+        return True
+    # Digits and symbols can also be inserted into the word, as in ``P@ss-w0rd``.
     without_suffix = lowercase.rstrip("0123456789!?@#$%&*+=.,-_ ")
     for variant in (lowercase, without_suffix.translate(_UNDO_SUBSTITUTIONS)):
         letters = "".join(filter(str.isalpha, variant))

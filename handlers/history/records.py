@@ -27,7 +27,7 @@ from handlers.patients.views import record_message_view
 from handlers.program.roles import Role
 from handlers.registry import ReplyPolicy, handles
 from handlers.reviews.treatments import DAY
-from handlers.rights.patients import check_earlier_request
+from handlers.rights.patients import check_earlier_request, find_delegate_access
 from handlers.rights.users import require_active_account
 from messages.history import Animal, Criteria, HistoryReportReopened, HistoryRequestsListed, OtherName, Period
 from messages.history_report import ListedRequest
@@ -112,6 +112,12 @@ async def _answer_with_one_request(context: HandlerContext[HistoryRequestsListed
     except Refuse:  # The user's access has ended. What the user typed stays readable, but the search results do not.
         return await store_reply(context, request_id="", outcome="complete", requests=(description,))
     description = await _add_results(context, request, description)
+    supervisor = await accounts.get(context.tx, request.on_behalf_of) if request.on_behalf_of else None
+    if (
+        supervisor
+        and find_delegate_access(role, context.programme.roles.named_or_removed(supervisor.role)) == "animals"
+    ):
+        description = description.model_copy(update={"is_for_animals": True})
     # ``record`` tells the audit trail whose data the reply contains.
     return await store_reply(context, request_id="", outcome="complete", record=request.record, requests=(description,))
 

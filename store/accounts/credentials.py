@@ -179,7 +179,7 @@ async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: 
     """
     latest = {(status.stored_kind, status.key): status for status in statuses}
     match_keys = [key for _kind, key in latest]
-    # The column ``credential`` is the ``Kind``, and ``number_key`` is the normalized number.
+    # The column ``credential`` is the ``stored_kind``, which includes a license's scope. ``number_key`` is the normalized number.
     for row in await tx.rows("credentials.stored_forms", match_keys=json.dumps(match_keys)):
         kind_and_key = (row["credential"], row["match_key"])
         if kind_and_key in latest:

@@ -131,7 +131,7 @@ def _probe_address_link(story: Story, account: Account) -> Iterator[Probe]:
     link = account.address_link
     if link is None or exceptions.has_link_expired(link.sent_at, story.site.clock.now):
         return
-    reasons = [] if account.is_open else ["the account is closed"]
+    reasons = [] if account.is_active else ["the account is not active"]
     if account.requested_address.value != link.address:
         reasons.append("the link was used, or a later change has ended it")
     change_id, token = story.site.find_link(link.address, "confirm-address")

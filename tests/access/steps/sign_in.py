@@ -103,7 +103,7 @@ async def request_address(story: Story, account: Account) -> None:
 
 
 def _has_address_link(story: Story, account: Account) -> bool:
-    if not (account.is_open and account.requested_address.value):
+    if not (account.is_active and account.requested_address.value):
         return False
     received_at = story.site.clock.now + timedelta(seconds=1)  # Each message takes a second to arrive.
     return not exceptions.has_link_expired(account.address_link.sent_at, received_at)

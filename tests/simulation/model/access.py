@@ -108,6 +108,7 @@ class Access:
     def _renew(self, sent: SentMessage, account: Account) -> str:
         account.password, account.set_on = sent.password, local_day(sent.at)
         self._spend(account)
+        self.failures.pop(account.email.lower(), None)
         self.book.expect(sent.at, "account.password_changed", account.email)
         return "done"
 
@@ -137,7 +138,6 @@ class Access:
         account = self.book.accounts[link.account_id]
         if sent.password == account.password or not account.is_open:
             return "refused"
-        self.failures.pop(account.email.lower(), None)
         return self._renew(sent, account)
 
     def address_change(self, sent: SentMessage, message: a.AccountEmailChangeRequested) -> str:

@@ -280,3 +280,23 @@ async def test_failures_of_unknown_addresses_are_deleted_after_a_week(bench: Han
     assert await bench.count("login_failures") == 1
     await forget_traces(bench, date(2026, 6, 23))
     assert await bench.count("login_failures") == 0
+
+
+@pytest.mark.parametrize("is_verified", [True, False])
+async def test_rule_37_a_verified_applicant_is_told_of_a_lockout(bench: HandlerBench, is_verified: bool) -> None:
+    await bench.register()
+    if is_verified:
+        await bench.send(bench.email_verified())
+    for _ in range(4):
+        outcome = await bench.send(AccountLoginAttempted(address=ROBIN, password=bench.seal("Wrong"), session="a" * 64))
+    assert (outcome.code, bench.sent) == ("locked", [("account.locked", ROBIN)] * is_verified)
+
+
+async def test_rule_37_a_new_password_clears_the_failures(bench: HandlerBench) -> None:
+    await bench.open_account()
+    for _ in range(3):
+        await fail(bench)
+    assert isinstance(
+        await bench.send(AccountPasswordSet(account_id="REG-1", password=bench.seal("Other-Horse"))), Done
+    )
+    assert (await fail(bench))["login"] != "locked"

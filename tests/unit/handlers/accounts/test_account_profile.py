@@ -150,3 +150,12 @@ async def test_rule_22_links_sent_to_the_old_address_no_longer_work(bench: Handl
     await _confirm(bench, secret_link(bench))
     used = AccountPasswordReset(reset_id=reset_id, token=bench.seal(secret), password=bench.seal("Other-Horse"))
     assert _code(await bench.send(used)) == "link_not_valid"
+
+
+async def test_rule_20_a_suspension_stops_a_requested_change_of_address(bench: HandlerBench) -> None:
+    await bench.open_account()
+    await _request(bench)
+    link = secret_link(bench)
+    await bench.send(AccountSuspended(account_id="REG-1", administrator="a@example.org", ground="other"))
+    assert (await _confirm(bench, link)).code == "account_not_active"
+    assert (await account(bench)).email == ROBIN

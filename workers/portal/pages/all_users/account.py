@@ -122,6 +122,7 @@ async def confirm_address(context: RequestContext) -> Response:
         button="Confirm email address",
         errors={
             "link_not_valid": too_old,
+            "account_not_active": "Your email address cannot be changed while your account is suspended.",
             "address_in_use": "Another account or registration now uses this email address.",
         },
     )
