@@ -8,6 +8,7 @@ from typing import get_args
 from handlers.context import AnyContext
 from handlers.lists import owners
 from handlers.lists.reading import oldest_first, row_to_model
+from handlers.lists.word_patterns import build_name_parameters
 from handlers.registration.form import find_form_warnings, hash_form, warn_of_missing_npi
 from handlers.registration.states import (
     PENDING_STATES,
@@ -48,6 +49,7 @@ def _choose_query(request: ListRequested) -> str:
     query=_choose_query,
     states=("all", "pending", *get_args(Pending), *get_args(stored.Closed)),
     is_searchable=True,
+    values=lambda request: build_name_parameters(request.search or ""),
     is_slow=True,
 )
 async def registrations(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedRegistration]:

@@ -30,8 +30,19 @@ def build_search_parameters(search: str) -> dict[str, str]:
     patterns = word_patterns(search)
     if len(patterns) > _WORDS_MAX or (search and not patterns):
         raise Refuse("not_valid", f"Enter between 1 and {_WORDS_MAX} search terms.", field="search")
-    patterns += [""] * (_WORDS_MAX - len(patterns))
-    return {f"word_{position}": pattern for position, pattern in enumerate(patterns, 1)}
+    return _name_patterns(patterns)
+
+
+def build_name_parameters(search: str) -> dict[str, str]:
+    """Return those values for a search that need not be a name. Of more words, the last and the first ones are used."""
+    patterns = word_patterns(search)
+    del patterns[_WORDS_MAX - 1 : -1]
+    return _name_patterns(patterns)
+
+
+def _name_patterns(patterns: list[str]) -> dict[str, str]:
+    padding = [""] * (_WORDS_MAX - len(patterns))
+    return {f"word_{position}": pattern for position, pattern in enumerate(patterns + padding, 1)}
 
 
 def _list_letter_variants(letter: str) -> str:

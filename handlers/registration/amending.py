@@ -60,7 +60,8 @@ async def validate_form_values(
     """Validate individual form values as on a new registration, and return them normalized. Refuse to remove a required one.
 
     ``values`` has the new values by field name, and ``removed`` names the fields to clear. A refusal names the fields without
-    the prefix ``applicant.``, because they are at the top level of the caller's message.
+    the prefix ``applicant.``, because they are at the top level of the caller's message. ``values`` must not have a
+    ``date_of_birth``, which is not checked here.
     """
     role = context.programme.roles.named(registration.role)
     # A role's ``fields`` are its required ones. Only those that are being removed are checked.

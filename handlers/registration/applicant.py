@@ -31,7 +31,12 @@ from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.roles import Role
 from handlers.registration import notices
 from handlers.registration.form import check_consent, find_fields_with_used_numbers, validate_form
-from handlers.registration.states import WAITS_ON_PROGRAMME, RegistrationProgress, compute_pending_state
+from handlers.registration.states import (
+    IDENTITY_DOCUMENTS,
+    WAITS_ON_PROGRAMME,
+    RegistrationProgress,
+    compute_pending_state,
+)
 from handlers.registration.transitions import (
     close_registration,
     get_requested_role,
@@ -40,6 +45,7 @@ from handlers.registration.transitions import (
     store_emailed_registration_deadline,
     store_first_deadline,
 )
+from handlers.registration.waits import build_role_wait_key, restart_wait
 from handlers.registry import ReplyPolicy, handles
 from handlers.rights.users import check_address_free, check_supervisor
 from handlers.secrets.links import new_link
@@ -55,7 +61,7 @@ from messages.registration import (
     RegistrationWithdrawn,
 )
 from messages.values.sentences import join_with_and
-from store.accounts import delegates
+from store.accounts import change_requests, delegates
 from store.accounts.accounts import Account
 from store.accounts.delegates import SupervisorLink
 from store.messaging import bounces
@@ -242,7 +248,15 @@ def _check_verification_link(context: AnyContext, registration: Registration, *,
         )
     if registration.verification_ends_at is None or context.now >= registration.verification_ends_at:
         raise Refuse("link_expired", "This link has expired. Please request a new link (rule 13).", field="token")
-    return registration.verification_ends_at - _get_link_lifetime(context)
+    return _estimate_link_time(context, registration)
+
+
+def _estimate_link_time(context: AnyContext, registration: Registration) -> datetime:
+    """Return when the last link was emailed. If the links' lifetime has been shortened since, only its earliest time is known."""
+    if registration.verification_ends_at is None:
+        return registration.state_since
+    emailed_at = registration.verification_ends_at - _get_link_lifetime(context)
+    return emailed_at if emailed_at <= context.now else registration.state_since
 
 
 def _get_link_lifetime(context: AnyContext) -> timedelta:
@@ -304,12 +318,10 @@ async def send_new_link(context: HandlerContext[RegistrationVerificationRequeste
     registration = await load_for_step(context, step="verification_requested")
     lifetime = _get_link_lifetime(context)
     pause = timedelta(minutes=context.policy.verification_pause_minutes)
-    if registration.verification_ends_at is not None:
-        last_sent_at = registration.verification_ends_at - lifetime
-        if context.now < last_sent_at + pause:
-            raise Refuse(
-                "too_soon", "A link was just sent. Please wait before requesting another one.", field="registration_id"
-            )
+    if context.now < _estimate_link_time(context, registration) + pause:
+        raise Refuse(
+            "too_soon", "A link was just sent. Please wait before requesting another one.", field="registration_id"
+        )
     link = new_link(context.programme.vault, page="/verify", link_id=registration.registration_id)
     changed = replace(registration, verification_hash=link.secret_hash, verification_ends_at=context.now + lifetime)
     notices.send_verification_link(context, await save_registration(context, changed), link)
@@ -321,10 +333,17 @@ async def store_document(context: HandlerContext[RegistrationDocumentReceived]) 
     """Store which document the portal has received and keeps. The last one of each type counts (rules 4, 62)."""
     message = context.message
     registration = await load_for_step(context, step="document_received")
+    previous = (await documents.latest(context.tx, message.registration_id)).get(message.document)
     if not await documents.insert(context.tx, message, seq=context.seq):
         raise Refuse("document_exists", "This registration already has a document with this ID.", field="document_id")
-    if registration.state != "approved":  # An approved user sends documents only for a requested change of role.
+    # Only a document that was missing restarts the days until the expiration, so that uploads cannot postpone it forever.
+    was_missing = message.document in IDENTITY_DOCUMENTS and (previous is None or previous.state == "deficient")
+    if registration.state != "approved":
+        if was_missing and get_requested_role(context, registration).documents:
+            registration = _restart_deadline(registration, context.now)
         await save_registration(context, registration)  # The new document may change its state.
+    elif was_missing:  # An approved user sends documents only for a requested change of role.
+        await _restart_role_change(context, registration.registration_id)
     context.publish(
         "registration.document_received",
         {
@@ -334,6 +353,12 @@ async def store_document(context: HandlerContext[RegistrationDocumentReceived]) 
         },
     )
     return DONE
+
+
+async def _restart_role_change(context: AnyContext, account_id: str) -> None:
+    for request in await change_requests.list_open(context.tx, account_id):
+        if request.what == "role" and context.programme.roles.named(request.value).documents:
+            await restart_wait(context, build_role_wait_key(request.change_id))
 
 
 @handles(RegistrationInformationSupplied)
@@ -392,7 +417,7 @@ async def _reopen_documents_if_identity_changed(
 
 
 def _restart_deadline(registration: Registration, now: datetime) -> Registration:
-    """Restart the days until the registration expires, so that a new supervisor has time to decide (rule 12)."""
+    """Restart the days until the registration expires, after the missing items have changed (rule 12)."""
     is_verified = registration.verified_at is not None  # No supervisor is emailed before that.
     can_expire = registration.state not in WAITS_ON_PROGRAMME  # It does not expire while the program's staff must act.
     return replace(registration, state_since=now) if is_verified and can_expire else registration

@@ -84,7 +84,9 @@ async def judge_document(context: HandlerContext[ApprovalDocumentJudged]) -> Don
     if registration.state != "approved":
         # ``has_new_request`` says that we ask the applicant for something, here for a better document. She then gets an email,
         # and the days until the registration expires begin again.
-        await save_registration(context, registration, has_new_request=is_deficient)
+        await save_registration(
+            context, registration, has_new_request=is_deficient, deficiency=message if is_deficient else None
+        )
     elif is_deficient:
         # An approved user sends documents only for a requested change of role.
         await notify_missing_requirements(context, registration.registration_id)

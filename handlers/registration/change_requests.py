@@ -27,7 +27,7 @@ from handlers.registration.states import (
     list_unmet_requirements,
 )
 from handlers.registration.transitions import load_progress
-from handlers.registration.waits import load_expiry, store_emailed_deadline
+from handlers.registration.waits import build_role_wait_key, load_expiry, store_emailed_deadline
 from handlers.registry import handles
 from handlers.rights.second_administrator import are_independent
 from handlers.rights.subjects import is_same_person
@@ -314,7 +314,7 @@ async def _find_role_request(context: Context, account_id: str) -> ChangeRequest
 
 def name_role_wait(request: ChangeRequest) -> str:
     """Return the key of a role change's wait."""
-    return f"role {request.change_id}"
+    return build_role_wait_key(request.change_id)
 
 
 async def load_role_wait_start(context: Context, request: ChangeRequest) -> datetime:

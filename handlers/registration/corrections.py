@@ -63,10 +63,16 @@ class _CorrectionPlan:
     """A registration with only the new values, for the comparison with other people's numbers."""
     lines: Sequence[str]
     """One line of text for each change."""
+    side_effects: Sequence[str]
+    """Those of the lines that name a replaced number which the licensing system had assigned."""
 
     @property
     def summary(self) -> str:
         return "; ".join(self.lines)
+
+    def is_described_by(self, summary: str) -> bool:
+        """Return whether a request has this plan. One from before release 0.15.0 lacks the side effects."""
+        return summary in (self.summary, "; ".join(line for line in self.lines if line not in self.side_effects))
 
 
 @handles(AccountCorrected)
@@ -125,7 +131,7 @@ async def check_correction(context: Context, account: Account, request: ChangeRe
     await refuse_other_persons_numbers(
         context, plan.checked, are_confirmed=is_confirmed or bool(request.correction.numbers_confirmed)
     )
-    if plan.summary != request.value or await _would_replace_newer_number(context, request, plan):
+    if not plan.is_described_by(request.value) or await _would_replace_newer_number(context, request, plan):
         text = (
             "The account has changed since this correction was started. "
             "Please reject the correction or start a new one (rule 125)."
@@ -220,7 +226,8 @@ async def _plan_correction(context: Context, account: Account, message: AccountC
     new_values |= dict.fromkeys(message.removed)
     removed_dea_numbers = await _find_additional_numbers_to_remove(context, message)
 
-    lines = describe_differences(old_values, new_values)
+    side_effects = await _describe_replaced_main_numbers(context.tx, account, old_values, new_values)
+    lines = describe_differences(old_values, new_values) + side_effects
     lines += [f"Additional DEA number: removed (was {number})" for number in removed_dea_numbers]
     if message.numbers_confirmed:
         lines.append("Identification numbers confirmed as belonging to this user")
@@ -235,7 +242,20 @@ async def _plan_correction(context: Context, account: Account, message: AccountC
         dropped=removed_dea_numbers,
         checked=copy_with_only_values(registration, {name: new_values[name] for name in fields_to_check}),
         lines=lines,
+        side_effects=side_effects,
     )
+
+
+async def _describe_replaced_main_numbers(tx: Transaction, account: Account, old: _Values, new: _Values) -> list[str]:
+    """Return a line for each main number that a correction replaces, although it is not the one on the form."""
+    lines = []
+    for kind, name in NUMBER_FIELDS.items():
+        if not new[name] or new[name] == old[name]:
+            continue
+        main_number = await credentials.get_number(tx, account.account_id, kind)
+        if main_number and not any(is_same_number(kind, main_number, values[name]) for values in (old, new)):
+            lines.append(f"{IDENTITY_FIELD_LABELS[name]} from the licensing system: removed (was {main_number})")
+    return lines
 
 
 def _collect_edits(message: AccountCorrected, old_values: _Values) -> dict[str, str]:

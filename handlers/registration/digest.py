@@ -132,7 +132,7 @@ async def untrained_users(context: DigestContext) -> list[DigestEntry]:
 
     They are listed a week after the role's approval, or at once if they have full access meanwhile.
     """
-    untrained = []
+    untrained: list[trainings.UntrainedAccount] = []
     for role in context.programme.roles:
         if role.training:
             async for page in trainings.iter_untrained(context.tx, role.name):

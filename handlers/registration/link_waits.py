@@ -14,11 +14,11 @@ from handlers.accounts.delegates import can_respond
 from handlers.context import Context
 from handlers.registration.change_requests import load_role_change_expiry
 from handlers.registration.transitions import load_registration_expiry, load_with_new_state
-from handlers.registration.waits import Reminder, Wait, list_reminder_days
+from handlers.registration.waits import Reminder, Wait, list_reminder_days, restart_wait
 from store.accounts import accounts, delegates
 from store.accounts.accounts import Account
 from store.accounts.delegates import LinkRequest
-from store.registration import registrations
+from store.registration import registrations, waits
 from store.registration.registrations import Registration
 
 _EXPIRED_REASON: Final = "The request expired without a response."
@@ -36,6 +36,19 @@ async def end_if_delegate_left(context: Context, request: LinkRequest) -> None:
         await _end_request(context, request, reason=None)
 
 
+async def is_link_paused(context: Context, request: LinkRequest) -> bool:
+    """Return whether a request that would expire by itself is that of a suspended delegate."""
+    delegate = await accounts.get(context.tx, request.delegate_id)
+    if delegate is None or delegate.state != "suspended":
+        return False
+    return context.programme.roles.named(delegate.role).is_delegate
+
+
+async def restart_link_wait(context: Context, request: LinkRequest) -> None:
+    """Keep the days of a suspension from counting against a request."""
+    await restart_wait(context, _name_wait(request))
+
+
 async def load_link_wait(context: Context, delegate_id: str, supervisor_id: str) -> Wait | None:
     """Return the wait of a link request, or None if the supervisor's decision is not needed now."""
     request = await delegates.get_request(context.tx, delegate_id, supervisor_id)
@@ -44,10 +57,12 @@ async def load_link_wait(context: Context, delegate_id: str, supervisor_id: str)
     if request is None or registration is None or supervisor is None:
         return None
     is_stranded = not can_respond(context, supervisor)
+    record = await waits.get(context.tx, _name_wait(request))
+    start_times = (request.asked_at, registration.verified_at, record.since if record else None)
     build_wait = partial(
         Wait,
-        key=f"link {_name_link(request)}",
-        since=max(request.asked_at, registration.verified_at or request.asked_at),
+        key=_name_wait(request),
+        since=max(filter(None, start_times)),
         requester_id=delegate_id,
         requester_email=registration.email,
         reminder_days=list_reminder_days(context.policy),
@@ -89,6 +104,10 @@ async def _load_application_expiry(
 
 def _name_link(request: LinkRequest) -> str:
     return f"{request.delegate_id} {request.supervisor_id}"  # An ID contains no spaces.
+
+
+def _name_wait(request: LinkRequest) -> str:
+    return f"link {_name_link(request)}"
 
 
 def _build_daily_key(context: Context, request: LinkRequest) -> str:

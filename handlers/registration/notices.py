@@ -81,16 +81,19 @@ def send_documents_request(
     progress: RegistrationProgress,
     role: Role,
     supervisors: Sequence[SupervisorLink],
+    optional_documents: Sequence[str] = (),
 ) -> None:
-    """Ask the applicant for missing documents. Name the date and the supervisors who were asked (rules 4, 7, 12)."""
-    documents: list[JsonValue] = [*list_documents_to_send(progress, role)]
-    names: list[JsonValue] = [link.name for link in supervisors]
-    details: dict[str, JsonValue] = {"documents": documents, "supervisors": names}
+    """Ask the applicant for missing documents. Name the date and the supervisors who were asked (rules 4, 7, 12).
+
+    ``optional_documents`` describes those of which we want a better copy, although the approval does not need them.
+    """
+    template_vars = _deadline_variables(context, registration)
+    if registration.state in WAITS_ON_PROGRAMME:
+        del template_vars["expires_on"]
+    template_vars["documents"] = [*list_documents_to_send(progress, role), *optional_documents]
+    template_vars["supervisors"] = [link.name for link in supervisors]
     context.notify(
-        "registration.documents_wanted",
-        registration.email,
-        _deadline_variables(context, registration) | details,
-        occasion=_revision_key(registration),
+        "registration.documents_wanted", registration.email, template_vars, occasion=_revision_key(registration)
     )
 
 

@@ -15,12 +15,10 @@ from handlers.registration.change_requests import (
     name_role_wait,
     send_missing_items,
 )
-from handlers.registration.waits import Reminder, Wait, list_reminder_days
+from handlers.registration.waits import Reminder, Wait, list_reminder_days, restart_wait
 from store.accounts import accounts, change_requests
 from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
-from store.registration import waits
-from store.registration.waits import WaitRecord
 
 
 async def load_role_wait(context: Context, change_id: str) -> Wait | None:
@@ -47,7 +45,7 @@ async def load_role_wait(context: Context, change_id: str) -> Wait | None:
 
 async def restart_role_wait(context: Context, request: ChangeRequest) -> None:
     """Keep the time for which a request does not wait for its user from counting, in case it does so again."""
-    await waits.put(context.tx, name_role_wait(request), WaitRecord(since=context.now))
+    await restart_wait(context, name_role_wait(request))
 
 
 async def _remind(

@@ -7,7 +7,7 @@ agency lists can therefore arrive in any order. ``STEP_VERDICTS`` says which ste
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from types import MappingProxyType
@@ -138,7 +138,7 @@ def compute_registration_expiry(state_since: datetime, policy: Policy) -> date:
 
 
 def list_unmet_requirements(progress: RegistrationProgress, role: Role) -> tuple[Requirement, ...]:
-    """Return all that is missing before the approval, in the order of the states (rules 13, 6, 4, 7, 8, 10).
+    """Return all that is missing before the approval, in the order in which it decides the state (rules 13, 6, 4, 7, 8, 10).
 
     The role's ``supervisor``, ``agency_list`` and ``authorised`` say whether it needs a supervisor's approval, a place on an
     agency's staff list, and the program manager's authorization.
@@ -198,10 +198,8 @@ def _list_document_requirements(progress: RegistrationProgress, role: Role) -> l
             )
         elif document.state == "deficient":
             # An administrator has rejected the document, and ``lacks`` has the codes of the reasons.
-            reasons = ", ".join(_DEFICIENCIES[deficiency] for deficiency in document.lacks)
-            unmet.append(
-                Requirement(state="documents", code="document_deficient", field=field, text=f"{label}: {reasons}")
-            )
+            text = describe_deficiency(name, document.lacks)
+            unmet.append(Requirement(state="documents", code="document_deficient", field=field, text=text))
         elif document.state == "received":
             text = f"{label}: not yet accepted"
             unmet.append(Requirement(state="administrator", code="document_not_accepted", field=field, text=text))
@@ -215,6 +213,12 @@ def list_documents_to_send(progress: RegistrationProgress, role: Role) -> list[s
         for requirement in _list_document_requirements(progress, role)
         if requirement.state == "documents"
     ]
+
+
+def describe_deficiency(document: str, deficiencies: Iterable[str]) -> str:
+    """Return a document's name, and what an administrator has found wrong with it."""
+    reasons = ", ".join(_DEFICIENCIES[deficiency] for deficiency in deficiencies)
+    return f"{IDENTITY_DOCUMENTS.get(document, 'Additional document')}: {reasons}"
 
 
 def list_applicant_tasks(progress: RegistrationProgress, role: Role) -> list[str]:

@@ -17,15 +17,19 @@ from handlers.outcomes import Defer, Refuse
 from handlers.program.roles import Role
 from handlers.registration import notices
 from handlers.registration.states import (
+    IDENTITY_DOCUMENTS,
     PENDING_STATES,
     STEP_VERDICTS,
     WAITS_ON_PROGRAMME,
     RegistrationProgress,
     Verdict,
     compute_pending_state,
+    describe_deficiency,
+    list_documents_to_send,
     list_unmet_requirements,
 )
 from handlers.registration.waits import load_expiry, store_emailed_deadline
+from messages.approval import ApprovalDocumentJudged
 from store.accounts import change_requests, delegates, sessions
 from store.contract import Conflict, Transaction
 from store.registration import agencies, documents, registrations
@@ -95,7 +99,11 @@ async def load_progress(tx: Transaction, registration: Registration) -> Registra
 
 
 async def save_registration(
-    context: AnyContext, changed: Registration, *, has_new_request: bool = False
+    context: AnyContext,
+    changed: Registration,
+    *,
+    has_new_request: bool = False,
+    deficiency: ApprovalDocumentJudged | None = None,
 ) -> Registration:
     """Store a changed registration with its new state. Email the applicant if documents are missing now (rule 14).
 
@@ -103,6 +111,7 @@ async def save_registration(
         context: the context of the message.
         changed: the registration with the changed fact.
         has_new_request: the applicant was just asked for something, so the days until the expiry begin again (rule 12).
+        deficiency: the decision that a document is deficient, which the applicant is told in any state.
 
     Raises:
         Conflict: the registration changed since it was read. The message is handled again.
@@ -120,13 +129,23 @@ async def save_registration(
     # The store has incremented the revision, by which it detects concurrent changes.
     saved = replace(saved, revision=saved.revision + 1)
     # In the state "documents", the registration is waiting for its required documents.
-    if state == "documents" and (has_state_changed or has_new_request):
+    is_waiting_anew = state == "documents" and (has_state_changed or has_new_request)
+    optional_documents = await _describe_if_optional(context.tx, deficiency, role) if deficiency else []
+    wants_better_copy = deficiency is not None and bool(optional_documents or list_documents_to_send(progress, role))
+    if is_waiting_anew or (wants_better_copy and progress.is_verified):
         links = await delegates.list_supervisors(context.tx, saved.registration_id)
         # The email also names the supervisors who were asked for approval and have not decided yet.
         pending_links = [link for link in links if link.state == "asked"]
-        notices.send_documents_request(context, saved, progress, role, pending_links)
+        notices.send_documents_request(context, saved, progress, role, pending_links, optional_documents)
         await store_emailed_registration_deadline(context, saved)
     return saved
+
+
+async def _describe_if_optional(tx: Transaction, deficiency: ApprovalDocumentJudged, role: Role) -> list[str]:
+    """Return what is wrong with a document, unless the role requires it, so that it is among the unmet requirements."""
+    rows = await documents.list_all(tx, deficiency.registration_id)
+    (name,) = (row["document"] for row in rows if row["document_id"] == deficiency.document_id)
+    return [] if role.documents and name in IDENTITY_DOCUMENTS else [describe_deficiency(name, deficiency.deficiencies)]
 
 
 def name_registration_wait(registration_id: str) -> str:

@@ -103,6 +103,16 @@ async def store_emailed_deadline(context: Context, key: str, since: datetime, *,
     await waits.put(context.tx, key, WaitRecord(since, expires_on, is_announced=True, is_stranded=is_stranded))
 
 
+async def restart_wait(context: Context, key: str) -> None:
+    """Let the days of a role change or link request count from now."""
+    await waits.put(context.tx, key, WaitRecord(since=context.now))
+
+
+def build_role_wait_key(change_id: str) -> str:
+    """Return the key of a role change's wait."""
+    return f"role {change_id}"
+
+
 @dataclass(slots=True)
 class DailyReview:
     """One run of the daily job over all waits. It reads each, and makes a change only for those that have something due."""

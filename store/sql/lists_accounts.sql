@@ -73,7 +73,8 @@ LEFT JOIN credentials ON credentials.credential = held.credential || held.scope 
 WHERE held.account_id = :account_id
 UNION ALL
 SELECT 'dea', f.number_key, (SELECT lapses_on FROM credentials WHERE credential = 'dea' AND number_key = f.number_key), 1,
-    'active', 'message', '', ''
+    (SELECT status FROM credentials WHERE credential = 'dea' AND number_key = f.number_key),
+    (SELECT source FROM credentials WHERE credential = 'dea' AND number_key = f.number_key), '', ''
 FROM further_dea_numbers AS f
 WHERE is_removed = 0 AND f.account_id = :account_id AND NOT EXISTS (SELECT 1 FROM held_credentials AS held
     WHERE held.account_id = f.account_id AND held.credential = 'dea' AND held.number_key = f.number_key)

@@ -1,5 +1,7 @@
 """Rule 125: a correction of numbers needs two administrators, and no older request undoes it. On both stores."""
 
+from datetime import timedelta
+
 import pytest
 
 from handlers.accounts.numbers import add_dea_number
@@ -10,7 +12,7 @@ from store.accounts import change_requests, numbers
 from store.registration import registrations
 from tests.conformance.accounts.change_requests import BY, approve, ask, correct, office
 from tests.conformance.rights.people import address
-from tests.helpers.databases import rows
+from tests.helpers.databases import change, rows
 from tests.helpers.lists import read
 from tests.helpers.people import open_account, own_numbers
 
@@ -129,3 +131,34 @@ async def test_a_request_for_a_dea_number_ends_with_the_last_role_that_has_one(o
     assert await ask(office, "doc", "Pharmacist", "C-2") == DONE
     assert await approve(office, "doc", "C-2") == DONE
     assert (await approve(office, "doc", "D-1")).code == "nothing_asked"
+
+
+@pytest.mark.parametrize("is_from_earlier_release", [False, True])
+async def test_a_correction_names_the_main_number_that_it_replaces_too(office, is_from_earlier_release):
+    assigned = own_numbers("assigned")["dea_number"]
+    await office.send(CredentialChanged(account_id="doc", credential="dea", number=assigned, status="active"))
+    office.now += timedelta(minutes=1)
+    change_id = await start(office, dea_number=NEW["dea_number"])
+    ((summary,),) = await rows(office.store, "SELECT value FROM change_requests")
+    assert all(f"(was {number})" in summary for number in (OLD["dea_number"], assigned))
+    if is_from_earlier_release:
+        await change(office.store, f"UPDATE change_requests SET value = '{summary.partition(';')[0]}'")
+    assert await approve(office, "doc", change_id, **SECOND) == DONE
+
+
+async def test_an_additional_number_is_listed_with_its_reported_status(office):
+    await office.send(CredentialChanged(credential="dea", number=FURTHER, status="revoked"))
+    _, credentials = await standing(office)
+    assert [(one.reported_status, one.expires_on) for one in credentials if one.is_further] == [("revoked", None)]
+
+
+@pytest.mark.long
+async def test_a_request_for_a_number_can_be_replaced_although_no_other_can_be_added(office):
+    async def request(position, change_id):
+        number = own_numbers(f"place {position}")["dea_number"]
+        return (
+            await office.send(AccountDeaNumberRequested(account_id="doc", change_id=change_id, dea_number=number))
+        ).code
+
+    assert [await request(position, f"N-{position}") for position in range(11)] == [None] * 10 + ["too_many_requests"]
+    assert await request(0, "AGAIN") is None

@@ -106,3 +106,12 @@ def test_a_site_can_demand_an_agency_list_for_the_marijuana_registry(tmp_path):
     (tmp_path / "roles.toml").write_text("[profile.registry]\nagency_list = true\n")
     role = load_roles(tmp_path / "roles.toml").named("Medical Marijuana Registry")
     assert (role.agency_list, role.training) == (True, False)
+
+
+async def test_applicants_are_found_regardless_of_accents(office):
+    employer = "The Very Long Name of a Clinic"
+    await apply(office.store, "NEW", "Pharmacist", last_name="MUÑOZ Álvarez", employer_name=employer)
+    expected = {"Álvarez": ["NEW"], "muñoz, sam": ["NEW"], "MUNOZ": ["NEW"], employer: ["NEW"], ",": [], "Pérez": []}
+    for search, registration_ids in expected.items():
+        page = await read(office, "registrations", search=search, state="pending", **STAFF)
+        assert [one.registration_id for one in page.items] == registration_ids, search

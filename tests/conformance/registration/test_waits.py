@@ -30,7 +30,11 @@ from messages.approval import (
     ApprovalTrainingCompleted,
 )
 from messages.delegate import DelegateDecided, DelegateLinked
-from messages.registration import RegistrationInformationSupplied, RegistrationWithdrawn
+from messages.registration import (
+    RegistrationInformationSupplied,
+    RegistrationVerificationRequested,
+    RegistrationWithdrawn,
+)
 from store.operations import unprocessed
 from store.registration import registrations
 from tests.helpers import people
@@ -635,3 +639,56 @@ async def test_after_a_mail_outage_only_the_newest_reminder_of_an_open_wait_is_s
     if has_ended:
         await days.accept(supervisor_decides() if name == ASKED else leaves("REG-1"))
     assert await days.deliver_late(name) == ["discarded", last_state]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_role_change", [False, True])
+async def test_only_a_document_that_was_missing_restarts_the_count(days, is_role_change):
+    if is_role_change:
+        await days.bench.open_account(role="Medical Marijuana Registry")
+        await change(days.bench.store, "DELETE FROM registration_documents WHERE registration_id = 'REG-1'")
+        await days.accept(AccountRoleRequested(account_id="REG-1", change_id="C-1", role="Pharmacist", applicant=FORM))
+    else:
+        await reach(days, "documents")
+    for day in (5, 10):
+        await days.until(day)
+        await days.accept(document_received("REG-1", "photo_id", f"day-{day}"))
+    assert (await days.until(41))[-1] == (35, CHANGE_DECIDED if is_role_change else EXPIRED, ROBIN)
+
+
+@pytest.mark.long
+async def test_a_delegates_request_pauses_while_the_delegate_is_suspended(days):
+    await days.bench.open_account(role=DELEGATE, supervisors=(SAM,))
+    await days.accept(DelegateLinked(delegate=ROBIN, supervisor=ALEX, by="delegate"), suspension())
+    assert await days.until(33) == []
+    await days.accept(returns("REG-1"))
+    assert await days.until(63) == [(40, LINK_ASKED, ALEX), (47, LINK_ASKED, ALEX), (63, LINK_DECIDED, ROBIN)]
+
+
+@pytest.mark.parametrize(
+    ("document", "has_question", "line"),
+    [
+        ("photo_id", True, "photo ID: the document is not legible"),
+        ("other", False, "Additional document: the document"),
+    ],
+)
+async def test_each_request_for_a_better_copy_is_emailed(days, document, has_question, line):
+    bench = days.bench
+    await bench.register()
+    await bench.complete()
+    await days.accept(document_received("REG-1", document, "blurred"), *[QUESTION] * has_question)
+    await days.accept(document_judged("REG-1", "blurred", "legibility"))
+    assert bench.sent == [("registration.documents_wanted", ROBIN)]
+    assert line in bench.mails[0].facts["documents"][0]
+    assert ("expires_on" in bench.mails[0].facts) == has_question
+    if not has_question:  # The additional document does not hold up the approval.
+        await days.accept(decision())
+
+
+async def test_a_shorter_lifetime_of_links_does_not_lengthen_their_pause(days):
+    await days.bench.register()
+    days.set_policy(verification_hours=24)
+    request = RegistrationVerificationRequested(registration_id="REG-1")
+    days.bench.now += timedelta(minutes=3)
+    await days.accept(request)
+    assert (await days.bench.send(request)).code == "too_soon"

@@ -90,6 +90,9 @@ class Joining:
         if one.state in ENDED or message.document_id in one.named:
             return "refused"
         one.named[message.document_id] = message.document
+        was_missing = message.document in PAPERS and one.documents.get(message.document) in (None, "deficient")
+        if was_missing and one.is_verified and one.role in SHOWS_DOCUMENTS:
+            one.since, one.wait = local_day(sent.at), None
         one.documents[message.document] = "received"
         self._go_on(sent.at, one)
         return "done"

@@ -14,6 +14,7 @@ from starlette.responses import Response
 from messages.account import AccountChangeDecided, AccountCorrected, RemovableNumber
 from messages.list import ListedRegistration
 from messages.lists.accounts import ListedAccount, ListedChange
+from messages.values.typed import normalize_identifier
 from workers.portal import documents
 from workers.portal.fields import Checkbox, Choice, Field, Text
 from workers.portal.forms import Form
@@ -154,13 +155,17 @@ async def correct_numbers(context: RequestContext) -> Response:
 
 
 def _get_current_numbers(account: ListedAccount, registration: ListedRegistration) -> dict[str, str | None]:
-    """Return each number as the approved registration form has it, or else from the account's main credentials."""
+    """Return each number that the account has now. If that is the one on the registration form, keep the form's spelling."""
     main_numbers = {
         f"{credential.credential}_number": credential.number
         for credential in account.credentials
         if not credential.is_further  # An additional DEA number.
     }
-    return {name: getattr(registration.form, name) or main_numbers.get(name) for name in _NUMBER_FIELDS}
+    numbers = {name: getattr(registration.form, name) for name in _NUMBER_FIELDS}
+    for name, main_number in main_numbers.items():
+        if normalize_identifier(main_number) != normalize_identifier(numbers[name] or ""):
+            numbers[name] = main_number
+    return numbers
 
 
 def _build_numbers_form(
