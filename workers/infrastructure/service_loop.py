@@ -143,7 +143,7 @@ async def run_until_stopped(
 
 
 async def run_together(*parts: Coroutine[None, None, None]) -> None:
-    """Run the coroutines until all end or one fails.
+    """Run one or more coroutines until all end or one fails.
 
     Unlike a task group, this raises the error unwrapped, because callers catch it by type.
     """
