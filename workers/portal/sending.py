@@ -2,7 +2,8 @@
 
 The same form always produces the same message ID and the same bytes, so the back end's deduplication makes a double
 click take effect once. To that end, IDs, keys and timestamps are derived from the cookie's secret and the form's ID,
-not drawn at random.
+not drawn at random. A form with a password is an exception: its sealing time advances in steps, so a second submission in
+another step has other bytes, and is refused as ``message_id_reused``.
 
 Passwords are sealed for the workers. A query for patient data includes a public ``answer_key``, to which the workers
 seal their result.

@@ -27,7 +27,6 @@ NO_REPORT: Final = "The patient report cannot be displayed"
 _AGAIN: Final = "Please reopen the report from the patient's chart."
 _ASK_IT: Final = "If the problem continues, contact your IT help desk."
 _NOT_SET_UP: Final = "This EHR has not been set up for PMP access. Please contact your IT help desk."
-# This maps each failure or rejection code to the HTTP status and the text that the user sees.
 _BIRTH_DATE: Final = "The date of birth in the chart is missing, incomplete or invalid. Please correct it in the EHR."
 _NAME: Final = "The patient's first or last name is missing or invalid. Please correct the name in the EHR."
 _REASONS: Final = {
