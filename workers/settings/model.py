@@ -28,7 +28,7 @@ from workers.settings.image import with_image_defaults
 from workers.settings.names import explain_error
 from workers.settings.sources import Variables, read_file, settings_file
 from workers.settings.verified_tls import refuse_unverified, refuse_unverified_address
-from workers.settings.web import WebSettings
+from workers.settings.web import PORT_MAX, SEALING_KEY_ID, WebSettings
 
 _AUDIT_KEY_CHARS_MIN = 16
 """A person with access to the database could guess a shorter key."""
@@ -277,7 +277,7 @@ class Settings(WebSettings):
     @classmethod
     def _validate_broker_url(cls, url: SecretStr, info: ValidationInfo) -> SecretStr:
         schemes = ("amqp", "amqps") if info.field_name == "amqp_url" else ("http", "https")
-        parts = urlsplit(url.get_secret_value())
+        parts = _split_url_with_password(url.get_secret_value())
         if url and (parts.scheme not in schemes or not parts.hostname):
             raise ValueError(f"must be a URL that begins with {schemes[0]}:// or {schemes[1]}://")
         _refuse_wrong_port(parts)
@@ -291,7 +291,7 @@ class Settings(WebSettings):
         if not location:
             raise ValueError("must specify a SQLite file or a PostgreSQL database")
         if is_postgres(location):
-            _refuse_wrong_port(urlsplit(location))
+            _refuse_wrong_port(_split_url_with_password(location))
             refuse_unverified_address(location, info.data.get("unverified_hosts", ()))
         elif "://" in location:
             raise ValueError("must be the path of a SQLite file, or a URL that begins with postgresql://")
@@ -329,6 +329,17 @@ class Settings(WebSettings):
                 size = 0
             if size != _KEY_BYTES:
                 raise ValueError("each key must be 32 bytes in base64")
+        return keys
+
+    @field_validator("sealing_keys")
+    @classmethod
+    def _validate_current_sealing_key(cls, keys: dict[str, SecretStr]) -> dict[str, SecretStr]:
+        # An older key may keep any ID, because stored data names it.
+        if keys and not SEALING_KEY_ID.fullmatch(next(iter(keys))):
+            raise ValueError(
+                "the ID of the first key can contain only up to 32 lowercase letters, digits and hyphens; "
+                "keep that entry, and add the same key in front of it under such an ID"
+            )
         return keys
 
     @field_validator("audit_keys")
@@ -416,13 +427,28 @@ def _decode_keys(keys: Mapping[str, SecretStr]) -> dict[str, bytes]:
     return {key_id: base64.b64decode(key.get_secret_value()) for key_id, key in keys.items()}
 
 
+def _split_url_with_password(url: str) -> SplitResult:
+    """Split a URL, unless a character of its password ends the host early. The rest would be displayed as no secret."""
+    advice = (
+        "percent-encode special characters in the password and the path, such as %40 for @, %2F for / and %23 for #"
+    )
+    try:
+        parts = urlsplit(url)
+    except ValueError:  # Its text can quote the password.
+        raise ValueError(f"must be a valid URL; {advice}") from None
+    first_query_name, _, _ = parts.query.partition("=")
+    if "@" in parts.path + first_query_name + parts.fragment:
+        raise ValueError(f"has an @ after the host; {advice}")
+    return parts
+
+
 def _refuse_wrong_port(parts: SplitResult) -> None:
     # A PostgreSQL URL may name several hosts, which the standard library cannot parse.
     _, _, hosts = parts.netloc.rpartition("@")
     for host in hosts.split(","):
         port = _extract_port(host)
-        if port and not (port.isascii() and port.isdigit() and 0 < int(port) <= 65535):
-            raise ValueError("the port must be a number from 1 to 65535")
+        if port and not (port.isascii() and port.isdigit() and 0 < int(port) <= PORT_MAX):
+            raise ValueError(f"the port must be a number from 1 to {PORT_MAX}")
 
 
 def _extract_port(host: str) -> str:

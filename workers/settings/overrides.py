@@ -10,7 +10,10 @@ from handlers.program.policy import Policy
 from messages.errors import Misconfigured
 from workers.settings.image import find_fallback_mail_folder, find_unmoved_database
 from workers.settings.model import Settings, load_settings
-from workers.settings.sources import PREFIX, find_origin, read_file, settings_file
+from workers.settings.sources import PREFIX, find_origin, read_file, read_table_variable, settings_file
+
+_KEY_TABLES = ("sealing_keys", "report_keys", "audit_keys")
+"""The first entry of each is the current key."""
 
 
 def list_overridden_settings() -> list[str]:
@@ -19,7 +22,30 @@ def list_overridden_settings() -> list[str]:
     paths: list[tuple[str, ...]] = [(name,) for name in file_values if name != "programme"]
     paths += [("programme", name) for name in Policy.model_fields]
     variable_warnings = [_describe_override(path) for path in paths if _is_overridden(path, file_values)]
-    return [*_warn_of_unmoved_database(file_values), *list_mail_folder_warnings(), *variable_warnings]
+    return [
+        *_warn_of_unmoved_database(file_values),
+        *list_mail_folder_warnings(),
+        *warn_of_merged_tables(),
+        *variable_warnings,
+    ]
+
+
+def warn_of_merged_tables() -> Iterator[str]:
+    """Yield a warning for each table of the file that still has an effect, although a variable seems to replace it."""
+    for name, file_table in read_file(settings_file()).items():
+        variable_table = read_table_variable(name)
+        if name == "programme" or variable_table is None or not isinstance(file_table, Mapping):
+            continue
+        if file_table.keys() - variable_table.keys():
+            effect = "so the entries that only the file has stay in use"
+        elif name in _KEY_TABLES and file_table and next(iter(file_table)) != next(iter(variable_table)):
+            effect = "so the file's first key stays the current one"
+        else:
+            continue
+        yield (
+            f"The variable {PREFIX}{name.upper()} is merged with {name} in the settings file, {effect}. "
+            "Keep all entries in one place."
+        )
 
 
 def list_database_warnings() -> list[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+import json
 import os
 import re
 from collections.abc import Collection, Iterable, Mapping
@@ -78,8 +79,7 @@ def find_origin(path: tuple[str, ...], file: Mapping[str, Any]) -> Origin:
     variable = PREFIX + "__".join(path).upper()
     if variable in variables or any(name.startswith(f"{variable}__") for name in variables):
         return "environment"
-    parent_variable = PREFIX + path[0].upper()
-    if len(path) > 1 and parent_variable in variables:  # One variable has the whole table as JSON.
+    if len(path) > 1 and path[1] in map(str.lower, read_table_variable(path[0]) or {}):
         return "environment"
     table: object = file
     for key in path:
@@ -87,6 +87,16 @@ def find_origin(path: tuple[str, ...], file: Mapping[str, Any]) -> Origin:
             return "default"
         table = table[key]
     return "file"
+
+
+def read_table_variable(name: str) -> Mapping[str, Any] | None:
+    """Return the table that a setting's variable has as JSON, or None. The validation reports any other value."""
+    variables = {variable.upper(): text for variable, text in os.environ.items()}
+    try:
+        table = json.loads(variables.get(PREFIX + name.upper(), ""))
+    except ValueError:
+        return None
+    return table if isinstance(table, dict) else None
 
 
 def warn_of_unknown_variables(setting_names: Iterable[str]) -> list[str]:

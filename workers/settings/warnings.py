@@ -12,7 +12,7 @@ from messages.errors import Misconfigured, RecipientRefused
 from notifier.address import normalize_mailbox
 from workers.settings.model import Settings
 from workers.settings.names import warn_of_ignored_names
-from workers.settings.overrides import list_database_warnings, list_mail_folder_warnings
+from workers.settings.overrides import list_database_warnings, list_mail_folder_warnings, warn_of_merged_tables
 from workers.settings.sources import read_file, settings_file
 
 _EXAMPLE_DOMAINS = ("example.org", "example.com", "example.net")  # RFC 2606: addresses for examples
@@ -26,6 +26,7 @@ def list_warnings(settings: Settings) -> list[str]:
         *list_ineffective_settings(settings, datetime.now(UTC)),
         *list_database_warnings(),
         *list_mail_folder_warnings(),
+        *warn_of_merged_tables(),
         *_audit_warnings(settings),
         *_address_warnings(settings),
         *_inbox_warnings(settings),
@@ -61,7 +62,7 @@ def _address_warnings(settings: Settings) -> Iterator[str]:
         return
     if not settings.operators_on_call:
         yield "PMP_OPERATORS_ON_CALL is empty, so urgent alerts will not be emailed."
-    elif any(address.endswith(_EXAMPLE_DOMAINS) for address in settings.operators_on_call):
+    elif any(_is_example(address) for address in settings.operators_on_call):
         yield "PMP_OPERATORS_ON_CALL still has an example address, at which urgent alerts will reach no one."
     for address in settings.operators_on_call:
         try:
@@ -75,8 +76,13 @@ def _address_warnings(settings: Settings) -> Iterator[str]:
         "PMP_PORTAL_URL": (urlsplit(settings.portal_url).hostname or "",),
     }
     for name, values in addresses.items():
-        if any(value.endswith(_EXAMPLE_DOMAINS) for value in values):
+        if any(_is_example(value) for value in values):
             yield f"{name} still has its example value, which will appear in emails."
+
+
+def _is_example(address_or_host: str) -> bool:
+    host = address_or_host.rpartition("@")[2].lower()
+    return any(host == domain or host.endswith(f".{domain}") for domain in _EXAMPLE_DOMAINS)
 
 
 def _inbox_warnings(settings: Settings) -> Iterator[str]:

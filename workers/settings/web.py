@@ -14,6 +14,9 @@ from workers.settings.ehrs import Ehrs
 
 Right = Literal["look", "act", "reveal"]
 """A console permission: to view pages, to change something, or to see the content of a failed message."""
+SEALING_KEY_ID = re.compile(r"[a-z0-9-]{1,32}")
+"""The key IDs that the type ``Sealed`` allows. A message that is sealed with a key of any other ID is invalid."""
+PORT_MAX = 65535
 
 
 class SftpClient(BaseModel):
@@ -143,14 +146,29 @@ class WebSettings(BaseSettings):
     @field_validator("console_listen", "entrance_listen", "portal_listen", "sftp_listen", "health_listen")
     @classmethod
     def _validate_host_and_port(cls, address: str) -> str:
-        if address and not re.fullmatch(r"(\[[0-9a-fA-F:]+\]|[A-Za-z0-9.-]+):\d{1,5}", address):
+        if not address:
+            return address
+        parts = re.fullmatch(r"(\[[0-9a-fA-F:]+\]|[A-Za-z0-9.-]+):(?P<port>\d{1,5})", address)
+        if parts is None:
             raise ValueError("must be a host and a port, such as 127.0.0.1:8484")
+        if int(parts["port"]) > PORT_MAX:
+            raise ValueError(f"the port must be at most {PORT_MAX}")
         return address
+
+    @field_validator("portal_sealing_key")
+    @classmethod
+    def _validate_public_key_id(cls, key: str) -> str:
+        key_id, _, _ = key.partition(" ")
+        if key and not SEALING_KEY_ID.fullmatch(key_id):
+            raise ValueError("the key ID can contain only up to 32 lowercase letters, digits and hyphens")
+        return key
 
     @field_validator("console_url", "oidc_issuer")
     @classmethod
     def _validate_web_url(cls, url: str) -> str:
         parts = urlsplit(url)
-        if url and (parts.scheme not in ("http", "https") or not parts.hostname or parts.query):
+        if url and (parts.scheme not in ("http", "https") or not parts.hostname):
             raise ValueError("must be a URL that begins with https://")
+        if parts.query:
+            raise ValueError("must be a URL without a query; remove the ? and what follows it")
         return url.rstrip("/")
