@@ -58,7 +58,9 @@ def print_line(line: str = "") -> None:
 
 def print_wrapped(line: str, *, indent: str = "", rest: str = "") -> None:
     """Print a line on standard output, wrapped to the terminal. ``indent`` precedes its first line, and ``rest`` the others."""
-    for wrapped_line in wrap_text(line, _get_screen_width(), first=indent, rest=rest or indent or "    "):
+    for wrapped_line in wrap_text(
+        line, _get_screen_width(), first=indent, rest=rest or indent or "    ", may_overflow=True
+    ):
         sys.stdout.write(wrapped_line + "\n")
 
 
@@ -84,6 +86,8 @@ def print_result(document: object, sentence: str, *, json: bool) -> None:
 def _convert_to_json(value: object) -> object:
     if isinstance(value, datetime):
         return format_db_timestamp(value)
+    if isinstance(value, date):
+        return value.isoformat()
     if is_dataclass(value) and not isinstance(value, type):
         return asdict(value)
     raise TypeError(type(value).__name__)

@@ -16,15 +16,26 @@ def sanitize_text(text: object) -> str:
 
 def print_notice(line: str) -> None:
     """Print a notice for the user on standard error, so that it stays out of the output that programs read."""
-    lines = wrap_text(line, shutil.get_terminal_size().columns) if sys.stderr.isatty() else [sanitize_text(line)]
+    if sys.stderr.isatty():
+        lines = wrap_text(line, shutil.get_terminal_size().columns, may_overflow=True)
+    else:
+        lines = [sanitize_text(line)]
     sys.stderr.writelines(f"{wrapped_line}\n" for wrapped_line in lines)
 
 
-def wrap_text(text: str, width: int, *, first: str = "", rest: str = "") -> list[str]:
+def wrap_text(text: str, width: int, *, first: str = "", rest: str = "", may_overflow: bool = False) -> list[str]:
     """Wrap text between words, but not inside a command in backticks, because people copy it.
 
-    ``first`` and ``rest`` are the indents of the first line and of the other lines.
+    ``first`` and ``rest`` are the indents of the first line and of the other lines. A command or word that is longer
+    than a line is broken, unless ``may_overflow`` gives it a line of its own.
     """
     protected = re.sub("`[^`]*`", lambda command: command[0].replace(" ", "\0"), sanitize_text(text))
-    lines = textwrap.wrap(protected, width, initial_indent=first, subsequent_indent=rest, break_on_hyphens=False)
+    lines = textwrap.wrap(
+        protected,
+        width,
+        initial_indent=first,
+        subsequent_indent=rest,
+        break_on_hyphens=False,
+        break_long_words=not may_overflow,
+    )
     return [line.replace("\0", " ") for line in lines]

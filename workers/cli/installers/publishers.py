@@ -75,6 +75,7 @@ async def add(
                 f"RabbitMQ already has a user {name} that was not created by `pmp publishers add`. Choose another name."
             )
         if state == "removed":  # Its old password must not work again.
+            await store.read(lambda tx: _resolve_dispenser_numbers(tx, dispenser))  # A wrong number changes nothing.
             await _delete_user(store, management, name)
             has_login = False
         new_password = None if has_login else secrets.token_hex(_PASSWORD_BYTES)

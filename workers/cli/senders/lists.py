@@ -58,9 +58,6 @@ async def lists(
 
     Exit code 1: the user does not have permission to view this list.
     """
-    if name is None:
-        _print_available_lists(json=json)
-        return EXIT_OK
     people = {
         "reader": account,
         "applicant": applicant,
@@ -68,13 +65,20 @@ async def lists(
         "staff": staff,
         "address": address,
     }
+    options = people | {"on_behalf_of": on_behalf_of, "only": only, "after": after, "state": state, "search": search}
+    if name is None:
+        if any(options.values()):
+            print_notice("warning: The options have no effect without the name of a list.")
+        _print_available_lists(json=json)
+        return EXIT_OK
     named_people = [person for person in people.values() if person]
     if len(named_people) > 1:
         raise WrongUse("Specify only one of --as, --applicant, --administrator, --staff and --address.")
     is_own_list = not named_people and name not in PUBLIC_LISTS
     if is_own_list and (state or search):
         raise WrongUse("--state and --search require an option that specifies a user, such as --administrator.")
-    options = people | {"on_behalf_of": on_behalf_of, "only": only, "after": after, "state": state, "search": search}
+    if is_own_list and on_behalf_of:
+        raise WrongUse("--on-behalf-of requires --as with the delegate's account.")
     request_fields = {field: value or None for field, value in options.items()}
     settings = load_site_settings()
     async with Publisher(require_broker_url(settings), app_id=build_operator_app_id(settings)) as publisher:

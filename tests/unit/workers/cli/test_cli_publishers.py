@@ -93,6 +93,8 @@ def test_a_removal_without_the_broker_ends_the_right_and_can_be_finished(broker,
     assert pmp("publishers", "remove", "chain", "--why", "test")[0] == 69
     assert "chain" not in pmp("publishers", "list")[1]
     del broker["away"]
+    assert add(pmp, "chain", "BB1234563")[0] == 1
+    assert "users/chain" in broker
     assert pmp("publishers", "password", "chain", "--why", "test")[0] == 1
     assert pmp("publishers", "remove", "chain", "--why", "test")[0] == 0
     assert "users/chain" not in broker
