@@ -30,6 +30,7 @@ EMAIL_BYTES_READ_MAX = 1024 * 1024
 _STATUS = re.compile(r"[245]\.[0-9]{1,3}\.[0-9]{1,3}(?![0-9])")
 _STATUS_IN_REPLY = re.compile(r"\b[45][0-9]{2}[ :#'-]+([45]\.[0-9]{1,3}\.[0-9]{1,3})(?!\.?[0-9])")
 _MAILBOX_FULL = re.compile(r"disk space|over quota|mailbox (?:is )?full", re.IGNORECASE)
+_ADDRESS_IN_TEXT = re.compile(r"\b[\w.+'-]{1,64}@[\w.-]{0,253}\w")
 _NEXT_MAIL = re.compile(r"(?:^|[\r\n])From[ :]")
 _PER_RECIPIENT_FIELDS = ("original-recipient", "final-recipient", "action")
 _NON_FAILURE_ACTIONS = ("delayed", "delivered", "relayed", "expanded")
@@ -85,11 +86,29 @@ def _parse_recipients(mail: Message, status_parts: Sequence[Message]) -> list[Fa
     report_id = _read_field(mail, "Message-ID")
     if not report_id:  # The report is then identified by its content.
         report_id = repr([_read_field(mail, "Date"), *(block.items() for block in blocks)])
+    text = str(_parts(mail)[0].get_payload())
+    recipients = {address for block in recipient_blocks for address in _read_addresses(block)}
     return [
-        _parse_failure(block, report_id, mail)
+        _parse_failure(block, report_id, mail, _select_text_about(block, text, recipients))
         for block in recipient_blocks
         if not _read_field(block, "Action").lower().startswith(_NON_FAILURE_ACTIONS)
     ]
+
+
+def _select_text_about(block: Message, text: str, recipients: set[str]) -> str:
+    """Return the report's text for people, without the passages about other recipients.
+
+    A passage begins with a line that names a recipient. The lines before the first passage are about all recipients.
+    """
+    own_addresses = _read_addresses(block)
+    own_lines = []
+    is_own_passage = True
+    for line in text.splitlines():
+        if named := recipients.intersection(_ADDRESS_IN_TEXT.findall(line.lower())):
+            is_own_passage = not named.isdisjoint(own_addresses)
+        if is_own_passage:
+            own_lines.append(line)
+    return "\n".join(own_lines)
 
 
 def _find_structure_errors(mail: Message, last_status_part: Message) -> Iterator[Invalid]:
@@ -130,14 +149,14 @@ def _split_by_recipient(block: Message) -> Iterator[Message]:
     yield group
 
 
-def _parse_failure(block: Message, report_id: str, mail: Message) -> Failure | Invalid:
+def _parse_failure(block: Message, report_id: str, mail: Message, text: str) -> Failure | Invalid:
     """Return the failure in one recipient's block of fields, or the reason that it cannot be read."""
     if not _read_field(block, "Action").lower().startswith("failed"):
         return Invalid("The delivery report has a missing or unknown Action field for a recipient.")
     status = _STATUS.match(_read_field(block, "Status"))
     if status is None or status[0].startswith("2"):
         return Invalid("The delivery report has no failure code in the Status field for a recipient.")
-    actual_status = _correct_status(status[0], _read_field(block, "Diagnostic-Code"), mail)
+    actual_status = _correct_status(status[0], _read_field(block, "Diagnostic-Code"), text)
     final_address = _read_address(block, "Final-Recipient")
     # Prefer the address that we used, from before any forwarding.
     address = _read_address(block, "Original-Recipient") or final_address
@@ -160,6 +179,11 @@ def _parse_failure(block: Message, report_id: str, mail: Message) -> Failure | I
     return Failure(f"bounce-{hashlib.sha256(identity.encode('utf-8', 'replace')).hexdigest()[:40]}", bounced)
 
 
+def _read_addresses(block: Message) -> set[str]:
+    """Return a recipient's addresses before and after any forwarding, in lowercase."""
+    return {_read_address(block, name).lower() for name in ("Original-Recipient", "Final-Recipient")}
+
+
 def _read_address(block: Message, name: str) -> str:
     """Return the address in a recipient field, or an empty string if it has no valid one."""
     address = _read_field(block, name).split(";", 1)[-1].strip().removeprefix("<").removesuffix(">")
@@ -171,7 +195,7 @@ def _read_address(block: Message, name: str) -> str:
     return address
 
 
-def _correct_status(status: str, diagnostic: str, mail: Message) -> str:
+def _correct_status(status: str, diagnostic: str, text: str) -> str:
     """Return the status that a failure really has.
 
     The reporting server may only guess it: Sendmail writes 5.1.1 for every reply 550, and others derive it from a program's
@@ -185,8 +209,7 @@ def _correct_status(status: str, diagnostic: str, mail: Message) -> str:
     if not is_mailbox_gone(status):
         return status
     is_guessed = diagnostic.lower().startswith("x-unix")  # The status was derived from an exit code.
-    human_readable_text = str(_parts(mail)[0].get_payload())
-    is_full = _MAILBOX_FULL.search(human_readable_text)
+    is_full = _MAILBOX_FULL.search(text)
     return UNDEFINED_STATUS if is_guessed or is_full else status
 
 

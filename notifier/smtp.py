@@ -31,7 +31,8 @@ from notifier.oauth import NoToken, OAuthClient, TokenCache
 from notifier.render import Mail
 from notifier.transport import Accepted, BeforeFinal, Refused, SendResult, ServerMisconfigured, Temporary
 
-_EHLO_NAME = re.compile(r"(?:[A-Za-z0-9](?:[A-Za-z0-9-]*[A-Za-z0-9])?\.?)+|\[[0-9A-Za-z.:]+\]")  # RFC 5321 §4.1.3
+_EHLO_NAME = re.compile(r"(?:[A-Za-z0-9](?:[A-Za-z0-9-]*[A-Za-z0-9])?(?:\.|\Z))+|\[[0-9A-Za-z.:]+\]")
+"""A domain, or an address in brackets (RFC 5321 §4.1.3)."""
 
 
 @dataclass(frozen=True, slots=True)

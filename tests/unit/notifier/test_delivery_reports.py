@@ -131,3 +131,15 @@ def test_a_damaged_report_names_the_field(old, new, named):
 def test_no_damage_stops_the_reader(place, noise):
     found = parse_delivery_report(REPORT[:place] + noise + REPORT[place + 5 :])
     assert all(isinstance(one, Failure | Invalid) for one in found or ())
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"<not.{GONE}>:\n  The mailbox is full.\n\n<{GONE}>:\n  User unknown",
+        f"{GONE} is unknown.\nThe mailbox is full for not.{GONE}.",
+    ],
+)
+def test_a_full_mailbox_in_the_text_counts_only_for_its_recipient(text):
+    found = parse_delivery_report(report_of(failed(f"not.{GONE}"), failed(GONE), text=text))
+    assert [one.bounced.permanence for one in found] == ["transient", "permanent"]

@@ -98,3 +98,13 @@ async def test_a_mail_is_on_the_disk_before_it_counts_as_sent(
     async with FolderTransport(tmp_path) as transport:
         assert isinstance(await transport.send(renderer.preview("account.locked"), nothing), Accepted)
     assert forced == [".part", ""]
+
+
+@pytest.mark.parametrize("saved_order", ["ab", "ba"])
+def test_emails_of_one_second_are_read_in_the_order_of_saving(tmp_path: Path, renderer: Renderer, saved_order) -> None:
+    content = renderer.preview("account.locked").content
+    for saved_at, name in enumerate(saved_order):
+        file = tmp_path / f"{name}.eml"
+        file.write_bytes(content)
+        os.utime(file, (saved_at, saved_at))
+    assert "".join(mail.id for mail in read_folder(tmp_path)) == saved_order
