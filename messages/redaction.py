@@ -9,6 +9,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterator
+from itertools import islice
 
 from messages.asap.validation_errors import mask_with_length
 from messages.codec import safe_field_name
@@ -27,11 +28,12 @@ def describe_redacted_body(body: bytes) -> list[tuple[str, str]]:
         document = json.loads(body)
     except (ValueError, RecursionError):
         return [("body", f"{size} bytes, not JSON")]
-    shapes: list[tuple[str, str]] = []
-    for pair in _walk_fields(document, ""):
-        if len(shapes) == _FIELDS_MAX:
-            return [*shapes, ("…", "more fields, not shown")]
-        shapes.append(pair)
+    try:
+        shapes = list(islice(_walk_fields(document, ""), _FIELDS_MAX + 1))
+    except RecursionError:
+        return [("body", f"{size} bytes, nested too deeply")]
+    if len(shapes) > _FIELDS_MAX:
+        return [*shapes[:_FIELDS_MAX], ("…", "more fields, not shown")]
     return shapes
 
 

@@ -46,6 +46,9 @@ def test_no_date_is_guessed(boxes, advice):
     ('"Maple, Dana" <d@x.org>; Lee (l@x.org), o\'neil@x.org.', ["d@x.org", "l@x.org", "o'neil@x.org"]),
     ("d@x.org<mailto:d@x.org>", ["d@x.org"]),
     ("d@x.org lee.x.org", ["d@x.org", "lee.x.org"]),
+    ("lee.x.org; Dana <d@x.org>", ["lee.x.org", "d@x.org"]),
+    ("lee.x.org\r\nMaple, Dana <d@x.org>", ["lee.x.org", "d@x.org"]),
+    ('"Maple; Dana" <d@x.org>', ["d@x.org"]),
     ("dana maple@x.org", ["dana", "maple@x.org"]),
 ])  # fmt: skip
 def test_names_are_dropped_from_addresses_but_typing_errors_are_not(text, addresses):

@@ -18,6 +18,8 @@ _DATE_PATTERNS: Final = (
     re.compile(r"(?P<year>(?:19|20)[0-9]{2})(?P<month>[0-9]{2})(?P<day>[0-9]{2})"),
 )
 _DATE_WORD: Final = re.compile(r"([0-9]+)(?:st|nd|rd|th)?|([^\W0-9_]+)")
+_ADDRESS_GROUP: Final = re.compile(r'(?:"[^"\r\n]*"|[^;\r\n])+')
+"""The text up to a line break, or up to a semicolon outside quotation marks. Either one ends a display name."""
 _ADDRESS_WORD: Final = re.compile(r'([<(\[]?)([^\s,;<>()\[\]"]+)')
 """Captures a word, and the opening bracket before it if there is one."""
 
@@ -44,6 +46,11 @@ def parse_addresses(text: str) -> list[str]:
     Words are dropped as a display name only if a bracketed address follows them. Other words are returned, so that a
     mistyped address is rejected later instead of being lost.
     """
+    addresses = (address for group in _ADDRESS_GROUP.findall(text) for address in _drop_display_names(group))
+    return list(dict.fromkeys(addresses))
+
+
+def _drop_display_names(text: str) -> list[str]:
     addresses: list[str] = []
     after_last_address = 0
     for bracket, word in _ADDRESS_WORD.findall(text):
@@ -52,4 +59,4 @@ def parse_addresses(text: str) -> list[str]:
         addresses.append(word.removeprefix("mailto:").rstrip("."))
         if "@" in word:
             after_last_address = len(addresses)
-    return list(dict.fromkeys(addresses))
+    return addresses

@@ -32,7 +32,7 @@ ERROR_CODES: Final = frozenset(
 )
 """OAuth's own error codes. Any other text could contain a token or patient data, so only these are shown and logged."""
 
-_RESOURCE_SCOPE: Final = re.compile(r"(?:patient|user)/(?P<resource>\w+|\*)\.(?:read|\*|c?ru?d?s?)")
+_RESOURCE_SCOPE: Final = re.compile(r"(?P<context>patient|user)/(?P<resource>\w+|\*)\.(?:read|\*|c?ru?d?s?)")
 """A scope that allows reading a resource, in the syntax of SMART v1 or v2."""
 _PLAIN_URL: Final = re.compile(r"https?://[A-Za-z0-9._:/~-]{1,200}")
 
@@ -84,7 +84,9 @@ def _is_granted(scope: str, granted_scopes: list[str]) -> bool:
         return scope in granted_scopes
     for granted_scope in granted_scopes:
         granted = _RESOURCE_SCOPE.fullmatch(granted_scope)
-        if granted is not None and granted["resource"] in ("*", requested["resource"]):
+        if granted is None or granted["resource"] not in ("*", requested["resource"]):
+            continue
+        if granted["context"] in ("user", requested["context"]):  # What the user may read includes the patient's chart.
             return True
     return False
 

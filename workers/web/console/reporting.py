@@ -22,24 +22,27 @@ async def reporting_page(context: ConsoleContext) -> Response:
     async def read_reporting(tx: Transaction) -> tuple[int, int, list[Overdue]]:
         held = await load_held_submissions(tx, context.site.programme.vault)
         late = [pharmacy async for batch in iter_overdue_dispensers(tx, today, policy, held=held) for pharmacy in batch]
-        return await dispensers.count_reporting(tx), await submissions.count_open_errors(tx), late
+        histories = await dispensers.load_histories(tx, [pharmacy.dispenser for pharmacy in late])
+        closed_late_count = sum(history.closed_on is not None for history in histories.values())
+        pharmacy_count = await dispensers.count_reporting(tx) + closed_late_count
+        return pharmacy_count, await submissions.count_open_errors(tx), late
 
     pharmacy_count, open_error_count, late = await context.site.store.read(read_reporting)
-    if not pharmacy_count:
-        title = "No pharmacies are registered"
-    elif late:
+    if late:
         title = f"{safe_text.pluralize(len(late), 'pharmacy is', 'pharmacies are')} overdue"
-    else:
+    elif pharmacy_count:
         title = "No pharmacies are overdue"
+    else:
+        title = "No pharmacies are registered"
     pharmacies = safe_text.pluralize(pharmacy_count, "pharmacy", "pharmacies")
     note = f"As of {format_date(today, weekday=True)}, reporting is overdue for {len(late):,} of {pharmacies}."
-    if not pharmacy_count and not late:
+    if not pharmacy_count:
         note = "Pharmacies will be monitored here once they are added to the pharmacy registry."
     return await context.page(
         "reporting",
         title,
         note=SafeText(note),
-        has_pharmacies=bool(pharmacy_count or late),
+        has_pharmacies=bool(pharmacy_count),
         errors=open_error_count,
         late=sorted(late, key=lambda pharmacy: (-pharmacy.business_days, pharmacy.name)),
     )

@@ -47,18 +47,21 @@ async def submit(context: ConsoleContext) -> Response:
     """Validate the search form, and redirect to the filtered list."""
     filters = {name: context.field(name) for name in _FILTERS}
     # The first field takes a domain, with or without a leading @, or a whole address. An address is replaced by its number.
-    is_whole_address = "@" in filters["domain"][1:]
-    address = normalize_address(filters.pop("domain")) if is_whole_address else None
+    if "@" in filters["domain"][1:]:
+        return await _search_address(context, normalize_address(filters["domain"]))
     try:
-        suppressions = await _find_suppressions(context, filters)
+        await _find_suppressions(context, filters)
     except WrongFilter as error:
         return _reject_filter(context, error)
-    if address is not None:
-        numbers = [suppression.no for suppression in suppressions if normalize_address(suppression.address) == address]
-        if not numbers:
-            return context.refuse(_list_url(filters), "This email address is not suppressed.")
-        filters["only"] = str(numbers[0])
     return RedirectResponse(_list_url(filters), 303)
+
+
+async def _search_address(context: ConsoleContext, address: str) -> Response:
+    """Redirect to the suppression of one address. The other filters are cleared, because they could hide it."""
+    for suppression in await _find_suppressions(context, dict.fromkeys(_FILTERS, "")):
+        if normalize_address(suppression.address) == address:
+            return RedirectResponse(_list_url({"only": str(suppression.no)}), 303)
+    return context.refuse(_PATH, "This email address is not suppressed.")
 
 
 async def restore(context: ConsoleContext) -> Response:

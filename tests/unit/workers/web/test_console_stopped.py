@@ -26,6 +26,11 @@ async def test_an_address_is_found_but_in_no_page_or_url(desk):
     assert (await desk.browser.post(PAGE, {"domain": "Zoe Example"})).headers["location"] == PAGE
 
 
+async def test_other_filters_do_not_hide_an_address(desk):
+    answer = await desk.browser.post(PAGE, {"domain": "bo@ward.example", "status": "5.9.9", "only": "1"})
+    assert answer.headers["location"] == f"{PAGE}?only=2"
+
+
 @pytest.mark.parametrize(("form", "restored"), [({"domain": "ward.example", "all": "2"}, [2, 1]), ({"no": "3"}, [3])])
 async def test_each_restoration_is_recorded(desk, form, restored):
     assert "restored." in await desk.said(RESTORE, form | {"why": "Repaired."})

@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from handlers.sweeps import sweeps
+from store.dispensing import dispensers
 from store.operations import failures, paused
 from store.operations.audit import Operator
 from store.reviews import imported_history
@@ -81,6 +82,20 @@ async def test_pharmacy_reporting_is_not_monitored_until_a_pharmacy_is_registere
 
     await bench.store.write(lambda tx: at_night(tx, bench.clock(), failures=1))
     assert "Not monitored" not in await open_page(bench, "/reporting")
+
+
+async def test_a_closed_pharmacy_that_is_overdue_is_counted(bench):
+    number, today = "AB1234563", bench.clock().date()
+    pharmacy = dispensers.Dispenser(number, "EXAMPLE", "pharmacy", "", number, "", "", "pharmacy@example.org", ())
+
+    async def register_and_close(tx):
+        await dispensers.register_dispenser(tx, pharmacy, on=today - timedelta(days=20), seq=1)
+        await dispensers.close(tx, number, closed_on=today - timedelta(days=10), today=today)
+
+    await bench.store.write(register_and_close)
+    page = await open_page(bench, "/reporting")
+    assert headline(page) == "1 pharmacy is overdue"
+    assert "1 of 1 pharmacy" in page
 
 
 async def test_the_dead_letters_headline_counts_messages_that_are_being_retried(bench):
