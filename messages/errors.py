@@ -10,7 +10,9 @@
     * ``StoreAway``: The database is down, locked, full or restarting.
         * ``StoreTooSlow``: A statement timed out. A message that does so again when it runs alone counts as failed.
         * ``StoreFull``: The database's disk is full.
+        * ``AuditKeyMissing``: This process lacks the audit trail's current key.
     * ``BrokerAway``: RabbitMQ is down or does not respond.
+        * ``Unanswered``: No reply to a message arrived in time.
     * ``MailerMisconfigured``: The mail server rejects our login (454, 530, 535). Sending pauses.
 * ``Misconfigured``: The process cannot start (exit code 78).
     * ``StoreUnusable``: The database file is damaged. Running processes stop, too.

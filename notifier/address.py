@@ -30,7 +30,7 @@ DEFAULT_DISCLAIMER = (
 def normalize_mailbox(address: str) -> str:
     """Return an address as the mail server gets it, with the domain in lowercase ASCII.
 
-    Quoted names and IP addresses are rejected. Nobody registers with one, but attackers use them.
+    Quoted names and IP addresses in brackets are rejected. Nobody registers with one, but attackers use them.
 
     Raises:
         RecipientRefused: it cannot be a mailbox. The error does not contain the address.

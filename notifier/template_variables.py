@@ -222,7 +222,10 @@ def _convert_link(value: str, field_path: str, portal_url: str) -> str:
         raise _validation_error(field_path, "wrong_shape", "must be a URL with only ASCII characters")
     if value.startswith("/") and not value.startswith("//"):
         return portal_url.rstrip("/") + value
-    link = urlsplit(value)
+    try:
+        link = urlsplit(value)
+    except ValueError:
+        raise _validation_error(field_path, "wrong_shape", "must be a valid URL") from None
     portal = urlsplit(portal_url)
     if (link.scheme, link.netloc) != (portal.scheme, portal.netloc):
         raise _validation_error(field_path, "foreign_link", "must be a link to the portal")
@@ -251,7 +254,10 @@ class CsvAttachmentRule:
 
 
 def build_csv_attachments(tables: Mapping[str, CsvAttachmentRule], facts: Mapping[str, object]) -> Iterator[Attachment]:
-    """Yield the CSV files of a notice (RFC 4180). The variables must be validated. Dates and numbers are not reformatted."""
+    """Yield the CSV files of a notice (RFC 4180). The variables must be validated. Dates and numbers are not reformatted.
+
+    A cell that a spreadsheet could take for a formula, such as one with a leading minus sign, gets an apostrophe in front.
+    """
     for name, table in tables.items():
         rows = facts.get(table.fact.name)
         if isinstance(rows, Sequence) and len(rows) >= table.from_rows:

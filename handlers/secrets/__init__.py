@@ -25,7 +25,6 @@ Read this module first, and then the others in any order:
 from __future__ import annotations
 
 import base64
-import binascii
 import secrets
 from collections.abc import Mapping
 from datetime import datetime
@@ -111,7 +110,9 @@ class Vault:
         try:
             box = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
             return self.open_bytes(key_id, box).decode()
-        except (binascii.Error, UnicodeDecodeError):
+        except SealBroken:
+            raise
+        except ValueError:  # The box is not base64, or its content is not UTF-8.
             raise SealBroken("cannot be opened: the sealed box is damaged") from None
 
     @property

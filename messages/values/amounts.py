@@ -26,6 +26,8 @@ _AMBIGUOUS: Final = (
 def normalize_amount(text: str, decimal_mark: str = "", may_have_decimal_commas: Callable[[], bool] = bool) -> str:
     """Return a number with a decimal point and without needless digits. Any other text is returned unchanged.
 
+    So is a cell of only digits, which keeps its leading zeros.
+
     Args:
         text: the cell.
         decimal_mark: the file's, if it is known.

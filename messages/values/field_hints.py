@@ -10,7 +10,7 @@ from pydantic_core import ErrorDetails
 
 
 def list_field_hints(model: type[BaseModel], details: Sequence[ErrorDetails]) -> list[str]:
-    """Return a sentence for each object that has an unknown field, is missing, or is not an object."""
+    """Return a sentence for each type of object that has an unknown field, is missing, or is not an object."""
     hints = {}
     for detail in details:
         if detail["type"] not in ("extra_forbidden", "missing", "model_type"):

@@ -42,7 +42,10 @@ def mail_styles() -> str:
 
 
 def _extract_colors(declarations: str) -> str:
-    """Return only the colors of a rule, as ``!important``. They must override the light colors, which are inlined."""
+    """Return only the colors of a rule, as ``!important``. They must override the light colors, which are inlined.
+
+    The rule must have no ``outline-color``, which would become the text's color. A border's color applies to all its sides.
+    """
     return " ".join(
         f"{'border-color' if name == 'border' else name}: {color} !important;"
         for name, color in _COLOR_DECLARATION.findall(declarations)

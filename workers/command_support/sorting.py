@@ -22,7 +22,7 @@ class LineSorter:
         self._run_offsets = [0]
 
     def add(self, lines: Iterable[bytes]) -> None:
-        """Add lines in any order."""
+        """Add lines in any order. Those of one call are held in memory together, so add a page at a time."""
         self._unsorted += lines
         if len(self._unsorted) >= _RUN_LINES:
             self._write_run()

@@ -1,6 +1,7 @@
 """Log each message that failed or was rejected, so that an operator can find it by its ID.
 
-A line has no error text or field name, because both can repeat what the sender wrote. `pmp trace` shows them.
+A line has no error text or field name, because both can repeat what the sender wrote. `pmp trace` shows them. The
+exception is the text of a ``Conflict``, which names only the constraint.
 """
 
 from __future__ import annotations

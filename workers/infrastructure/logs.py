@@ -31,6 +31,7 @@ def _hide_unusual_message_id(_: object, __: str, event: MutableMapping[str, Any]
 
 
 def _drop_unlisted_fields(_: object, __: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
+    """Remove the fields that are not in ``ALLOWED``. A note about that replaces the line's own ``reason``."""
     dropped = [name for name in event if name not in ALLOWED]
     for name in dropped:
         del event[name]

@@ -29,13 +29,14 @@ def open_temporary_file() -> BinaryIO:
     """
     try:
         return tempfile.TemporaryFile()
-    except OSError:
-        folder = find_temporary_folder()
+    except OSError as error:
+        cause = error.strerror
+    folder = find_temporary_folder()
     if full_disk := describe_full(folder, "temporary files"):
         raise Transient(full_disk)
     raise Misconfigured(
         f"The folder for temporary files, {folder}, is missing or not writable. Set TMPDIR to a writable folder. "
-        "In a container with a read-only root, mount a volume at /tmp."
+        f"In a container with a read-only root, mount a volume at /tmp. The system reports: {cause}."
     )
 
 

@@ -1,4 +1,7 @@
-"""Write and read the files that tell clients how to reach a running ``pmp up``: ``.local/env`` and ``.local/sealing-key``."""
+"""Write and read the files that tell clients how to reach a running ``pmp up``: ``.local/env`` and ``.local/sealing-key``.
+
+Values are neither quoted nor percent-decoded. They are generated for the private broker, and have no character that needs either.
+"""
 
 from __future__ import annotations
 

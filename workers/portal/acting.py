@@ -39,7 +39,8 @@ def add_acting_user(
     the user and the page. ``is_staff`` says whether the page is for administrators or support staff.
 
     Raises:
-        NotAllowed: nobody is signed in, or the user does not belong to the required group.
+        NotAllowed: nobody is signed in, the message needs an administrator and the user is not one, or it needs a
+            verified address and the user has none. The back end's rights check decides about the other groups.
     """
     if model.kind in PUBLIC_MESSAGE_KINDS or not model.acted_by:
         return dict(fields)

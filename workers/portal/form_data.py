@@ -58,10 +58,12 @@ class _TooLarge(MultiPartException):
 
 
 async def read_form_data(request: Request, file_bytes_max: int) -> FormData:
-    """Return the form in the request.
+    """Return the form in the request. Any body that is not multipart is read as URL-encoded.
+
+    A multipart body over the limit gives a form with ``is_too_large``.
 
     Raises:
-        HTTPException: the body is no form, too slow, or has too much text.
+        HTTPException: a URL-encoded body is over the limit, a multipart body is malformed, or a body is slow or interrupted.
     """
     is_multipart = request.headers.get("content-type", "").startswith("multipart/form-data")
     limit = TEXT_BYTES_MAX + (file_bytes_max if is_multipart else 0)

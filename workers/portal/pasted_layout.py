@@ -91,7 +91,7 @@ class _Section:
 
 
 class Layout:
-    """The lines of a pasted list, grouped under their headers."""
+    """The lines of a pasted list, grouped under their headers. Call its methods only if ``lines`` is not empty."""
 
     def __init__(self, lines: Sequence[Line], today: date) -> None:
         self._today = today

@@ -3,7 +3,7 @@
 To seal a secret is to encrypt it so that only the workers can read it. The workers detect duplicates by comparing the bytes of
 messages, so a retry must produce the same ciphertext. It therefore depends only on the request, a private key and the time of the
 first attempt. The database stores that key's ID and that time (a ``Sealing``), so every process produces the same ciphertext,
-even after a restart or a key rotation.
+even after a restart or a key rotation. Only if that key has been retired does a retry use the current key, and have other bytes.
 """
 
 from __future__ import annotations
@@ -57,6 +57,8 @@ class RequestSecrets:
 
     async def seal_like_first_attempt(self, store: Store) -> Envelope:
         """Return the message to publish, sealed with the key and time of the first attempt.
+
+        If that key has been retired, the current key and time are used, so the bytes differ.
 
         Raises:
             StoreAway: the database is unavailable, so the first attempt cannot be looked up.

@@ -1,7 +1,7 @@
 """Format the text that console pages may show.
 
-Each function returns ``SafeText``, a string that is marked as free of patient data. Jinja rejects every other string, so no value
-from a message can reach a page by mistake.
+``SafeText`` is a string that is marked as free of patient data. ``finalize`` lets Jinja print only that, ``Markup`` and integers,
+so no value from a message can reach a page by mistake.
 """
 
 from __future__ import annotations

@@ -6,6 +6,7 @@ from starlette.responses import Response
 
 from messages.account import AccountPasswordReset, AccountPasswordResetRequested, AccountPasswordSet
 from messages.lists.programme import ListedProgramme
+from messages.values.sentences import join_with_and
 from workers.portal.fields import Field, LinkSecret, Password, Text
 from workers.portal.forms import Form
 from workers.portal.pages.all_users.sign_in import EMAIL_FIELD, explain_lockout, render_expired_link
@@ -63,9 +64,8 @@ async def _build_password_form(context: RequestContext, *leading_fields: Field, 
     """Return a form with these fields, then the new password and its confirmation."""
     # The program's public settings list the password rules (``needs``) as phrases.
     programme = await context.read_one("programme", ListedProgramme)
-    *requirements, last_requirement = programme.password.needs
     errors = {"password_unchanged": "Your new password must be different from your current password."}
-    hint = f"Your password must have {', '.join(requirements)} and {last_requirement}."
+    hint = f"Your password must have {join_with_and(programme.password.needs)}."
     form = Form(
         context,
         *leading_fields,

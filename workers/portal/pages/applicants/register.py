@@ -16,6 +16,7 @@ from messages.registration import (
     RegistrationSubmitted,
     RegistrationVerificationRequested,
 )
+from messages.values.sentences import join_with_and
 from workers.portal import wording
 from workers.portal.fields import Checkbox, Choice, Hidden, LinkSecret, Password, Text
 from workers.portal.forms import Form
@@ -133,8 +134,7 @@ def _build_review_form(context: RequestContext, programme: ListedProgramme, *, h
     consent = "I agree to use the PMP only as permitted by law"
     if has_terms:
         consent = "I have read and agree to the terms of use"
-    *requirements, last_requirement = programme.password.needs
-    hint = f"Your password must have {', '.join(requirements)} and {last_requirement}."
+    hint = f"Your password must have {join_with_and(programme.password.needs)}."
     form = Form(
         context,
         Password(
