@@ -138,7 +138,8 @@ async def test_a_missing_report_ends_with_an_exemption_or_a_closing(portal, admi
     await (await browser.open(f"/admin/pharmacies/{closed.dea}/change")).press("Save changes")
     assert "Closed" in browser.text
     await (await browser.follow("Edit details")).press("Save changes", {"Reopen this pharmacy": True})
-    assert "Up to date" in browser.text
+    assert ("Closed" in browser.text, "Missing days" in browser.text) == (False, True)
+    assert "Overdue submissions" not in await today(browser)
 
 
 async def test_a_temporary_closing_owes_no_reports_and_exempts_no_fill(portal, admin):

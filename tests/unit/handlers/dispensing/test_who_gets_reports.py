@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from datetime import timedelta
 
+import pytest
+
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded
+from messages.dispenser import DispenserClosed
 from notifier.render import build_preview
 from tests.helpers.asap_writer import write_transaction
 from tests.helpers.pharmacy_files import CREATED, PHARMACY, dispensing, file, hand_in, register
@@ -74,5 +77,19 @@ async def test_rule_47_who_uploads_a_file_gets_its_report_and_reminders(bench: H
     for content, notice in ((b"no such file", "failed"), (file("T1", dispensing("1", **BAD)), "status_report")):
         await bench.send(DispensationFileUploaded(contact=OWN, content=content), sender="gateway")
         assert bench.sent == [(f"submission.{notice}", OWN)]
+    await bench.sweep(bench.today + timedelta(days=1), "error_reminders")
+    assert bench.sent == [("submission.error_reminder", OWN)]
+
+
+@pytest.mark.parametrize(("closes_in_days", "told"), [(60, []), (-1, [("submission.failed", OTHERS)])])
+async def test_rule_47_a_pharmacy_s_failed_file_is_not_shown_to_the_sender_s_other_pharmacy(
+    bench: HandlerBench, closes_in_days: int, told: list[tuple[str, str]]
+) -> None:
+    """A file that names no pharmacy is taken to be from an open one."""
+    await register(bench, submitters=("new",))
+    await register(bench, dea="AS1234563", npi=None, ncpdp=None, contact_email=OTHERS, submitters=("new",))
+    await bench.send(DispenserClosed(dispenser="AB1234563", closed_on=bench.today + timedelta(days=closes_in_days)))
+    await hand_in(bench, file("T1", dispensing("1"), dispensing("2"))[:-40], sender="new")
+    assert bench.sent == told
     await bench.sweep(bench.today + timedelta(days=1), "error_reminders")
     assert bench.sent == [("submission.error_reminder", OWN)]
