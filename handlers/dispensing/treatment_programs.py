@@ -170,22 +170,24 @@ async def apply_decision(
         if before is not None and before.facility == PROGRAM:
             await treatment_statuses.set_status(tx, after.dispenser, "omitted")
         return
-    if before is not None and await counts_as_program(tx, before):
+    is_sale = before is not None and not set(before.current_numbers).issubset(after.current_numbers)
+    if is_sale and before is not None and await counts_as_program(tx, before):
         await _keep_seller_protected(tx, before, after, hidden_before)
     if await _has_sign(tx, before, after, hidden_before):
-        await _deny(tx, after)
+        await _deny(tx, after, is_sale=is_sale)
 
 
 async def _keep_seller_protected(
     tx: Transaction, before: Dispenser, after: Dispenser, hidden_before: Collection[str]
 ) -> None:
     """Keep all of a seller's numbers protected. A decision that comes with a sale is only about the buyer."""
-    is_sale = not set(before.current_numbers).issubset(after.current_numbers)
-    if not is_sale:
-        return
     sellers_numbers = set(before.numbers).difference(after.current_numbers)
     for number in sorted(sellers_numbers.intersection(hidden_before)):
         await number_holders.keep_protected(tx, number, before.dispenser)
+    if before.facility == PROGRAM and not before.dea:  # Its records may be under a DEA number that it never registered.
+        reported = await treatment_statuses.load_other_sites(tx, before.dispenser)
+        unregistered = set(reported).difference(await dispensers.load_by_number(tx, reported) or {})
+        await program_numbers.set_program(tx, before.dispenser, unregistered, is_program=True)
 
 
 def _is_decision(message: DispenserRegistered | DispenserChanged, *, is_new_type: bool) -> bool:
@@ -209,13 +211,14 @@ async def _has_sign(
     return before.facility == PROGRAM or not own_numbers.isdisjoint(hidden_before)
 
 
-async def _deny(tx: Transaction, dispenser: Dispenser) -> None:
+async def _deny(tx: Transaction, dispenser: Dispenser, *, is_sale: bool) -> None:
     """End a dispenser's protection, and have the marks of its records removed. A sold program's former numbers keep both."""
     key = dispenser.dispenser
     await treatment_statuses.set_status(tx, key, "denied")
     all_numbers = (await number_holders.load_histories(tx, [key]))[key].identifying
     revealed = all_numbers - await number_holders.find_treatment_numbers(tx, all_numbers)
-    numbers = revealed.union(await _list_numbers_in_use(tx, dispenser))
+    in_use = dispenser.current_numbers if is_sale else await _list_numbers_in_use(tx, dispenser)
+    numbers = revealed.union(in_use)
     await program_numbers.set_program(tx, key, numbers, is_program=False)
     await program_numbers.request_check(tx, key, numbers)
 

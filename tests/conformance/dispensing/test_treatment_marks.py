@@ -242,8 +242,10 @@ async def test_a_sale_keeps_the_fills_hidden_under_a_number_from_before_the_prog
 
 
 @pytest.mark.long
-async def test_a_check_leaves_the_marks_under_a_program_s_number_that_its_entry_lacks(registry):
+async def test_a_check_and_a_sale_leave_the_marks_under_a_program_s_number_that_its_entry_lacks(registry):
     await registry.change(STORE, dea=None, ncpdp="1234563", facility=PROGRAM)
     await registry.fill(NEW, 80, PHA02="1234563")
     await registry.fill(NEW, 40, PHA02="1234563", DSP24="02")
     assert await observe(registry) == TREATMENT
+    await registry.change("1234563", dea=None, ncpdp="0700004", facility="none")
+    assert (await observe(registry), await registry.disclosed()) == (TREATMENT, set())
