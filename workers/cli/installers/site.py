@@ -39,6 +39,7 @@ from workers.local.site_file import with_running_site_settings
 from workers.operator_tools import key_uses
 from workers.settings import Settings
 from workers.settings.descriptions import describe_settings
+from workers.settings.web import SEALING_KEY_ID
 
 
 def settings(*, json: AsJson = False) -> None:
@@ -68,6 +69,8 @@ def new(
     if reports:
         _print_new_report_key(key_id, json=json)
         return
+    if key_id and not SEALING_KEY_ID.fullmatch(key_id):
+        raise WrongUse("The --key-id of a sealing key can contain only up to 32 lowercase letters, digits and hyphens.")
     existing_keys = load_site_settings().sealing_keys
     key_id = _choose_key_id(key_id, "k", existing_keys)
     private_key = new_private_key()
