@@ -89,7 +89,7 @@ ENTRY_WITHOUT_DEA = (
     ),
     RightDifference(
         "no DEA number in a reminder",
-        r"emails: \[contact\d@\S+\]\.(subject|lines\[.*(NCPDP|NPI|\d{10}).*\])",
+        r"emails: \[contact\d@\S+\]\.(subject|lines\[.*(DEA|NCPDP|NPI|\d{10}).*\])",
         _NO_DEA_REASON,
     ),
 )
