@@ -4,13 +4,16 @@ from pathlib import Path
 
 import pytest
 
+from messages.account import AccountRevoked
 from messages.credential import CredentialChanged
 from messages.delegate import DelegateLinked, DelegateUnlinked
 from store.statements import migrations, split_script
+from store.switching.exports import load_suspension
 from store.switching.imports import IMPORT
 from tests.helpers.databases import change
 from tests.helpers.people import own_numbers
 from tests.helpers.vendor import DELEGATE, account, rows_in
+from tests.portal.people import ADMIN
 from workers.cli.importing import commands
 from workers.cli.importing.run import Options
 
@@ -105,6 +108,23 @@ async def test_a_person_who_has_registered_here_is_recognized(operator, store, s
     await operator.imports_table("accounts", account("DOC", state=state))
     await change(store, f"UPDATE registrations SET decided_by = '{approver}'")
     assert await operator.imports_table("accounts", account("DOC", account_id="AGAIN", **cells)) == expected
+
+
+async def test_an_imported_account_that_was_revoked_here_gets_no_second_one(operator):
+    await operator.imports_table("licenses", holder("DOC"))
+    await operator.imports_table("accounts", account("DOC"))
+    office = await operator.portal.person(ADMIN)
+    await operator.portal.does(
+        AccountRevoked, administrator=office.email, account_id="DOC", ground="other", reason="Misuse."
+    )
+    assert await operator.imports_table("accounts", account("DOC", account_id="AGAIN")) == ([], ["account_id"])
+
+
+async def test_an_exported_suspension_has_no_end_date_if_another_cause_outlasts_it(operator):
+    await operator.imports_table("licenses", holder("DOC"))
+    await operator.imports_table("accounts", account("DOC", **FOR_A_TIME))
+    await operator.portal.does(CredentialChanged, credential="license", status="revoked", account_id="DOC")
+    assert await operator.portal.store.read(lambda tx: load_suspension(tx, "DOC")) == ("administrator", None)
 
 
 async def test_an_imported_account_has_the_license_status_of_the_persons_other_account(operator):
