@@ -23,7 +23,9 @@ from messages.message import normalize_address
 from store.dispensing import dispensers
 
 _FILE_KINDS: Final = (DispensationFileSubmitted.kind, DispensationFileUploaded.kind)
-_OUR_FAULTS: Final = frozenset({"conflict", "delivery_limit", "ends_the_process", "handler_failed", "not_routed"})
+_OUR_FAULTS: Final = frozenset(
+    {"conflict", "delivery_limit", "ends_the_process", "handler_failed", "not_routed", "removed_from_queue"}
+)
 
 
 async def notify_of_delay(context: Context, envelope: Envelope, *, code: str, received_at: datetime) -> None:

@@ -32,6 +32,7 @@ _OUR_FAILURES: Final = frozenset(
         "handler_failed",
         "not_reconciled",
         "not_routed",
+        "removed_from_queue",
         "replayed",
     }
 )

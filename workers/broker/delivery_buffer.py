@@ -57,6 +57,8 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
         """How many deliveries have arrived."""
         self.released = 0
         """How many deliveries have been acknowledged."""
+        self.crashed = asyncio.Event()
+        """Set when RabbitMQ ends the connection with an internal error (``workers.broker.connection.DeliveryFailed``)."""
 
     def take(self, one: Delivered) -> None:
         """Add a delivery."""

@@ -12,7 +12,7 @@ one of each suspect message. ``Processor.process`` (``processor.py``) runs each 
 5. **Reply.** Wake the relay, which sends what is in the outbox table, and send the replies that bypass that table
    (``replies.py``). The handler's reply policy decides which way a reply takes.
 
-When the batch returns, ``QueueConsumer._work`` acknowledges it. After a crash at any earlier point RabbitMQ delivers the batch
+When the batch returns, ``QueueConsumer._settle`` acknowledges it. After a crash at any earlier point RabbitMQ delivers the batch
 again, and step 2 recognizes the messages that were already committed.
 
 Two detours lead into the same five steps:

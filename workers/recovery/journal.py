@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Any
 
 import aio_pika
 import structlog
@@ -26,22 +26,22 @@ from store.contract import Transaction
 from store.messaging import inbox
 from store.operations import unprocessed
 from store.recovery import identity, journal
-from workers.broker.connection import connected, get_kind, to_envelope
+from workers.broker.connection import DeliveryFailed, connected, get_kind, to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.broker.queue_depths import depths
 from workers.broker.topology import DEAD, JOURNAL, find_queue
 from workers.consumer.processor import Processor
-from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.consumer.queue_consumer import ConsumerSettings, Handle, QueueConsumer
 from workers.consumer.unrecorded import is_unrecorded
 from workers.infrastructure.service_loop import FailureTracker
 from workers.recovery.change_records import ROWS_BYTES_MAX, ChangeRecord
-from workers.recovery.journal_publisher import CHANGE_RECORD_TYPE, JournalPublisher, confirm_no_journal
+from workers.recovery.journal_checkpoints import open_checkpoints
+from workers.recovery.journal_publisher import CHANGE_RECORD_TYPE, END_MARKER_TYPE, JournalPublisher, confirm_no_journal
 from workers.recovery.recovery_chain import RecoveryChain
 
 log = structlog.get_logger("pmp.journal")
 
-END_MARKER_TYPE: Final = "journal.end"
-"""The type of an end marker. A stream never ends, so a reader publishes a marker and stops when it arrives."""
+_OFFSET = "x-stream-offset"
 _CLOCK_SKEW = timedelta(seconds=5)
 _START_SECONDS = 60.0
 """How long a starting process reads the journal. It must also start while RabbitMQ is unavailable or has an alarm.
@@ -60,6 +60,8 @@ class JournalSurvey:
     """How many incoming messages were read from the journal."""
     new: set[Key] = field(default_factory=set)
     """The messages that are not in the backup's inbox."""
+    skipped: int = field(default=0, init=False)
+    """How many entries RabbitMQ could not deliver."""
     _routing_keys: dict[Key, str] = field(default_factory=dict)
     _depths: Mapping[str, int] | None = None
     """The number of messages in each queue when the survey began."""
@@ -85,7 +87,11 @@ class JournalSurvey:
             await self._handle(batch)
             on_offsets(range(first_offset, _get_offset(batch[-1]) + 1))
 
-        return await _read(self.processor, amqp_url, machine, since, handle)
+        def on_skip(offsets: range) -> None:
+            self.skipped += len(offsets)
+            self.chain.skip(len(offsets))
+
+        return await _read(self.processor, amqp_url, machine, since, handle, on_skip)
 
     async def without_outcome(self) -> int:
         """Return how many messages of the journal are neither in the inbox nor in the backlog now."""
@@ -262,7 +268,7 @@ async def read_entries(
 
 
 def _get_offset(delivery: Delivered) -> int:
-    return int(delivery.properties["headers"]["x-stream-offset"])
+    return int(delivery.properties["headers"][_OFFSET])
 
 
 def _is_note(delivery: Delivered) -> bool:
@@ -284,27 +290,83 @@ async def _read(
     amqp_url: str,
     machine: str,
     since: datetime | None,
-    handle: Callable[[Sequence[Delivered]], Awaitable[None]],
+    handle: Handle,
+    on_skip: Callable[[range], None] = lambda _: None,
 ) -> bool:
-    """Pass the journal to ``handle`` in batches, up to its current end. Return False if there is no journal."""
+    """Pass the journal to ``handle`` in batches, up to its current end. Return False if there is no journal.
+
+    ``on_skip`` gets the offsets of the entries that RabbitMQ cannot deliver, in their place between the batches.
+    """
     end_id = f"{machine} {processor.clock().isoformat()}"
     if not await _mark_end(amqp_url, end_id):
         return False
-    consumer_arguments: dict[str, datetime | str | int] = {"x-stream-offset": since or "first"}
-
-    async def handle_to_end(batch: Sequence[Delivered]) -> None:
-        await handle(batch)
-        last_offset = _get_offset(batch[-1])
-        consumer_arguments["x-stream-offset"] = last_offset + 1  # A new connection resumes here.
-        if any(_is_internal(delivery) and delivery.properties.get("message_id") == end_id for delivery in batch):
-            consumer.stop()
-
-    settings = _build_reader_settings(consumer_arguments, processor.limits)
+    arguments: dict[str, datetime | str | int] = {_OFFSET: since or "first"}
     # If the consumer meets an unexpected error, the tracker logs it and stores it in the database for `pmp status`.
     failures = FailureTracker(processor.store, processor.clock, machine)
-    consumer = QueueConsumer(amqp_url, settings, handle_to_end, failures)
-    await consumer.run()
+    settings = _build_reader_settings(arguments, processor.limits)
+    await _Reading(amqp_url, settings, arguments, failures, end_id, handle, on_skip).run()
     return True
+
+
+@dataclass(slots=True)
+class _Reading:
+    """One pass through the journal. It reads in batches, except near an entry that RabbitMQ cannot deliver."""
+
+    amqp_url: str
+    settings: ConsumerSettings
+    arguments: dict[str, datetime | str | int]
+    """The consumer's arguments. They have the position at which a new connection resumes."""
+    failures: FailureTracker
+    end_id: str
+    handle: Handle
+    on_skip: Callable[[range], None]
+    _is_finished: bool = field(default=False, init=False)
+
+    async def run(self) -> None:
+        """Read until the end marker has arrived."""
+        while not self._is_finished:
+            with suppress(DeliveryFailed):
+                await self._read_in_batches()
+            if not self._is_finished:
+                await self._read_one_by_one()
+
+    async def _read_in_batches(self) -> None:
+        async def handle_whole(batch: Sequence[Delivered]) -> None:
+            handling = asyncio.ensure_future(self._pass_on(batch))
+            try:
+                await asyncio.shield(handling)
+            except (
+                asyncio.CancelledError
+            ):  # The connection has ended, but no batch may be handled in part and then again.
+                await asyncio.gather(handling, return_exceptions=True)
+                raise
+            if self._is_finished:
+                consumer.stop()
+
+        consumer = QueueConsumer(self.amqp_url, self.settings, handle_whole, self.failures)
+        await consumer.run()
+
+    async def _read_one_by_one(self) -> None:
+        """Read as many entries as the consumer had requested, one of which has ended its connection."""
+        position = self.arguments[_OFFSET]
+        start = 0 if isinstance(position, str) else position
+        async with open_checkpoints(self.amqp_url, body_bytes_max=self.settings.body_bytes_max) as checkpoints:
+            end_offset = await checkpoints.find_end()  # The end marker could be among the skipped entries.
+            async with aclosing(checkpoints.read_from(start, self.on_skip)) as deliveries:
+                for _ in range(self.settings.prefetch):
+                    delivery = await anext(deliveries)
+                    await self._pass_on([delivery])
+                    self._is_finished |= _get_offset(delivery) >= end_offset
+                    if self._is_finished:
+                        return
+
+    async def _pass_on(self, batch: Sequence[Delivered]) -> None:
+        await self.handle(batch)
+        self.arguments[_OFFSET] = _get_offset(batch[-1]) + 1
+        self._is_finished |= any(map(self._is_end_marker, batch))
+
+    def _is_end_marker(self, delivery: Delivered) -> bool:
+        return _is_internal(delivery) and delivery.properties.get("message_id") == self.end_id
 
 
 async def _mark_end(amqp_url: str, end_id: str) -> bool:

@@ -17,6 +17,8 @@ from workers.broker.topology import JOURNAL
 
 CHANGE_RECORD_TYPE: Final = "journal.note"
 """The type of a change record. Its routing key is the journal's name, which no sender's message can have."""
+END_MARKER_TYPE: Final = "journal.end"
+"""The type of an end marker. A stream never ends, so a reader publishes a marker and stops when it arrives."""
 _CONFIRM_SECONDS = 10.0
 
 

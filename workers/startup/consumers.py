@@ -24,6 +24,7 @@ from workers.consumer.attempt import Attempt, Dead
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine, to_deliveries
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
+from workers.consumer.slow_requests import QUEUES_WITH_SLOW_REQUESTS, is_slow_request
 from workers.infrastructure.process import Watchdog
 from workers.infrastructure.service_loop import FailureTracker
 from workers.settings import Settings
@@ -40,9 +41,24 @@ _SLOW_PREFETCH = 16
 A password takes 0.1 s to hash, on a busy machine 1 s. With so few, replies come soon, and no batch reaches the time limit."""
 _SLOW_BYTES = 8 * 1024 * 1024
 """A file may have 15 MiB. Above this limit further bodies wait on the disk."""
-_DELIVERY_LIMIT = Dead(
-    Reason("delivery_limit", "The worker stopped too many times while processing this message."), origin="broker"
-)
+_REMOVAL_TEXTS = {
+    "expired": "The message expired in its queue before it was processed. Senders must not set the property expiration.",
+    "maxlen": "RabbitMQ removed the message because its queue was full. Check the queue's policy with `pmp doctor`.",
+    "rejected": "A client other than a worker took the message from its queue, and rejected it.",
+}
+"""RabbitMQ's reasons for moving a message to the queue of dead letters, other than the delivery limit."""
+
+
+def _explain_dead(delivered: Delivered) -> Dead:
+    """Return why RabbitMQ gave up on a message. Only the first entry of ``x-death`` counts, because it is the newest.
+
+    The others can come from the sender's own delay queue.
+    """
+    match (delivered.properties.get("headers") or {}).get("x-death"):
+        case [{"reason": str(reason)}, *_] if reason in _REMOVAL_TEXTS:
+            return Dead(Reason("removed_from_queue", _REMOVAL_TEXTS[reason]), origin="broker")
+    text = "The worker stopped too many times while processing this message."
+    return Dead(Reason("delivery_limit", text), origin="broker")
 
 
 def _explain_unrouted(delivered: Delivered) -> Dead:
@@ -83,7 +99,7 @@ class ConsumerBuilder:
         return [
             *(self._build_consumer(self._build_settings(queue), self._process) for queue in sorted(queues)),
             self.build_submission_consumer(RECORDS_QUEUE, turns=None, wake_backlog=wake_backlog),
-            self._build_dead_letter_consumer(DEAD, lambda _: _DELIVERY_LIMIT),
+            self._build_dead_letter_consumer(DEAD, _explain_dead),
             self._build_dead_letter_consumer(UNROUTED, _explain_unrouted),
         ]
 
@@ -157,10 +173,14 @@ class ConsumerBuilder:
             body_bytes_max=self._find_body_limit,
             is_ordered=queue not in SHARED_QUEUES,
             is_sampled=True,
+            is_slow=self._is_slow if queue in QUEUES_WITH_SLOW_REQUESTS else None,
         )
         if queue in _SLOW_QUEUES:
             return replace(limits, prefetch=_SLOW_PREFETCH, held_bytes=_SLOW_BYTES)
         return limits
+
+    def _is_slow(self, delivered: Delivered) -> bool:
+        return is_slow_request(delivered, self.processor.programme.vault)
 
     def _find_body_limit(self, properties: Mapping[str, Any], routing_key: str) -> int:
         return self.processor.limits.body_bytes_max(get_kind(properties, routing_key))

@@ -13,6 +13,7 @@ from handlers.operations.status_snapshot import take_snapshot
 from handlers.operations.sweeps import dead_letter_owners
 from handlers.secrets import Vault, new_private_key
 from handlers.sweeps import run_in_pages
+from messages.codec import encode
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationZeroReported
 from messages.dispenser import DispenserRegistered
 from messages.envelope import Envelope
@@ -87,6 +88,14 @@ async def test_a_replay_without_the_key_keeps_the_caution_and_can_be_repeated(of
     worker.processor.programme = programme
     assert (await worker.run_again(message_id)).status == "accepted"
     assert await count_warnings(office, worker) == (0, 0)
+
+
+async def test_an_expired_file_is_a_caution_and_its_sender_is_told(office, worker):
+    upload = DispensationFileUploaded(contact=PAT, content=BODY)
+    attempt = Attempt([Envelope("late", upload.kind, "portal", *encode(upload))], worker.now)
+    await worker.processor.store_decision(attempt, Dead(dead_letters.Reason("removed_from_queue", ""), origin="broker"))
+    assert await count_warnings(office, worker) == (1, 1)
+    assert await rows(office.store, "SELECT no FROM outbox WHERE name = 'submission.delayed'")
 
 
 async def test_a_retry_is_a_caution_after_30_minutes(office, worker):

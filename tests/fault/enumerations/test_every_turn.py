@@ -4,7 +4,7 @@ import pytest
 
 from tests.fault.enumerations.harness import run_enumeration
 
-CONSUMERS = ["reader", "standby", "file_consumer"]
+CONSUMERS = ["reader", "slow_reader", "standby", "file_consumer"]
 SERVICES = ["relay", "mail_sender", "scheduler", "projection", "wake_listener", "wake_signals", "login_check"]
 CLIENTS = ["journal_publisher", "client", "postgres_store", "sqlite_store"]
 
@@ -14,6 +14,7 @@ async def test_a_canceled_component_ends(site, component):
     await run_enumeration(site, "turns", component, "cancel")
 
 
-async def test_a_stopped_reader_ends(site):
+@pytest.mark.parametrize("component", ["reader", "slow_reader"])
+async def test_a_stopped_reader_ends(site, component):
     """It cancels its own tasks, wherever they are."""
-    await run_enumeration(site, "turns", "reader", "stop")
+    await run_enumeration(site, "turns", component, "stop")

@@ -9,6 +9,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, suppress
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 
 from handlers.sweeps import sweeps
 from messages.codec import encode
@@ -104,6 +105,46 @@ async def reader(stage):
     await (await stage.channel.get_queue("pmp.ticket")).purge()
     await stage.portal.publish(example_ticket("t"))
     return _consume_tickets(stage)
+
+
+class _CheckedConsumer(QueueConsumer):
+    """Reports an acknowledgment before the commit, and a stop that leaves a message which had arrived."""
+
+    committed_tags: set[int]
+
+    async def _acknowledge(self, batch, raw_channel):
+        async def basic_ack(tag, *, multiple):
+            tags = range(1, tag + 1) if multiple else [tag]
+            if not self.committed_tags.issuperset(tags):
+                problems.append(f"Of {list(tags)}, only {self.committed_tags} were committed when acknowledged.")
+            await raw_channel.basic_ack(tag, multiple=multiple)
+
+        await super()._acknowledge(batch, SimpleNamespace(basic_ack=basic_ack))
+
+    async def _consume(self, connection, buffer):
+        await super()._consume(connection, buffer)
+        if buffer.released < buffer.taken:
+            problems.append(f"Only {buffer.released} of {buffer.taken} messages were acknowledged.")
+
+
+async def slow_reader(stage):
+    """Two slow messages run, a third waits for them, and a quick one overtakes all."""
+    await (await stage.channel.get_queue("pmp.ticket")).purge()
+    for name in ("slow-1", "slow-2", "slow-3", "quick"):
+        await stage.portal.publish(example_ticket("t"), message_id=name)
+
+    def is_slow(delivery):
+        return delivery.properties["message_id"].startswith("slow")
+
+    async def handle(batch):
+        await asyncio.sleep(0.1 if is_slow(batch[0]) else 0)
+        consumer.committed_tags.update(delivery.tag for delivery in batch)
+        stage.stop_after(0.5)
+
+    consumer = _CheckedConsumer(stage.url, ConsumerSettings("pmp.ticket", is_slow=is_slow), handle, stage.failures)
+    consumer.committed_tags = set()
+    stage.stop = consumer.stop
+    return consumer.run()
 
 
 async def standby(stage):
