@@ -135,5 +135,5 @@ def derive_reused_id(message_id: str, digest: str) -> str:
 
 
 def compute_digest(body: bytes, kind: str) -> str:
-    """Return the digest of a body. The same body has another digest under another kind."""
+    """Return the digest of a body. It also depends on the kind, but only on its first 16 bytes."""
     return hashlib.blake2b(body, digest_size=16, person=kind.encode()[:16]).hexdigest()

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal, NamedTuple
 
@@ -37,6 +37,8 @@ class InboxEntry:
     """A hash of its content, which shows whether a message with the same key is really a duplicate."""
     state: State
     answer: str | None
+    kind: str = field(default="", compare=False)
+    """Its type, of which the digest covers only the beginning."""
 
 
 class Claimed(dict[Key, int]):
@@ -61,7 +63,7 @@ async def claim_all(tx: Transaction, envelopes: Sequence[Envelope], now: datetim
 async def find_message(tx: Transaction, sender: str, message_id: str) -> InboxEntry | None:
     """Return a message that was received before, or None."""
     row = await tx.row("inbox.seen", sender=sender, message_id=message_id)
-    return None if row is None else InboxEntry(row["seq"], row["digest"], row["state"], row["answer"])
+    return None if row is None else InboxEntry(row["seq"], row["digest"], row["state"], row["answer"], row["kind"])
 
 
 async def select_new(tx: Transaction, envelopes: Sequence[Envelope]) -> list[Envelope]:

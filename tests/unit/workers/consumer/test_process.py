@@ -78,6 +78,12 @@ async def test_a_reused_id_is_refused(bench: ProcessorBench) -> None:
     assert bench.answers() == [("accepted", ""), *[("refused", "message_id_reused")] * 3]
 
 
+async def test_an_id_is_also_reused_if_only_the_end_of_the_kind_differs(bench: ProcessorBench) -> None:
+    for kind in ("dispensation.record_submitted", "dispensation.records_submitted", "dispensation.records_submitted"):
+        await bench.process(replace(ticket("t1"), kind=kind))
+    assert bench.answers()[1:] == [("refused", "message_id_reused")] * 2
+
+
 @pytest.mark.parametrize("sender", ["clerk", "stranger", UNKNOWN_SENDER])
 async def test_rule_61_what_a_sender_may_not_send_is_never_executed(bench: ProcessorBench, sender: str) -> None:
     """A known sender is refused; an unknown one is an operator's business. The neighbours go on."""
