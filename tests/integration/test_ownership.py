@@ -165,3 +165,26 @@ async def test_a_lost_message_is_a_finding_although_it_is_older_than_the_backup_
     code, told = await site.pmp("recover", "--json")
     assert (code, json.loads(told)["findings"][0]["code"]) == (1, "unnoted_messages")
     await each_once(site, load)
+
+
+async def test_a_read_in_the_middle_of_a_claim_does_not_keep_the_host(amqp_url, monkeypatch):
+    store_id = new_id()
+    async with aclosing(DatabaseMarker(amqp_url)) as reader, aclosing(DatabaseMarker(amqp_url)) as claimer:
+        await claimer.claim(new_id())
+        has_seen_mark, is_removed = asyncio.Event(), asyncio.Event()
+
+        async def claim_after_removal(own_id):
+            has_seen_mark.set()
+            await is_removed.wait()
+            return await DatabaseMarker.claim(reader, own_id)
+
+        async def remove_and_let_reader_finish():
+            await DatabaseMarker.remove(claimer)
+            is_removed.set()
+            await reading
+
+        monkeypatch.setattr(reader, "claim", claim_after_removal)
+        monkeypatch.setattr(claimer, "remove", remove_and_let_reader_finish)
+        reading = asyncio.create_task(reader.read())
+        await has_seen_mark.wait()
+        assert (await claimer.replace(store_id), await claimer.read()) == (store_id, store_id)

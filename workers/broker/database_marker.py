@@ -29,6 +29,8 @@ from workers.broker.definitions import CANARY_PREFIX
 MARKER_EXCHANGE: Final = f"{CANARY_PREFIX}database"
 """The name has this prefix because a restricted user of the workers may declare no other."""
 _ID_BYTES = 8  # RabbitMQ cuts its refusal at 255 bytes. This leaves 60 for the name of the virtual host.
+_READERS_ID = "00" * _ID_BYTES
+"""No database has this ID. A read claims the host with it, in order to be refused."""
 _QUOTED_ID = re.compile(rf"{re.escape(CANARY_PREFIX)}([0-9a-f]{{{2 * _ID_BYTES}}})")
 _ANSWER_SECONDS = 10.0
 
@@ -55,8 +57,18 @@ class DatabaseMarker:
                 await channel.get_exchange(MARKER_EXCHANGE)
         except ChannelNotFoundEntity:
             return None
-        # AMQP cannot read an exchange's arguments. A claim with a random id fails, and the error reveals the real id.
-        return await self.claim(new_id())
+        # AMQP cannot read an exchange's arguments. A claim with another id fails, and the error reveals the real id.
+        return await self.claim(_READERS_ID)
+
+    async def replace(self, store_id: str) -> str:
+        """Mark the host with this id, whatever mark it has. Return its id then, which differs if another claim was faster."""
+        while True:
+            await self.remove()
+            host_id = await self.claim(store_id)
+            if (
+                host_id != _READERS_ID
+            ):  # Otherwise a read had seen the former mark, and has claimed the host by accident.
+                return host_id
 
     async def claim(self, store_id: str) -> str:
         """Mark the host with this id, unless it has a mark. Return the id that it has now."""

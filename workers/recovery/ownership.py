@@ -156,8 +156,7 @@ async def move_host(store: Store, amqp_url: str, *, operator: Operator, reason: 
 
     store_id = await store.write(record_claim)  # first, so that no move lacks its audit entry
     async with aclosing(DatabaseMarker(amqp_url)) as marker:
-        await marker.remove()
-        if await marker.claim(store_id) != store_id:
+        if await marker.replace(store_id) != store_id:
             raise MarkRefused(
                 "A process that uses another database is still running on this virtual host. Stop that process and try again."
             )
