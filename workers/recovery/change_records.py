@@ -37,6 +37,7 @@ from store.recovery.change_cursor import ChangeCursor
 from store.recovery.journal import JournalHead
 from workers.consumer.journaling import EncryptedChangeRecords, Journal
 from workers.infrastructure.logs import find_code_location
+from workers.recovery.journal_publisher import NumberedBox
 
 log = structlog.get_logger("pmp.journal")
 T = TypeVar("T")
@@ -136,7 +137,10 @@ class ChangeRecordWriter(Journal):
     _is_behind: bool = True
     """Whether the last attempt to publish failed, or none was made yet."""
     _server: str = field(default="", init=False)
-    """The database server whose records ``_confirmed`` counts. Both change only while ``_lock`` is held."""
+    """The database server whose records ``_confirmed`` counts. Both change while ``_lock`` is held.
+
+    Only ``seal_within`` can lower ``_confirmed`` without it, under the head's lock. Waiting for ``_lock`` there could deadlock.
+    """
     _cursor: ChangeCursor = field(default=ChangeCursor(), init=False)
     _head_with_work: JournalHead | None = field(default=None, init=False)
     """The head at the previous call of ``run_once_as_fallback``, if the journal lacked something then."""
@@ -288,7 +292,7 @@ class ChangeRecordWriter(Journal):
     async def _send_all(self, sealed: EncryptedChangeRecords) -> None:
         unconfirmed = [(number, box) for number, box in sealed if number > self._confirmed and self.is_on]
         for number, box in unconfirmed:
-            if not await self.send(box):
+            if not await self.send(NumberedBox(box, number)):
                 await self._stop_capturing()
                 return
             self._confirmed = number

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, Self
 
 import aio_pika
 from aio_pika.abc import AbstractChannel
@@ -19,7 +19,21 @@ CHANGE_RECORD_TYPE: Final = "journal.note"
 """The type of a change record. Its routing key is the journal's name, which no sender's message can have."""
 END_MARKER_TYPE: Final = "journal.end"
 """The type of an end marker. A stream never ends, so a reader publishes a marker and stops when it arrives."""
+NUMBER_HEADER: Final = "record_number"
+"""With this header, a reader knows a change record's number even if it lacks the key. Releases before 0.15.0 do not set it."""
 _CONFIRM_SECONDS = 10.0
+
+
+class NumberedBox(bytes):
+    """An encrypted change record that shows its number, for ``NUMBER_HEADER``."""
+
+    number: int
+
+    def __new__(cls, box: bytes, number: int) -> Self:
+        """Copy the box."""
+        numbered = super().__new__(cls, box)
+        numbered.number = number
+        return numbered
 
 
 async def _is_declared(channel: AbstractChannel) -> bool:
@@ -80,6 +94,8 @@ class JournalPublisher:
 
 async def _publish_record(channel: AbstractChannel, box: bytes) -> bool:
     properties = Basic.Properties(message_type=CHANGE_RECORD_TYPE, delivery_mode=aio_pika.DeliveryMode.PERSISTENT.value)
+    if isinstance(box, NumberedBox):
+        properties.headers = {NUMBER_HEADER: box.number}
     raw_channel = await channel.get_underlay_channel()
     try:
         await raw_channel.basic_publish(  # type: ignore[call-arg]  # only its abstract class lacks `wait`
