@@ -122,7 +122,10 @@ class PolicyState(State):
     definition: Table = Field(default_factory=dict)
 
     def matches(self, name: str, applies_to: Literal["queues", "exchanges"]) -> bool:
-        """Return whether the policy fits a queue or exchange. A pattern that Python cannot read counts as fitting."""
+        """Return whether the policy fits a queue or exchange. A pattern that Python cannot read counts as fitting.
+
+        Every queue counts as a quorum queue, so this cannot judge the journal or the queues that serve as locks.
+        """
         try:
             return self.applies_to in _POLICY_KINDS[applies_to] and re.search(self.pattern, name) is not None
         except re.error:

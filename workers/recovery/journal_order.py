@@ -27,7 +27,7 @@ class _Entry(NamedTuple):
 
 @dataclass(slots=True)
 class JournalOrder:
-    """Add all messages in the journal's order and call ``finish``. Then ask about the missing ones in the same order."""
+    """Add each message's first copy in the journal's order, and call ``finish``. Then ask about the missing ones in order."""
 
     _positions: dict[Key, int] = field(default_factory=dict)
     """The position of each message's first copy."""

@@ -73,7 +73,7 @@ class Guard:
         fetch_site = headers.get("sec-fetch-site")
         is_ours = fetch_site == "same-origin"
         if fetch_site is None:  # Older browsers send only Origin.
-            is_ours = urlsplit(headers.get("origin", "")).netloc == host
+            is_ours = headers.get("origin") in (f"http://{host}", f"https://{host}")
         return None if is_ours else "This form was submitted from another website and cannot be accepted."
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from starlette.datastructures import Headers
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse
 from starlette.types import Receive, Scope, Send
@@ -59,3 +60,9 @@ async def test_a_cookie_cannot_stop_the_console() -> None:
 
     await Browser(Guard(app), cookie='pmp="' + "\\" * 20 + 'secret"').get("/")
     assert seen == [{"pmp": "secret"}]
+
+
+@pytest.mark.parametrize(("origin", "is_ours"), [("http://localhost:1", True), ("http://[", False), ("null", False)])
+def test_a_browser_that_sends_only_the_origin(origin: str, is_ours: bool) -> None:
+    headers = Headers({"host": "localhost:1", "origin": origin})
+    assert (Guard(PlainTextResponse(""))._find_rejection_reason("POST", headers) is None) == is_ours
