@@ -1,4 +1,7 @@
-"""Messages about the decision on a registration (an application for an account) and its prerequisites (rules 4 and 6–10)."""
+"""Messages about the decision on a registration (an application for an account) and its prerequisites (rules 4 and 6–10).
+
+Class attributes such as ``builds_on``, ``about`` and ``after_failover`` are defined on ``Message``, in ``messages/message.py``.
+"""
 
 from __future__ import annotations
 

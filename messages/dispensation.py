@@ -6,6 +6,8 @@ apply (``messages/asap/fields.csv``). There are three differences:
 * PRE09 is omitted, because ASAP 5.0 withdrew it.
 * AIR09 to AIR11 are omitted, because ``pharmacist`` and the people in ``additional`` carry the same information.
 * Rarely used fields are nested in ``details``, so that ordinary records are processed faster.
+
+Class attributes such as ``builds_on``, ``about`` and ``after_failover`` are defined on ``Message``, in ``messages/message.py``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Messages from an applicant, who registers to get an account (rules 1–4, 6, 7 and 13)."""
+"""Messages from an applicant, who registers to get an account (rules 1–4, 6, 7 and 13).
+
+Class attributes such as ``builds_on``, ``about`` and ``after_failover`` are defined on ``Message``, in ``messages/message.py``.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,9 @@
 """Messages about help desk tickets (rules 70–75).
 
 Free text may contain patient data. It is stored and shown in the portal, but never sent by email (rule 27). ``actor`` is
-the staff member who acts. The requester's messages have no actor. A ticket's ``category`` is its priority.
+the staff member who acts. The requester's messages have no actor. A ticket's ``category`` sets its deadlines.
+
+Class attributes such as ``builds_on``, ``about`` and ``after_failover`` are defined on ``Message``, in ``messages/message.py``.
 """
 
 from __future__ import annotations
@@ -38,7 +40,6 @@ __all__ = [
     "TicketResolved",
 ]
 
-# A ticket's category is its severity.
 Category = Literal["critical", "high", "medium", "low"]
 # A ticket is escalated to the system's vendor, or to the state's IT bureau.
 EscalationTarget = Literal["vendor", "state_bureau"]
@@ -84,7 +85,7 @@ class TicketAnswered(FromStaff):
 
 
 class TicketRecategorised(FromStaff):
-    """Changes the priority (``category``) of a help desk ticket (rule 71)."""
+    """Changes the category of a help desk ticket (rule 71)."""
 
     refusals = codes("same_category", "ticket_closed", "ticket_resolved")
     events = publishes("ticket.recategorised")
