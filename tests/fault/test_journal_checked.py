@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 from datetime import timedelta
+from unittest.mock import AsyncMock
 
 import pytest
 from aio_pika import Message
@@ -24,7 +25,7 @@ from workers.infrastructure.retry import retrying
 from workers.infrastructure.service_loop import FailureTracker
 from workers.recovery.change_records import ChangeRecordWriter
 from workers.recovery.journal_check import JournalCheck
-from workers.recovery.journal_checkpoints import JournalCheckpoints
+from workers.recovery.journal_checkpoints import JournalCheckpoints, open_checkpoints
 from workers.recovery.journal_publisher import JournalPublisher
 
 
@@ -166,6 +167,10 @@ async def test_a_journal_that_confirms_nothing_is_blamed_unless_the_whole_broker
     await checked.check.failures.report(format_intake_key("broker", "app1"), "An alarm")
     assert await checked.failing() == [format_intake_key("broker", "app1")]
     await checked.check.failures.report(format_intake_key("broker", "app1"), None)
+    assert await checked.failing() == await checked.failing() == ["journal_unconfirmed on app1"]
+    await checked.check.failures.report(format_intake_key("broker", "app1"), "An alarm")
+    assert "journal_unconfirmed on app1" in await checked.failing()
+    await checked.check.failures.report(format_intake_key("broker", "app1"), None)
     monkeypatch.undo()
     assert await checked.failing() == []
 
@@ -174,3 +179,19 @@ async def test_a_command_ends_and_names_the_refusal_that_repeats(checked):
     settings = ConsumerSettings(JOURNAL, reconnect_seconds=0, refusals_max=3)
     with pytest.raises(BrokerAway, match="3 times in a row: NOT_FOUND"):
         await QueueConsumer(checked.site.amqp_url, settings, None, checked.check.failures).run()
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+async def test_a_record_with_an_unknown_key_stands_only_for_itself(checked, monkeypatch, is_lost):
+    await declare_journal(checked.site)
+    await checked.work()
+    assert await checked.risk() is None
+    mark = (await checked.notes.store.read(coverage.read)).mark
+    with monkeypatch.context() as journal:
+        if is_lost:
+            journal.setattr(checked.notes, "send", AsyncMock(return_value=True))
+        await checked.work()
+    await checked.work()
+    async with open_checkpoints(checked.site.amqp_url) as checkpoints:
+        lost_number = await checkpoints.find_newest_lost_record(mark, mark.note_no + 1, keys={})
+    assert lost_number == (mark.note_no + 1 if is_lost else 0)

@@ -215,3 +215,19 @@ async def test_a_recovery_without_an_alert_refuses_to_run_beside_a_worker(sender
         code, _, errors = await run_pmp(["recover"], worker.site.environment)
     assert (code != 0, "Stop all processes first" in errors) == (True, True)
     assert await worker.column("SELECT message_id FROM inbox WHERE kind = 'account.suspended'") == []
+
+
+async def test_a_recovery_of_lost_commits_asks_for_a_second_run_which_no_review_replaces(primary):
+    standby = await primary.standby()
+    await primary.open_ticket("lost")
+    await standby.open_ticket("later")
+    await standby.store.write(lambda tx: unrouted.require_recovery(tx, factory.now()))
+    await standby.writer.flush()
+
+    code, out = await standby.site.pmp("recover", "--json")
+
+    assert (code, json.loads(out)["needs_second_run"]) == (1, True)
+    assert (await standby.site.pmp("recover", "--checked", "Done."))[0] == 0
+    assert await standby.store.read(unrouted.is_recovery_due)
+    await standby.recover()
+    assert not await standby.store.read(unrouted.is_recovery_due)
