@@ -18,6 +18,7 @@ from handlers.lists.reading import newest_first, row_to_model
 from handlers.lists.word_patterns import build_search_parameters
 from handlers.operations import unverified_registrations
 from handlers.registration.access_conflicts import ACCESS_TO_VERIFY, Conflict, ConflictFinder, list_open_conflicts
+from handlers.rights.users import has_full_access
 from messages.list import ListRequested
 from messages.lists.accounts import (
     AccessConflict,
@@ -98,6 +99,9 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     # The extra row shows whether there are older changes.
     change_rows = await tx.rows("lists_accounts.changes", account_id=account_id, most=_CHANGES_MAX + 1)
     role = context.programme.roles.find(row["role"])
+    is_limited = None
+    if role is not None and role.training and details["trained_on"] is None:
+        is_limited = not await has_full_access(tx, account_id, role)
 
     # The costly parts are loaded only for a single account, not for a page of them.
     is_single = not is_for_staff or context.message.only is not None
@@ -122,6 +126,7 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
         credentials=[_describe_credential(context, credential_row) for credential_row in credential_rows],
         needs_training=role is not None and role.training,
         trained_on=details["trained_on"],
+        is_limited=is_limited,
         changes=_describe_history(change_rows[:_CHANGES_MAX], is_for_staff=is_for_staff),
         has_older_changes=len(change_rows) > _CHANGES_MAX,
         can_add_dea_number=(role is not None and role.has_dea_number) or None,

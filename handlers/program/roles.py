@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import re
 import tomllib
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import cache, lru_cache
 from importlib import resources
 from pathlib import Path
@@ -120,6 +120,7 @@ class Roles:
 
     def __init__(self, roles: Mapping[str, Role]) -> None:
         self._by_key = {_normalize_name(name): role for name, role in roles.items()}
+        self._spellings = tuple(roles)
 
     def __iter__(self) -> Iterator[Role]:
         return iter(self._by_key.values())
@@ -128,13 +129,20 @@ class Roles:
         """Return the role of this name, or None."""
         return self._by_key.get(_normalize_name(name))
 
+    def list_names(self, condition: Callable[[Role], bool]) -> tuple[str, ...]:
+        """Return the names under which accounts may have the roles that meet a condition.
+
+        If a site's file respells a standard name, older accounts have the standard spelling, and newer ones the site's.
+        """
+        return tuple(name for name in self._spellings if condition(self.named(name)))
+
     def needing(self, credential: str) -> tuple[str, ...]:
         """Return the names of the roles whose access depends on a kind of credential."""
-        return tuple(role.name for role in self if credential in role.credentials)
+        return self.list_names(lambda role: credential in role.credentials)
 
     def needing_agency_list(self) -> tuple[str, ...]:
         """Return the names of the roles whose users must be on their agency's list (rule 8)."""
-        return tuple(role.name for role in self if role.agency_list)
+        return self.list_names(lambda role: role.agency_list)
 
     def find_ignoring_punctuation(self, name: str) -> Role | None:
         """Return the role of this name, or else the only one that differs from it in punctuation alone."""

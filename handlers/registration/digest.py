@@ -122,8 +122,8 @@ async def _describe_waiting_change(context: DigestContext, request: ChangeReques
 @follow_up_section(
     35,
     "Users awaiting training",
-    "These users have limited access until their in-person training. Contact each one to schedule it, and mark the task as "
-    "done. After the training, record it on the user's account.",
+    "These users need an in-person training, and have limited access until then unless noted. Contact each one to schedule "
+    "it, and mark the task as done. After the training, record it on the user's account.",
     key="untrained-users",
     page="admin_account",
 )
@@ -133,10 +133,10 @@ async def untrained_users(context: DigestContext) -> list[DigestEntry]:
     They are listed a week after the role's approval, or at once if they have full access meanwhile.
     """
     untrained: list[trainings.UntrainedAccount] = []
-    for role in context.programme.roles:
-        if role.training:
-            async for page in trainings.iter_untrained(context.tx, role.name):
-                untrained += page if allows_training_grace(role) else [replace(one, has_grace=False) for one in page]
+    for role_name in context.programme.roles.list_names(lambda role: role.training):
+        allows_grace = allows_training_grace(context.programme.roles.named(role_name))
+        async for page in trainings.iter_untrained(context.tx, role_name):
+            untrained += page if allows_grace else [replace(one, has_grace=False) for one in page]
     untrained.sort(key=lambda account: account.role_approved_at)
     entries = []
     for account in untrained:

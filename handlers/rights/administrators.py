@@ -26,10 +26,9 @@ async def is_administrator(context: Context, address: str) -> bool:
 async def list_administrator_addresses(context: Context) -> list[str]:
     """Return the address of each administrator once. Whoever may act as one gets their emails, and nobody else."""
     recipients = [address for address in context.programme.administrators if await is_administrator(context, address)]
-    for role in context.programme.roles:
-        if role.is_admin:
-            role_addresses = await addresses.list_by_role(context.tx, role.name)
-            recipients += [address for address in role_addresses if not is_address_listed(address, recipients)]
+    for role_name in context.programme.roles.list_names(lambda role: role.is_admin):
+        role_addresses = await addresses.list_by_role(context.tx, role_name)
+        recipients += [address for address in role_addresses if not is_address_listed(address, recipients)]
     return recipients
 
 

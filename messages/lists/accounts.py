@@ -178,6 +178,8 @@ class ListedAccount(Shown):
     conflicts: tuple[AccessConflict, ...] | None = None
     specialty: str | None = None
     last_used_on: Day | None = None
+    is_limited: bool | None = None
+    """Whether the missing training limits the user's access. Absent if no training is missing."""
     date_of_birth: Day | None = None
     cases: tuple[AccountCase, ...] | None = None
     other_accounts: tuple[OtherAccount, ...] | None = None

@@ -2,12 +2,53 @@
 
 import pytest
 
+from handlers.context import Context
+from handlers.program.roles import load_roles
+from handlers.rights.administrators import list_administrator_addresses
 from messages.credential import CredentialChanged
+from messages.history import HistoryRequested
+from tests.helpers.databases import change
 from tests.helpers.people import link, own_numbers
 from tests.portal.patients import asking
 from tests.portal.people import ADMIN, DELEGATE
 
 pytestmark = pytest.mark.long
+
+
+def use_roles_file(portal, folder, text):
+    (folder / "roles.toml").write_text(text)
+    portal.use_roles(load_roles(folder / "roles.toml"))
+
+
+async def test_an_account_says_whether_its_missing_training_limits_it(portal, tmp_path):
+    pharmacist, browser = await portal.person("Pharmacist"), await portal.browser(await portal.person(ADMIN))
+    use_roles_file(portal, tmp_path, "[profile.pharmacist]\ntraining = true\n")
+    assert "Access is limited" in (await browser.open(f"/admin/accounts/{pharmacist.id}")).text
+    await change(portal.store, "UPDATE accounts SET training_grace_role = role")
+    assert "Full access continues" in (await browser.open(f"/admin/accounts/{pharmacist.id}")).text
+
+
+async def test_an_administrator_without_reports_follows_requests_but_is_offered_no_report(portal, tmp_path):
+    doctor, browser = await portal.person(), await portal.browser(await portal.person(ADMIN))
+    patient = {"first_name": "Sam", "last_name": "Aspen", "date_of_birth": "1980-01-31"}
+    await portal.does(HistoryRequested, request_id="R-1", requester=doctor.id, patient=patient, is_current_patient=True)
+    for history in ("administrator", "none"):
+        use_roles_file(portal, tmp_path, f'[profile.admin]\nhistory = "{history}"\n')
+        for path in ("/requests", "/requests/R-1"):
+            page = await browser.open(path)
+            offers_report = any("/search" in one.get("href") for one in page.main.all("a"))
+            assert (page.status, offers_report) == (200, history != "none")
+
+
+async def test_accounts_are_found_under_both_spellings_of_a_role(portal, tmp_path):
+    older = await portal.person(ADMIN)
+    use_roles_file(portal, tmp_path, '[role]\nADMIN = "admin"\ndentist = "prescriber"\nOPTOMETRIST = "pharmacist"\n')
+    newer, programme = await portal.person(ADMIN), portal.processor.programme
+    context = {"programme": programme, "now": portal.clock()}
+    addresses = await portal.store.read(lambda tx: list_administrator_addresses(Context(tx=tx, **context)))
+    assert {older.email, newer.email} <= {*addresses}
+    names = {"Dentist", "dentist", "Optometrist", "OPTOMETRIST"}
+    assert names.intersection(programme.roles.needing("csp")) == {"Dentist", "dentist"}
 
 
 async def test_a_delegates_search_follows_the_supervisor(portal):

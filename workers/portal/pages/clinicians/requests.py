@@ -24,6 +24,7 @@ from workers.portal import wording
 from workers.portal.fields import Choice, Text
 from workers.portal.form_data import FormData
 from workers.portal.forms import Form
+from workers.portal.navigation import lacks_reports_for
 from workers.portal.pages.clinicians.history_replies import (
     SEARCH_RIGHTS,
     build_back_link,
@@ -114,6 +115,7 @@ async def earlier_requests(context: RequestContext) -> Response:
         following=answer.next,
         asked_for=describe_search_subject,
         state_tag=get_state_tag,
+        has_reports=_has_reports(context),
     )
 
 
@@ -164,11 +166,17 @@ async def _offer_next_step(
         request=request,
         asked=describe_search_subject(request),
         choose=choice_form if is_choosing else None,
-        reopen=reopen_form if request.report_ids else None,
+        has_reports=_has_reports(context),
+        reopen=reopen_form if request.report_ids and _has_reports(context) else None,
         collect=collect_form if can_collect else None,
         next_step=next_step,
         back=(next_step.title, next_step.path) if next_step else ("Request history", "/requests"),
     )
+
+
+def _has_reports(context: RequestContext) -> bool:
+    """Return whether to offer reports. An administrator whose role has none still follows the requests of others."""
+    return not lacks_reports_for(context.user, "/search")
 
 
 def _may_collect(context: RequestContext, request: ListedRequest, form: Form) -> bool:
