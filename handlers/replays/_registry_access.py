@@ -6,12 +6,14 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from handlers.context import AnyContext
+from handlers.dispensing.entry_numbers import list_numbers
 from handlers.replays.dispensers import find_holder
 from handlers.replays.ordering import leave_out_superseded
 from messages.dispenser import DispenserChanged, DispenserExemptionDeclared, DispenserRegistered
+from messages.import_ import ImportDispensers
 from messages.message import normalize_address
 from store.contract import Transaction
-from store.dispensing import dispensers, number_holders, publishers
+from store.dispensing import dispensers, number_holders, publishers, treatment_statuses
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.treatment_statuses import PROGRAM
 
@@ -51,6 +53,19 @@ async def list_exemption_access(tx: Transaction, message: DispenserExemptionDecl
     if pharmacy is None or message.exemption != "treatment":
         return []
     return await _list_visible_fills(tx, pharmacy.name, list(pharmacy.current_numbers))
+
+
+async def list_import_access(tx: Transaction, message: ImportDispensers) -> list[RemainingAccess]:
+    """Return the access that the rows of treatment programs would end. An import overrules no administrator's denial."""
+    access = []
+    for row in message.rows:
+        if row.facility != PROGRAM and row.exemption != "treatment":
+            continue
+        numbers = list_numbers(row)
+        pharmacy = await find_holder(tx, numbers)
+        if pharmacy is None or await treatment_statuses.load_status(tx, pharmacy.dispenser) != "denied":
+            access += await _list_visible_fills(tx, row.name, numbers)
+    return list(dict.fromkeys(access))  # A dispenser has one row for each exemption.
 
 
 def describe_submitter(sender: str, pharmacy: Dispenser) -> RemainingAccess:

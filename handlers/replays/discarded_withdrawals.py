@@ -15,6 +15,7 @@ from handlers.replays._registry_access import (
     describe_submitter,
     list_entry_access,
     list_exemption_access,
+    list_import_access,
 )
 from handlers.replays.former_addresses import follow_address_changes, follow_later_moves
 from messages.account import AccountCaseClosed, AccountFactorRemoved
@@ -22,7 +23,7 @@ from messages.credential import CredentialChanged, CredentialRosterReceived
 from messages.delegate import DelegateUnlinked
 from messages.dispenser import DispenserChanged, DispenserExemptionDeclared, DispenserRegistered, DispenserSenderDecided
 from messages.history import HistoryRequestDecided
-from messages.import_ import ImportLicenses
+from messages.import_ import ImportDispensers, ImportLicenses
 from messages.registration import RegistrationWithdrawn
 from messages.review import ReviewCaseClosed
 from messages.values.date_display import format_date
@@ -50,6 +51,7 @@ _OCCASIONAL_NAMES: Final = {
     DispenserExemptionDeclared.kind: "an exemption",
     DispenserRegistered.kind: "a registry entry",
     HistoryRequestDecided.kind: "a decision to take back an approval",
+    ImportDispensers.kind: "an import of dispensers",
 }
 """Most messages of these types end no access, so an unreadable one makes no task."""
 
@@ -99,6 +101,8 @@ async def _list_other_access(context: AnyContext) -> list[RemainingAccess]:
                 access = [describe_submitter(message.sender, pharmacy)]
         case HistoryRequestDecided(takes_back=True):
             access = await _list_report_access(context, message.request_id)
+        case ImportDispensers():
+            access = await list_import_access(tx, message)
         case RegistrationWithdrawn():
             registration = await registrations.get(tx, message.registration_id)
             if registration and registration.state not in get_args(registrations.Closed):
