@@ -30,7 +30,7 @@ KEY = "A" * 43 + "="
         ("submit --watch missing --json", 2, "no effect with --watch"),
         ("lists --search maple", 0, "no effect without the name"),
         ("lists open_errors --on-behalf-of kim", 2, "requires --as"),
-        ("pause tickets --why test", 2, "pmp.ticket?"),
+        ("pause tickets --why test", 2, "Did you mean pmp.ticket"),
         ("keys new --key-id Prod_2027", 2, "lowercase"),
         ("stop", 2, "Did you mean pause"),
         ("approve", 2, "Did you mean admin approve"),
