@@ -52,6 +52,20 @@ async def attribute_records(tx: Transaction, records: Sequence[PatientRecord]) -
     return await additional_dea_numbers.apply_main_numbers(tx, matched)
 
 
+async def attribute_for_reviews(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
+    """Return the records like ``attribute_records``, but keep them with the reviews of their prescriber's closed account.
+
+    If that account had another DEA number, its reviews share only the NPI with the open one. So a record with only that NPI
+    stays under it.
+    """
+    matches = [
+        match
+        for match in await _load_matches(tx, records)
+        if match.dea or await prescriber_numbers.is_main_number_shared(tx, match)
+    ]
+    return await additional_dea_numbers.apply_main_numbers(tx, await _load_and_apply(tx, records, matches))
+
+
 async def attribute_by_npi(tx: Transaction, records: Sequence[PatientRecord]) -> Sequence[PatientRecord]:
     """Return the records in the same order. Those that are an account's only by NPI have that account's main number.
 

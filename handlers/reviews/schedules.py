@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from handlers.drugs.derived_fields import complete_drug, is_narcotic
 from handlers.drugs.plausibility import is_supply_too_long
 from handlers.patients.originals import read_original
-from handlers.reviews.attribution import attribute_records
+from handlers.reviews.attribution import attribute_for_reviews
 from handlers.reviews.supply import read_reported_schedules
 from handlers.reviews.treatments import NARCOTIC_V, SCHEDULES
 from store.contract import Transaction
@@ -58,7 +58,7 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
         if schedule:
             scheduled.append((patient, _limit_days_supply(record, drug_table, reported_schedules), schedule))
     # This gives all records of one prescriber's account the same prescriber number.
-    attributed = await attribute_records(tx, [record for _, record, _ in scheduled])
+    attributed = await attribute_for_reviews(tx, [record for _, record, _ in scheduled])
     return [(patient, record, schedule) for (patient, _, schedule), record in zip(scheduled, attributed, strict=True)]
 
 

@@ -107,6 +107,14 @@ async def match_npis(tx: Transaction, record_numbers: Iterable[str]) -> list[Acc
     return [match for match in await match_accounts(tx, pairs) if match.counts_as]
 
 
+async def is_main_number_shared(tx: Transaction, match: AccountMatch) -> bool:
+    """Return whether the closed accounts with the NPI of a match, if there are any, all have its main number too."""
+    rows = await tx.rows("prescriber_numbers.npi_registrations", npi=match.npi)
+    other_ids = sorted({row["registration_id"] for row in rows} - {match.account_id})
+    accounts = await tx.rows("reviews.of_accounts", ids=json.dumps(other_ids)) if other_ids else ()
+    return all(match.counts_as in reviews.read_numbers(account) for account in accounts)
+
+
 async def find_unregistered_numbers(tx: Transaction, own_numbers: Collection[str]) -> set[str]:
     """Return the DEA numbers that no account has, and that were reported with the NPI among a prescriber's numbers."""
     stored = await _load_with_numbers(tx, own_numbers)

@@ -318,3 +318,16 @@ async def test_fills_with_only_an_npi_leave_an_account_whose_npi_is_corrected(of
     assert await load_treatments(office) == [(MAIN, 1)]
     await correct_account(office, npi=OTHER_NPI)
     assert await load_treatments(office) == [(NPI, 1)]
+
+
+@pytest.mark.parametrize(("new_dea", "prescriber"), [(MAIN, MAIN), (SECOND, NPI)])
+async def test_a_closed_accounts_review_still_counts_for_a_fill_with_only_an_npi(office, new_dea, prescriber):
+    await open_linden(office)
+    await fill(office, "")
+    await office.ask("SAM", *ROBIN)
+    await office.send(AccountDeactivated(account_id="SAM", ground="other", **ADMIN))
+    await office.read_all()
+    await open_account(office.store, "SAM2", last_name="Linden", dea=new_dea, npi=NPI)
+    treatments = await load_treatments(office)
+    assert await rows(office.store, "SELECT prescriber FROM missed_reviews") == []
+    assert treatments == [(prescriber, 1)]
