@@ -41,7 +41,7 @@ class _Credit(NamedTuple):
     also_key: str = ""
     """The result of ``find_alternate_key``."""
     future_keys: Sequence[str] = ()
-    """The keys of both sexes for a new patient of unknown sex, whose first fill may have either (rule 106)."""
+    """The result of ``find_future_keys``."""
     may_have_fills: bool = True
     """Whether the review counts for a fill, or for one that cannot be searched yet. A misspelled name has none."""
 
@@ -93,15 +93,28 @@ async def _decide_credit(tx: Transaction, key: str, person: Person) -> _Credit:
     """Decide for which fills a review of this person counts. Without a sex, it counts for neither of two namesakes."""
     also_key = await find_alternate_key(tx, person)
     unprojected = UnprojectedRecords(tx)
-    if await _has_fills(unprojected, filter(None, (key, also_key)), person):
+    birth_dates = dict.fromkeys(filter(None, (key, also_key)), person.born_on)
+    if await _find_keys_with_fills(unprojected, birth_dates):
         return _Credit(also_key)
-    keys_of_sexes = [] if key_without_sex(person) else sorted(_build_keys_of_sexes(person) - {key})
-    has_namesakes = await _has_fills(unprojected, keys_of_sexes, person)
+    future_keys = await find_future_keys(tx, [person])
     return _Credit(
         also_key,
-        future_keys=() if has_namesakes else keys_of_sexes,
+        future_keys=future_keys.get(person, ()),
         may_have_fills=unprojected.complete_to is not None,  # It is set if some records could not be searched.
     )
+
+
+async def find_future_keys(tx: Transaction, people: Iterable[Person]) -> dict[Person, list[str]]:
+    """Return the keys of both sexes for each new patient of unknown sex, whose first fill may have either (rule 106)."""
+    without_sex = sorted((person for person in people if not key_without_sex(person)), key=attrgetter("born_on"))
+    future_keys = {}
+    for start in range(0, len(without_sex), _PEOPLE_AT_ONCE):
+        batch = without_sex[start : start + _PEOPLE_AT_ONCE]
+        candidates = {person: {patient_key(person), *_build_keys_of_sexes(person)} for person in batch}
+        for person, keys_with_fills in (await _select_keys_with_fills(tx, candidates)).items():
+            if not keys_with_fills:
+                future_keys[person] = sorted(candidates[person] - {patient_key(person)})
+    return future_keys
 
 
 def key_without_sex(person: Person) -> str:
@@ -146,21 +159,19 @@ async def _were_kept_apart(tx: Transaction, keys: Iterable[str]) -> bool:
 
 async def _find_keys_of_only_sex(tx: Transaction, people: Iterable[Person]) -> dict[Person, str]:
     """Return the key of the sex that has fills, for each person who has fills under exactly one."""
-    candidates = {person: _build_keys_of_sexes(person) for person in people}
+    found = await _select_keys_with_fills(tx, {person: _build_keys_of_sexes(person) for person in people})
+    return {person: keys.pop() for person, keys in found.items() if len(keys) == 1}
+
+
+async def _select_keys_with_fills(tx: Transaction, candidates: Mapping[Person, set[str]]) -> dict[Person, set[str]]:
+    """Return those of each person's keys that have a fill."""
     birth_dates = {key: person.born_on for person, keys in candidates.items() for key in keys}
     keys_with_fills = await _find_keys_with_fills(UnprojectedRecords(tx), birth_dates)
-    found = {person: keys & keys_with_fills for person, keys in candidates.items()}
-    return {person: keys.pop() for person, keys in found.items() if len(keys) == 1}
+    return {person: keys & keys_with_fills for person, keys in candidates.items()}
 
 
 def _build_keys_of_sexes(person: Person) -> set[str]:
     return {patient_key(person._replace(gender=sex)) for sex in "FM"}
-
-
-async def _has_fills(unprojected: UnprojectedRecords, keys: Iterable[str], person: Person) -> bool:
-    """Return whether a fill is found under one of these keys of a person."""
-    birth_dates = dict.fromkeys(keys, person.born_on)
-    return bool(birth_dates and await _find_keys_with_fills(unprojected, birth_dates))
 
 
 async def _find_keys_with_fills(unprojected: UnprojectedRecords, birth_dates: Mapping[str, str]) -> set[str]:
