@@ -28,6 +28,8 @@ from pydantic import (
     JsonValue,
     SerializerFunctionWrapHandler,
     StringConstraints,
+    ValidationInfo,
+    field_validator,
 )
 from pydantic_core import CoreSchema, PydanticCustomError, PydanticKnownError, core_schema
 
@@ -180,6 +182,16 @@ class Message(BaseModel):
     def is_withdrawal(self) -> bool:
         """Return whether the message only takes access away. `pmp recover` repeats it unless that access was restored."""
         return False
+
+    @field_validator("*")
+    @classmethod
+    def _refuse_blank_line(cls, value: object, info: ValidationInfo) -> object:
+        """Refuse a required line of only spaces like an empty one. The types allow it, because stored parts may have one."""
+        if isinstance(value, str) and value.isspace():
+            field = cls.model_fields[info.field_name or ""]
+            if field.is_required() and AfterValidator(_validate_line) in field.metadata:
+                raise PydanticKnownError("string_too_short", {"min_length": 1})
+        return value
 
     @classmethod
     def __pydantic_init_subclass__(cls, **kwargs: Any) -> None:
