@@ -13,7 +13,7 @@ from handlers.patients.keys import Person, hash_id_suffix, patient_key
 from handlers.patients.lookup import build_person
 from handlers.program.roles import Role
 from handlers.registry import handles
-from handlers.reviews.reviews import find_alternate_keys
+from handlers.reviews.reviews import find_alternate_keys, find_future_keys
 from handlers.reviews.similar_names import build_searched_names
 from handlers.switching.accounts import UNKNOWN_ACCOUNT
 from handlers.switching.tally import RowRefused, store_row_by_row
@@ -55,7 +55,13 @@ async def _store_batch(context: HandlerContext[ImportReviews]) -> Outcome:
     people = set(new_reviews.values())
     alternate_keys = await find_alternate_keys(tx, people)
     also_keys = {review: alternate_keys[person] for review, person in new_reviews.items()}
-    await imported_reviews.insert(tx, also_keys, accounts, seq=context.seq)
+    future_keys = await find_future_keys(tx, (person for person in people if not alternate_keys[person]))
+    in_advance = {
+        review._replace(patient_key=key, part=""): ""
+        for review, person in new_reviews.items()
+        for key in future_keys.get(person, ())
+    }
+    await imported_reviews.insert(tx, in_advance | also_keys, accounts, seq=context.seq)
     await similar_names.add_imported_names(tx, build_searched_names(people), seq=context.seq)
     return outcome
 
