@@ -164,6 +164,8 @@ def _select_owed_days(dispenser: OverdueDispenser, stretch: list[date], policy: 
     """
     if dispenser.kind != "veterinarian":
         return [day for day in stretch if not is_closed(dispenser, day, duty) and _is_usual_day(dispenser, day, policy)]
+    if stretch[-1] == dispenser.last_closed_on:  # The closing has cut this week short.
+        return stretch
     # A veterinarian owes only whole weeks. If a late submission skipped a week, it may still have its last day.
     neighbors = (stretch[0] - _DAY, stretch[-1] + _DAY)
     is_skipped = stretch[-1] < dispenser.covered_to and not any(_has_no_duty(dispenser, day, duty) for day in neighbors)

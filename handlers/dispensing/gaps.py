@@ -212,7 +212,8 @@ async def keep_days_before_closing(context: AnyContext, dispenser: Dispenser, be
     if history.covered_to <= before.covered_to:
         return
     started = _start_at_go_live(before, context.today, context.policy)
-    gaps = _find_gaps(started, before.closed_on, (), context.policy, seq=context.seq)
+    # A veterinarian's last days are owed only after a whole week has passed, so the days of the closing count too.
+    gaps = _find_gaps(started, max(before.closed_on, context.today - _DAY), (), context.policy, seq=context.seq)
     if await dispensers.has_stopped_reminders(context.tx, dispenser.dispenser):
         gaps = [replace(gap, seq=context.seq, number=history.number, is_dismissed=True) for gap in gaps]
     await _store_gaps(context, history, gaps, sender=next(iter(dispenser.submitters), ""))

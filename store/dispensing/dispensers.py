@@ -147,6 +147,8 @@ class OverdueDispenser:
     """The days of its rejected records that still await their correction."""
     closings: tuple[Period, ...] = ()
     """Those of its exemptions in which it is temporarily closed."""
+    last_closed_on: date | None = None
+    """The day on which it had closed before it last started again."""
 
     @property
     def number(self) -> str:
@@ -448,8 +450,11 @@ async def read_with_periods(
     keys = list(covered_to)
     zero_reports = await load_zero_periods(tx, keys)
     exemptions = await _load_exemptions(tx, keys)
-    weekday_rows = await tx.rows("dispensers.closed_weekdays", dispensers=json.dumps(keys))
-    closed_weekdays = {row["dispenser"]: tuple(json.loads(row["closed_weekdays"])) for row in weekday_rows}
+    closing_rows = await tx.rows("dispensers.closed_weekdays", dispensers=json.dumps(keys))
+    closed_weekdays = {row["dispenser"]: tuple(json.loads(row["closed_weekdays"])) for row in closing_rows}
+    last_closed_on = {
+        row["dispenser"]: date.fromisoformat(row["last_closed_on"]) for row in closing_rows if row["last_closed_on"]
+    }
     gaps = await reporting_gaps.load_for_dispensers(tx, keys)
     periods = []
     for key in keys:
@@ -468,6 +473,7 @@ async def read_with_periods(
             exemptions=tuple(exemption.period for exemption in exemptions[key]),
             closings=_list_closings(exemptions[key]),
             closed_weekdays=closed_weekdays[key],
+            last_closed_on=last_closed_on.get(key),
             gaps=tuple(gaps[key]),
             fills=fills[key],
             rejected_days=frozenset(rejected_days.get(key, ())),

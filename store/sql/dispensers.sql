@@ -10,6 +10,8 @@ ON CONFLICT (dispenser) DO UPDATE SET name = excluded.name, kind = excluded.kind
     contact_phone = excluded.contact_phone, submitters = excluded.submitters, seq = excluded.seq,
     covered_to = CASE WHEN dispensers.closed_on <= excluded.registered_on THEN excluded.covered_to
         ELSE dispensers.covered_to END,
+    last_closed_on = CASE WHEN dispensers.closed_on <= excluded.registered_on THEN dispensers.closed_on
+        ELSE dispensers.last_closed_on END,
     closed_on = CASE WHEN dispensers.closed_on > excluded.registered_on THEN dispensers.closed_on END
 
 -- name: change
@@ -200,7 +202,7 @@ WHERE ((d.closed_on IS NULL OR d.covered_to < d.closed_on) AND d.covered_to <= :
         AND e.dispenser = o.number AND e.prescription_number = '' AND e.corrected_at IS NULL AND e.problem = 'failed_file') > 0
 
 -- name: closed_weekdays
-SELECT dispenser, closed_weekdays FROM dispensers WHERE dispenser {in texts :dispensers}
+SELECT dispenser, closed_weekdays, last_closed_on FROM dispensers WHERE dispenser {in texts :dispensers}
 
 -- name: lock sqlite
 -- SQLite has only one writer, so it needs no lock.

@@ -220,6 +220,24 @@ async def test_the_days_that_were_missing_at_a_closing_stay_missing_after_a_reop
     assert bool(await month.tasks(23)) == bool(await month.remind_of_days(23)) == (not stops_reminders)
 
 
+@pytest.mark.long
+@pytest.mark.parametrize(("reopened_on", "missing"), [(11, []), (22, [(june(7), june(10))])])
+async def test_a_veterinarian_owes_the_same_last_days_after_a_reopening(store, reopened_on, missing):
+    month = await ReportingMonth.begin(store, dispenser_kind="veterinarian")
+    await month.send_file(6, fill(5))
+    month.go_to(10)
+    await decide(month, DispenserClosed, closed_on=june(10))
+    month.go_to(reopened_on)
+    for _ in range(2):
+        (pharmacy,) = (await month.patient_report()).pharmacies
+        assert [(period.from_on, period.to_on) for period in pharmacy.missing_periods or ()] == missing
+        await register(month, dispenser_kind="veterinarian")
+    await month.send_file(reopened_on + 1, fill(reopened_on + 1))
+    assert await month.missing_days() == missing
+    await month.send_zero_report(reopened_on + 2, 7, 10)
+    assert await month.missing_days() == await month.open_errors() == []
+
+
 async def test_a_closing_on_the_calendar_s_last_day_can_be_undone(month):
     await decide(month, DispenserClosed, closed_on=date.max)
     await decide(month, DispenserChanged, **ENTRY, reopens=True, was_mistake=True)
