@@ -27,6 +27,7 @@ from store.dispensing import dispensers, exempt_records, number_holders, pharmac
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.exempt_records import ChangedExemption
 from store.dispensing.extracts import IMPORTED
+from store.dispensing.program_numbers import MarksChange
 from store.reviews import projection_progress, treatments
 
 
@@ -48,6 +49,8 @@ async def update_exemption_marks(context: Context) -> AsyncIterator[None]:
                 if not _is_wrongly_marked(row, exemption, dispenser, context.policy):
                     continue
                 if row["seq"] <= projected_seq:
+                    if exemption.is_repair and EXEMPT in row["marks"]:
+                        await change(context, partial(_record_repair, row=row, dispenser=dispenser, seq=projected_seq))
                     await change(context, partial(_store_marks, row=row, dispenser=dispenser, exemption=exemption))
                 else:  # The projection may be about to copy the old mark, so this record waits for the next run.
                     is_complete = False
@@ -92,6 +95,12 @@ def _is_still_exempt(row: Row, reason: str, dispenser: Dispenser, policy: Policy
         return registered_reason == reason
     # The file may have stated a type of facility, which is not stored. A mark that this could explain stays.
     return any(find_facility_exemption(row, facility, policy) == reason for facility in FACILITY_OF_TYPE.values())
+
+
+async def _record_repair(context: Context, row: Row, dispenser: Dispenser, seq: int) -> None:
+    """Have only those alerts emailed that still hold today, among the ones that a wrong mark has hidden (rule 29)."""
+    marks_change = MarksChange(context.today, upto_seq=seq)
+    await program_numbers.record_other_change(context.tx, dispenser.dispenser, row["dispenser"], marks_change)
 
 
 async def _store_marks(context: Context, row: Row, dispenser: Dispenser, exemption: ChangedExemption) -> None:

@@ -70,6 +70,7 @@ async def protect_records(tx: Transaction, runs: Iterable[tuple[PharmacyRegistra
     for source, contents in runs:
         claims.update(_iter_claims(source, contents))
         await _check_former_numbers(tx, source, contents)
+        await _follow_unregistered_numbers(tx, source, contents)
         await _watch_unlisted_products(tx, source, contents)
         for key in source.other_entries:
             other_sites.update((key, content.dispenser) for content in contents)
@@ -104,6 +105,17 @@ def _reports_treatment(source: PharmacyRegistration, contents: Sequence[Content]
 def is_for_dependence(original: str) -> bool:
     """Return whether a record, as it was reported, gives opioid dependence as its purpose."""
     return read_original(original)("DSP24") == DEPENDENCY_TREATMENT
+
+
+async def _follow_unregistered_numbers(
+    tx: Transaction, source: PharmacyRegistration, contents: Sequence[Content]
+) -> None:
+    """Remember the DEA number that a program's entry lacks, so that a later drug table reaches the marks under it."""
+    program = source.known
+    if program is None or not source.is_program or program.dea:
+        return
+    numbers = {content.dispenser for content in contents}.difference(program.numbers, program.shared_numbers)
+    await program_numbers.set_program(tx, program.dispenser, numbers, is_program=True)
 
 
 async def _watch_unlisted_products(tx: Transaction, source: PharmacyRegistration, contents: Sequence[Content]) -> None:

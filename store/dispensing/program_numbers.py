@@ -93,6 +93,12 @@ async def record_change(tx: Transaction, check: PendingCheck, change: MarksChang
     )
 
 
+async def record_other_change(tx: Transaction, dispenser: str, number: str, change: MarksChange) -> None:
+    """Do the same for a change that no check has made."""
+    await watch(tx, dispenser, number)
+    await record_change(tx, PendingCheck(number, dispenser, is_program=0, requests=0), change)
+
+
 async def finish_check(tx: Transaction, check: PendingCheck) -> bool:
     """Store that a check is done, unless another was requested meanwhile. Return whether the patients need a recount."""
     key = {"number": check.number, "dispenser": check.dispenser}

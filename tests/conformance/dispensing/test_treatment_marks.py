@@ -7,12 +7,13 @@ from datetime import date
 
 import pytest
 
-from messages.dispenser import DispenserExemptionEnded
-from store.dispensing.drugs import Composition, Drug
+from handlers.outcomes import DONE
+from messages.dispenser import DispenserExemptionDeclared, DispenserExemptionEnded
+from store.dispensing.drugs import Composition, Drug, load_by_ndc
 from tests.conformance.measures.quarter import ALPRAZOLAM, BUPRENORPHINE, METHADONE, OXYCODONE, UNKNOWN
 from tests.helpers.databases import change, rows
 from tests.helpers.missed_reviews import count_missed_reviews
-from tests.helpers.treatment_programs import PROGRAM, WAYS, Registry
+from tests.helpers.treatment_programs import DOCTORS_NPI, PROGRAM, WAYS, Registry
 
 CLINIC, NEW, STORE, NPI = "AB1234563", "FE1234563", "BX1234563", "1234567893"
 DOSE, OVERLAP = "daily_mme", "opioid_with_benzodiazepine"
@@ -139,6 +140,35 @@ async def test_taking_back_alerts_once_about_the_present_and_not_about_the_past(
 
     await registry.fill(STORE, 1, patient="Quentin", DSP08=OXYCODONE, DSP03="20260301", DSP05="20260301")
     assert await list_due_alerts(registry) == []  # That has recounted the past episode.
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("reason", ["administered", "treatment"])
+async def test_the_repair_of_a_wrong_exemption_emails_only_the_alert_that_holds_today(registry, reason):
+    exemption = DispenserExemptionDeclared(dispenser=CLINIC, exemption=reason, from_on=date(2026, 1, 1))
+    assert await registry.send(exemption) == DONE
+    await registry.fill(CLINIC, 80)
+    await registry.fill(CLINIC, 81, patient="Quentin", **PAST)
+    assert await list_due_alerts(registry) == []
+    await change(
+        registry.store, "UPDATE dispenser_exemptions SET from_on = '2026-09-01', is_unchecked = 1, is_repair = 1"
+    )
+    assert await list_due_alerts(registry) == [DOSE]
+    assert await rows(registry.store, "SELECT marks FROM dispensations") == [("returned",)] * 2
+    assert [await registry.count_alert_emails(), await registry.count_alert_emails()] == [1, 0]
+    assert await rows(registry.store, "SELECT * FROM missed_reviews") == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("dea", [NEW, None])
+async def test_a_program_s_unlisted_product_counts_once_it_is_listed_as_another_opioid(registry, dea):
+    await registry.register(dea, npi=DOCTORS_NPI, facility=PROGRAM)
+    await registry.fill(NEW, 80, npi=DOCTORS_NPI, DSP08=UNKNOWN)
+    await registry.settle()
+    table = await registry.store.read(lambda tx: load_by_ndc(tx, [OXYCODONE]))
+    await registry.load_drug(replace(table[OXYCODONE], ndc=UNKNOWN))
+    await registry.settle()
+    assert (await registry.read_doses(), await registry.disclosed()) == ({80: 120}, set())
 
 
 async def test_a_late_record_of_a_past_episode_is_still_news(registry):
