@@ -34,6 +34,7 @@ from messages.ticket import (
     TicketReplyReceived,
     TicketResolved,
 )
+from messages.values.ticket_turns import select_unanswered
 from store.help_desk import ticket_targets, tickets
 from store.help_desk.tickets import Act, Ticket, TicketStep
 
@@ -168,13 +169,14 @@ async def reopen_ticket(context: HandlerContext[TicketReopened]) -> Done:
 
 @handles(TicketReplyReceived)
 async def store_ticket_reply(context: HandlerContext[TicketReplyReceived]) -> Done:
-    """Store a reply of the requester. It reopens a resolved ticket (rule 75)."""
+    """Store a reply of the requester. It reopens a resolved ticket (rules 74, 75)."""
     ticket = await _load_for_step(context, "reply_received")
     reply = context.message.reply
     if ticket.ended_at is not None:
         await _reopen(context, ticket, "reply_received", reply)
     else:
-        await _store_step(context, ticket, "reply_received", reply)
+        ticket = await _store_step(context, ticket, "reply_received", reply)
+        await _announce_reply_if_urgent(context, ticket)
     return DONE
 
 
@@ -255,8 +257,7 @@ async def _announce_critical(context: HandlerContext[Any], ticket: Ticket, deadl
         "since_text": format_local_datetime(context.now, context.policy),
         **deadline_texts,
     }
-    recipients = [*await list_on_call_addresses(context), *await _list_help_desk_addresses(context)]
-    for recipient in dict.fromkeys(recipients):
+    for recipient in await _list_urgent_addresses(context, ticket):
         context.notify("ticket.critical", recipient, template_vars, occasion=f"{ticket.number}:{ticket.period}")
 
 
@@ -274,12 +275,31 @@ async def _announce_high(
     occasion = ticket.number
     if event != "opened":
         occasion = f"{ticket.number}:{ticket.period}"
-    for recipient in await _list_help_desk_addresses(context):
+    for recipient in await _list_urgent_addresses(context, ticket):
         context.notify("ticket.opened_administrators", recipient, template_vars, occasion=occasion)
 
 
-async def _list_help_desk_addresses(context: HandlerContext[Any]) -> list[str]:
-    return [*await list_administrator_addresses(context), *await list_support_staff_addresses(context)]
+async def _announce_reply_if_urgent(context: HandlerContext[Any], ticket: Ticket) -> None:
+    """Email the help desk about the reply just stored on a critical or high ticket, unless an earlier one is unanswered."""
+    if ticket.category not in ("critical", "high"):
+        return
+    unanswered = select_unanswered(await tickets.list_steps(context.tx, ticket))
+    if sum(step.act == "reply_received" for step in unanswered) > 1:
+        return
+    template_vars = {
+        "number": ticket.number,
+        "category": category_name(ticket.category),
+        "replied_at_text": format_local_datetime(context.received_at, context.policy),
+    }
+    for recipient in await _list_urgent_addresses(context, ticket):
+        context.notify("ticket.reply_received", recipient, template_vars, occasion=f"{ticket.number}:{ticket.revision}")
+
+
+async def _list_urgent_addresses(context: HandlerContext[Any], ticket: Ticket) -> list[str]:
+    """Return who is emailed at once about a critical or high ticket (rule 74)."""
+    on_call = await list_on_call_addresses(context) if ticket.category == "critical" else ()
+    help_desk = [*await list_administrator_addresses(context), *await list_support_staff_addresses(context)]
+    return list(dict.fromkeys([*on_call, *help_desk]))
 
 
 def _publish_ticket_event(context: HandlerContext[Any], action: str, ticket: Ticket) -> None:

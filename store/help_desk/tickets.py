@@ -100,6 +100,11 @@ async def store_step(tx: Transaction, after: Ticket, step: TicketStep) -> Ticket
     return after
 
 
+async def list_steps(tx: Transaction, ticket: Ticket) -> list[TicketStep]:
+    """Return a ticket's steps, oldest first."""
+    return [build_from_row(TicketStep, row) for row in await tx.rows("tickets.steps", ticket_no=ticket.no)]
+
+
 @dataclass(frozen=True, slots=True)
 class UnansweredStep:
     """A step of an open ticket. ``list_unanswered_steps`` returns the oldest one to which staff have not responded."""

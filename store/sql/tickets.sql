@@ -52,5 +52,8 @@ WHERE no = :no AND revision = :revision
 INSERT INTO ticket_history (ticket_no, revision, act, actor, state, category, target, text, acted_at, seq)
 VALUES (:ticket_no, :revision, :act, :actor, :state, :category, :target, :text, :acted_at, :seq)
 
+-- name: steps
+SELECT act, actor, acted_at AS at, seq, text, target FROM ticket_history WHERE ticket_no = :ticket_no ORDER BY revision
+
 -- name: subject
 SELECT subject FROM tickets WHERE number = :number AND number <> ''

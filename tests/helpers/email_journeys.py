@@ -148,6 +148,7 @@ async def _help_desk(bench: HandlerBench) -> None:
         assert await bench.sweep(CREATED.date(), "ticket_targets")
     for act in (
         "answered",
+        "reply_received",
         "recategorised",
         "escalated",
         "resolved",

@@ -43,6 +43,7 @@ class Ticket:
     state: str = "open"
     is_answered: bool = False
     has_new_reply: bool = False
+    is_reply_unanswered: bool = False
     ended_at: datetime | None = None
     targets: list[Target] = field(default_factory=list)
 
@@ -95,6 +96,7 @@ class HelpDesk:
         if ticket.state == "closed":
             return "refused"
         ticket.is_answered, ticket.has_new_reply = True, False
+        ticket.is_reply_unanswered = False
         self._end(at, ticket, what="response")
         self.book.expect(at, "ticket.answered", ticket.email)
         return "done"
@@ -117,16 +119,25 @@ class HelpDesk:
     def _back(self, at: datetime, ticket: Ticket, *, is_reply: bool) -> str:
         """Reopen within 14 days. A reply reopens a resolved ticket, but not a closed one (rule 75)."""
         if ticket.state == "open":
-            ticket.has_new_reply |= is_reply
+            if is_reply:
+                self._replied(at, ticket)
             return "done" if is_reply else "refused"
         assert ticket.ended_at is not None
         is_over = local_day(at) > local_day(ticket.ended_at) + timedelta(days=14)
         if is_over or (is_reply and ticket.state == "closed"):
             return "refused"
         ticket.state, ticket.is_answered, ticket.ended_at = "open", False, None
+        ticket.is_reply_unanswered = is_reply
         self.book.expect(at, "ticket.reopened", ticket.email)
         self._begin(at, ticket)
         return "done"
+
+    def _replied(self, at: datetime, ticket: Ticket) -> None:
+        """Tell about the first of several replies to a critical or high ticket (rule 74)."""
+        if ticket.category in ("critical", "high") and not ticket.is_reply_unanswered:
+            for person in (*self.book.administrators(), *([ON_CALL] if ticket.category == "critical" else [])):
+                self.book.expect(at, "ticket.reply_received", person)
+        ticket.has_new_reply = ticket.is_reply_unanswered = True
 
     def _begin(self, at: datetime, ticket: Ticket) -> None:
         kinds = [("resolution", RESOLUTION), *([] if ticket.is_answered else [("response", RESPONSE)])]

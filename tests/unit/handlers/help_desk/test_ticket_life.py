@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -150,6 +151,25 @@ async def test_rule_74_without_a_person_on_call_the_administrators_get_critical_
     assert bench.sent == [
         ("ticket.opened", BO), ("ticket.critical", "a@example.org"), ("ticket.critical", "b@example.org"),
     ]  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("category", "told"),
+    [("critical", ["night", "a", "b", "support"]), ("high", ["a", "b", "support"]), ("medium", [])],
+)
+async def test_rule_74_replies_in_a_row_to_an_urgent_ticket_cause_one_email(
+    bench: HandlerBench, category, told
+) -> None:
+    bench.programme = replace(bench.programme, on_call=("night@example.org",), support_staff=(STAFF,))
+    await bench.send(opened(category=category))
+    for _ in range(2):
+        await _do(bench, "answered", "reply_received")
+        assert bench.sent == [("ticket.reply_received", f"{name}@example.org") for name in told]
+        assert all("Jordan" not in str(mail.facts) for mail in bench.mails)
+        await _do(bench, "assigned", "reply_received")
+        assert bench.sent == []
+    await _do(bench, "resolved", "reply_received", "reply_received")
+    assert bench.sent == []  # The reopening was announced.
 
 
 async def test_rule_71_the_administrators_read_until_when_to_answer(bench: HandlerBench) -> None:

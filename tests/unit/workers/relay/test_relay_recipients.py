@@ -39,7 +39,7 @@ def test_the_list_of_urgent_notices() -> None:
     """Alerts, critical tickets, misconduct reports, and what is valid for minutes only (rules 22, 25, 36, 37, 74)."""
     assert example_renderer().urgent == {
         "ticket.critical", "conduct.reported", "account.password_reset", "account.email_change_confirm", "account.locked",
-        "administrators.need", "account.entry_link",
+        "administrators.need", "account.entry_link", "ticket.reply_received",
     }  # fmt: skip
 
 
