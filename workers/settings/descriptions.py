@@ -112,6 +112,8 @@ def describe_database(settings: Settings) -> str:
 def mask_url(url: str) -> str:
     """Return the address without its password and its query."""
     parts = urlsplit(url)
+    if parts.netloc and "@" in parts.path:  # All that precedes it may be a login whose password has a slash.
+        parts = parts._replace(netloc="***", path="/***")
     if parts.query:
         parts = parts._replace(query="***")
     if parts.password is not None:

@@ -30,6 +30,8 @@ from workers.settings.sources import Variables, read_file, settings_file
 from workers.settings.verified_tls import refuse_unverified, refuse_unverified_address
 from workers.settings.web import PORT_MAX, SEALING_KEY_ID, WebSettings
 
+_HOST_IN_PATH = re.compile(r"@.*[.:/]")
+"""An @ before something like a host. The name of a database or a virtual host, such as ``pmp@test``, may have one too."""
 _AUDIT_KEY_CHARS_MIN = 16
 """A person with access to the database could guess a shorter key."""
 _KEY_BYTES = 32
@@ -437,7 +439,7 @@ def _split_url_with_password(url: str) -> SplitResult:
     except ValueError:  # Its text can quote the password.
         raise ValueError(f"must be a valid URL; {advice}") from None
     first_query_name, _, _ = parts.query.partition("=")
-    if "@" in parts.path + first_query_name + parts.fragment:
+    if _HOST_IN_PATH.search(parts.path) or "@" in first_query_name + parts.fragment:
         raise ValueError(f"has an @ after the host; {advice}")
     return parts
 

@@ -78,7 +78,7 @@ async def lists(
     if is_own_list and (state or search):
         raise WrongUse("--state and --search require an option that specifies a user, such as --administrator.")
     if is_own_list and on_behalf_of:
-        raise WrongUse("--on-behalf-of requires --as with the delegate's account.")
+        print_notice("warning: --on-behalf-of has no effect without --as and the delegate's account.")
     request_fields = {field: value or None for field, value in options.items()}
     settings = load_site_settings()
     async with Publisher(require_broker_url(settings), app_id=build_operator_app_id(settings)) as publisher:

@@ -11,6 +11,7 @@ from messages.errors import Misconfigured
 from messages.message import is_sealed
 from workers.command_support.terminal import wrap_text
 from workers.settings import load_settings
+from workers.settings.descriptions import mask_url
 from workers.settings.overrides import list_overridden_settings
 from workers.settings.sources import find_origin
 from workers.settings.warnings import list_warnings
@@ -29,7 +30,7 @@ KEY = "A" * 43 + "="
         ("submit --watch . other", 2, "Nothing was sent"),
         ("submit --watch missing --json", 2, "no effect with --watch"),
         ("lists --search maple", 0, "no effect without the name"),
-        ("lists open_errors --on-behalf-of kim", 2, "requires --as"),
+        ("lists open_errors --on-behalf-of kim", 78, "no effect without --as"),  # The site has no broker.
         ("pause tickets --why test", 2, "Did you mean pmp.ticket"),
         ("keys new --key-id Prod_2027", 2, "lowercase"),
         ("stop", 2, "Did you mean pause"),
@@ -83,10 +84,16 @@ def test_a_setting_that_cannot_work_is_rejected(name, value, advice):
         ("console_url", "http://127.0.0.1:8484"),
         ("store", "postgresql://pmp:2024%23word9@127.0.0.1/pmp?application_name=pmp@one"),
         ("store", "data@2027/pmp.db"),
+        ("store", "postgresql://pmp:word9@127.0.0.1/pmp@test"),
+        ("amqp_url", "amqp://pmp:word9@127.0.0.1/pmp@test"),
     ],
 )
 def test_a_similar_setting_that_works_is_accepted(name, value):
     assert getattr(load_settings(**{name: value}), name)
+
+
+def test_a_path_that_may_be_part_of_a_password_is_hidden():
+    assert mask_url("amqp://pmp:P@ss/word9@broker") == "amqp://***/***"
 
 
 @pytest.mark.parametrize("key_id", ["k-1", "K1", "k_1", "k" * 32, "k" * 33])
