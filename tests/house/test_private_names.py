@@ -26,6 +26,7 @@ def test_the_product_uses_no_other_private_name():
         "_read_products",
         "_sanctions_by_scope",
         "_sanctions_by_serial",
+        "_serve",
         "_watch",
     }
     of_named_tuples = {"_asdict", "_fields", "_make", "_replace"}  # These are public.
