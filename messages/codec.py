@@ -24,7 +24,7 @@ from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
 from messages.files.archives import is_archive
 from messages.files.documents import build_json_error, convert_json_to_utf8
 from messages.files.gunzip import gunzip
-from messages.message import Message, field_names, find_model
+from messages.message import STORED, Message, field_names, find_model
 from messages.values.field_hints import list_field_hints
 
 if TYPE_CHECKING:  # Every client imports this module, and these two load half of all models.
@@ -116,8 +116,10 @@ class Limits:
         return self.json_bytes_max if model is None or model.content_type != ASAP else self.file_bytes_max
 
 
-def decode(envelope: Envelope, limits: Limits) -> Message:
+def decode(envelope: Envelope, limits: Limits, *, is_stored: bool = False) -> Message:
     """Return the message in this envelope.
+
+    With ``is_stored``, it comes from the database or the journal, and may have a blank line that an earlier release accepted.
 
     Raises:
         UnknownKind: There is no kind with this name.
@@ -146,7 +148,7 @@ def decode(envelope: Envelope, limits: Limits) -> Message:
     body = _unpack(envelope, limits, model)
     if model.content_type == ASAP:  # The body is the ASAP file itself, and not JSON.
         return model.model_validate({"body": body, "file_name": envelope.file_name})
-    return _from_json(model, convert_json_to_utf8(body))
+    return _from_json(model, convert_json_to_utf8(body), is_stored=is_stored)
 
 
 def unpacked_size(body: bytes, content_encoding: str) -> int:
@@ -232,12 +234,12 @@ def _is_gzip(content_encoding: str) -> bool:
     return content_encoding.strip().lower() == "gzip"
 
 
-def _from_json(model: type[Message], body: bytes) -> Message:
+def _from_json(model: type[Message], body: bytes, *, is_stored: bool) -> Message:
     is_large = len(body) > _LARGE_BYTES
     if is_large:
         _check_keys(body, model.kind)
     try:
-        message = model.model_validate_json(body)
+        message = model.model_validate_json(body, context=STORED if is_stored else None)
     except ValidationError as error:
         raise _translate_validation_error(error, model, body) from None
     # Every key has a colon. If the message has as many keys as the body has colons, no key is repeated.

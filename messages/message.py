@@ -113,6 +113,10 @@ Only the first two count as later work that another lost message must not undo.
 """
 
 
+STORED = "stored"
+"""The validation context of a message from the database or the journal, which an earlier release may have accepted."""
+
+
 class Message(BaseModel):
     """The base class of all messages. Unknown fields and wrong types are rejected.
 
@@ -187,7 +191,7 @@ class Message(BaseModel):
     @classmethod
     def _refuse_blank_line(cls, value: object, info: ValidationInfo) -> object:
         """Refuse a required line of only spaces like an empty one. The types allow it, because stored parts may have one."""
-        if isinstance(value, str) and value.isspace():
+        if isinstance(value, str) and value.isspace() and info.context != STORED:
             field = cls.model_fields[info.field_name or ""]
             if field.is_required() and AfterValidator(_validate_line) in field.metadata:
                 raise PydanticKnownError("string_too_short", {"min_length": 1})
