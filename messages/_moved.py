@@ -861,6 +861,7 @@ MOVED = {
     "store.dispensing.submissions:kept_out": "store.dispensing.submissions:load_register_rejections",
     "store.dispensing.submissions:later_void": "store._legacy",
     "store.dispensing.submissions:listed": "store.dispensing.submissions:load_page most=limit",
+    "store.dispensing.submissions:load_record_times": "store._legacy",
     "store.dispensing.submissions:load_voids": "store._legacy",
     "store.dispensing.submissions:name_pharmacies": "store.dispensing.submissions:link_pharmacies named=pharmacies",
     "store.dispensing.submissions:numbers_in": "store.dispensing.submissions:load_pharmacy_numbers no=submission_no",

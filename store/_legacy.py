@@ -37,6 +37,7 @@ from store.dispensing.order import MessageStamp
 from store.dispensing.program_numbers import request_check_of_programs
 from store.dispensing.record_batch import RecordBatch
 from store.dispensing.reporting_gaps import Gap, load_for_dispensers
+from store.dispensing.submissions import load_stored_records
 from store.engines.long_reads import long_reads
 from store.fields import build_from_row, collect_parameters, full_name, read_count, run_with_attribute_parameters
 from store.fill_rows import FillKey, RecordKey, read_fill_key
@@ -862,3 +863,11 @@ async def subtract_voided(tx: Transaction, seq: int) -> dict[str, set[date]]:
         if row is not None and not row["is_reported"]:
             days.add(date.fromisoformat(day))
     return emptied_days
+
+
+async def load_record_times(tx: Transaction, prescriptions: Collection[tuple[str, str]]) -> Mapping[RecordKey, str]:
+    """Return the stored records of some prescriptions, each with the time at which its last version was created."""
+    times: dict[RecordKey, str] = {}
+    for record in await load_stored_records(tx, prescriptions):
+        times[record.identity] = max(record.said_at, record.confirmed_at, times.get(record.identity, ""))
+    return times
