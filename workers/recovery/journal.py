@@ -331,17 +331,19 @@ class _Reading:
                 await self._read_one_by_one()
 
     async def _read_in_batches(self) -> None:
-        async def handle_whole(batch: Sequence[Delivered]) -> None:
-            handling = asyncio.ensure_future(self._pass_on(batch))
-            try:
-                await asyncio.shield(handling)
-            except (
-                asyncio.CancelledError
-            ):  # The connection has ended, but no batch may be handled in part and then again.
-                await asyncio.gather(handling, return_exceptions=True)
-                raise
+        async def handle_to_end(batch: Sequence[Delivered]) -> None:
+            await self._pass_on(batch)
             if self._is_finished:
                 consumer.stop()
+
+        async def handle_whole(batch: Sequence[Delivered]) -> None:
+            """Finish the batch even if the connection ends, so that it is not handled in part and then again."""
+            handling = asyncio.ensure_future(handle_to_end(batch))
+            try:
+                await asyncio.shield(handling)
+            except asyncio.CancelledError:
+                await asyncio.gather(handling, return_exceptions=True)
+                raise
 
         consumer = QueueConsumer(self.amqp_url, self.settings, handle_whole, self.failures)
         await consumer.run()
