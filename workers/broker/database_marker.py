@@ -65,9 +65,8 @@ class DatabaseMarker:
         while True:
             await self.remove()
             host_id = await self.claim(store_id)
-            if (
-                host_id != _READERS_ID
-            ):  # Otherwise a read had seen the former mark, and has claimed the host by accident.
+            # A read that had seen the former mark may have claimed the host by accident.
+            if host_id != _READERS_ID:
                 return host_id
 
     async def claim(self, store_id: str) -> str:

@@ -3,7 +3,8 @@
 For example, 300 messages are ready at 10:00, and the consumer has received 1,000 so far. Once it has acknowledged 1,300, the
 watermark is 10:00, even if the queue was never empty. If several workers share the queue, each counts only its own
 deliveries, so the watermark advances later than it could, unless the queue is found empty. Then it can pass messages that
-another worker has not acknowledged, so no job may wait for a shared queue.
+another worker has not acknowledged, so no job may wait for a shared queue. In such a queue, it can also pass a slow message
+that quick ones have overtaken.
 """
 
 from __future__ import annotations
