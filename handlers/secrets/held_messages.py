@@ -134,7 +134,7 @@ async def _read_field(tx: Transaction, vault: Vault, held: HeldMessage, field: s
 def read_held_message(envelope: Envelope, vault: Vault) -> Message | None:
     """Decrypt and decode a failed message, or return None if it cannot be read."""
     try:
-        return decode(open_body(envelope, vault), Limits())
+        return decode(open_body(envelope, vault), Limits(), is_stored=True)
     except Exception:  # noqa: BLE001 - This may be the very bug for which the message is held.
         return None
 

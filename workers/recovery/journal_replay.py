@@ -133,7 +133,7 @@ class Replay:
     def _decode(self, envelope: Envelope) -> Message | None:
         """Return None for an invalid message, which decides nothing."""
         try:
-            return decode(open_body(envelope, self.processor.programme.vault), self.processor.limits)
+            return decode(open_body(envelope, self.processor.programme.vault), self.processor.limits, is_stored=True)
         except Permanent:
             return None
 

@@ -100,7 +100,7 @@ class LaterWork:
         if not subjects.is_decision(envelope.kind):
             return
         try:
-            message = decode(open_body(envelope, self.processor.programme.vault), self.processor.limits)
+            message = decode(open_body(envelope, self.processor.programme.vault), self.processor.limits, is_stored=True)
         except Permanent:  # An invalid message decides nothing.
             return
         self.index.add_subjects(envelope.key, _iter_message_subjects(message))
