@@ -21,7 +21,7 @@ UNCHECKED = {
     "a recovery does not restore it": "troubles",
 }
 """The tables that the integrity check does not compare with the audit trail, by reason."""
-WITHOUT_COMPARED_VALUES = {"drugs.take_turn", "identity.propose"}
+WITHOUT_COMPARED_VALUES = {"drugs.take_turn", "identity.propose", "sign_search.advance"}
 """The statements that add a row whose columns all change later."""
 
 
