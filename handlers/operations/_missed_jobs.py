@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import timedelta
 
 from handlers.program.policy import Policy
@@ -11,8 +11,8 @@ from store.operations.overview import Status
 from store.operations.sweep_progress import PROGRESS_LASTS, Progress
 
 
-def list_missed_yesterday(status: Status, policy: Policy) -> set[str]:
-    """Return the daily jobs that have run neither yesterday nor today, and had no reason to wait.
+def list_missed_yesterday(status: Status, policy: Policy, healthy_runs: Iterable[Progress]) -> set[str]:
+    """Return the daily jobs that have run neither yesterday nor today, and had no reason to wait, such as a healthy run.
 
     If no job at all ran yesterday, the site is new or was stopped, so no job was left out.
     """
@@ -22,10 +22,17 @@ def list_missed_yesterday(status: Status, policy: Policy) -> set[str]:
     if status.first_run_times.get(yesterday, midnight) >= midnight:
         return set()
     excused = {run.sweep for run in status.sweeps if run.for_date >= yesterday}
-    for run in status.days_progress:
+    excused |= _list_new_jobs(status)
+    for run in healthy_runs:
         if run.progressed_at is not None and run.progressed_at >= midnight - PROGRESS_LASTS:
             excused.update(list_excused_by(run) if run.started_at < midnight else [run.job])
     return DAILY_TIMES.keys() - excused
+
+
+def _list_new_jobs(status: Status) -> set[str]:
+    """Return the daily jobs that have never run, if the release has just changed and may have added them."""
+    releases = {process.version for process in status.processes}
+    return DAILY_TIMES.keys() - {run.sweep for run in status.sweeps} if len(releases) > 1 else set()
 
 
 def list_excused_by(run: Progress) -> Iterator[str]:

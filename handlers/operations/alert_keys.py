@@ -67,8 +67,8 @@ class AlertKey:
     @property
     def source(self) -> str:
         """The server, disk or component that fails. It is the same whichever process reports a shared one."""
-        if self.alert == "clock_wrong":  # If the database's clock is the wrong one, every machine reports it.
-            return ""
+        if self.alert == "clock_wrong":  # A machine reports it once by each of the two clocks.
+            return self.host
         is_shared = self.alert in _ABOUT_THE_BROKER or (self.alert, self.subject) == ("disk_full", "database")
         return self.subject if is_shared else f"{self.subject} {self.host}".strip()
 

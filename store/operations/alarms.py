@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection
 from datetime import datetime
 
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction, format_db_timestamp, parse_timestamp
 from store.operations.recording import Recording
 
 
@@ -23,6 +23,12 @@ async def begin(tx: Transaction, alert: str, now: datetime) -> bool:
 async def end(tx: Transaction, alert: str) -> bool:
     """Store that the alert with this name is resolved. Return False if that was already stored."""
     return await tx.run("alarms.end", need=alert) == 1
+
+
+async def has_begun_after(tx: Transaction, alert: str, moment: datetime) -> bool:
+    """Return whether the alert is unresolved, and its first email was written after this time."""
+    alarm = await tx.row("alarms.one", need=alert)
+    return alarm is not None and parse_timestamp(alarm["since_at"]) > moment
 
 
 async def load_sources(tx: Transaction, alert: str) -> frozenset[str] | None:

@@ -8,7 +8,7 @@ INSERT INTO alarms (need, since_at) VALUES (:need, :since_at) ON CONFLICT DO NOT
 DELETE FROM alarms WHERE need = :need
 
 -- name: one
--- The sources are NULL if an earlier release has sent the email.
+-- The sources are NULL if an earlier release has sent the email, or the site is still starting.
 SELECT since_at, (SELECT s.sources FROM alarm_sources s WHERE s.need = :need AND s.since_at = alarms.since_at) AS sources
 FROM alarms WHERE need = :need
 

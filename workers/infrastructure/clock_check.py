@@ -50,6 +50,15 @@ class ClockCheck:
         now = self.failures.clock()
         return now - self._ahead_by if self._ahead_by > _HARMLESS_SKEW else now
 
+    def read_later_clock(self) -> datetime:
+        """Return this machine's time, or the database's if that was later by too little for the alert ``clock_wrong``.
+
+        The heartbeats of a clock that is a few minutes behind would look overdue to all other machines.
+        """
+        now = self.failures.clock()
+        behind_by = -self._ahead_by
+        return now + behind_by if _HARMLESS_SKEW < behind_by <= clocks.CLOCK_SKEW_MAX else now
+
     async def run_once(self) -> int:
         """Report the comparison. If the clocks agree, free stuck work, and return how much there was."""
         is_wrong = await self.is_wrong()

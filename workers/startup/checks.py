@@ -25,7 +25,14 @@ from workers.startup.process import Process
 log = structlog.get_logger("pmp")
 
 
-def start_checks(process: Process, roles: Collection[str]) -> None:
+def build_clock_check(process: Process, roles: Collection[str]) -> ClockCheck:
+    """Return the check that compares this process's clock with the database's."""
+    # A relay leases outbox rows, so its clock must also agree with the database's to within the lease.
+    lease = timedelta(seconds=process.settings.lease_seconds) if "relay" in roles else None
+    return ClockCheck(process.failures, lease)
+
+
+def start_checks(process: Process, roles: Collection[str], clock_check: ClockCheck | None = None) -> None:
     """Start the checks that belong to these roles (worker, relay and scheduler)."""
     settings = process.settings
     failures = process.failures
@@ -36,9 +43,7 @@ def start_checks(process: Process, roles: Collection[str]) -> None:
     key_check = KeyCheck(settings, process.processor.programme.vault, failures)
     process.serve("keys", key_check.run_once, poll_seconds=CHECK_SECONDS)
     process.serve("disks", partial(check_disks, settings, roles, failures), poll_seconds=CHECK_SECONDS)
-    # A relay leases outbox rows, so its clock must also agree with the database's to within the lease.
-    lease = timedelta(seconds=settings.lease_seconds) if "relay" in roles else None
-    clock_check = ClockCheck(failures, lease)
+    clock_check = clock_check or build_clock_check(process, roles)
     # A relay that knows no operators must not take the job's slots from a scheduler that does.
     if "relay" in roles and settings.operators_on_call:
         _start_alert_emails(process, clock_check)

@@ -190,6 +190,29 @@ async def test_a_relay_whose_clock_is_slightly_ahead_emails_only_a_real_stop(sit
     assert [email[:2] for email in await site.list_emails()] == [("nobody_consumes", "now")]
 
 
+@pytest.mark.parametrize(("wrong_by", "left"), [(-4 * MINUTE, 0), (-DAY, -24 * 60), (4 * MINUTE, 4)])
+async def test_heartbeats_make_up_only_for_a_clock_that_is_slightly_behind(site, wrong_by, left):
+    clock_check = site.build_relay(wrong_by=wrong_by).clock_check
+    await clock_check.is_wrong()
+    assert round((clock_check.read_later_clock() - site.now) / MINUTE) == left
+
+
+async def test_a_second_wrong_clock_is_emailed_once_without_a_right_one(site):
+    first, second = site.build_relay("one", 2 * DAY), site.build_relay("two", 2 * DAY)
+    await site.pass_minutes(3, first)
+    await site.pass_minutes(4, first, second)
+    assert [email[:2] for email in await site.list_emails()] == [("clock_wrong", "now")] * 2
+
+
+async def test_a_missing_scheduler_is_emailed_once_beside_a_job_that_was_overdue(site):
+    relay = site.build_relay()
+    await change(site.store, "DELETE FROM sweep_runs WHERE sweep = 'review_due'")
+    await site.pass_minutes(2, relay)
+    assert len(await site.list_emails()) == 1
+    await site.pass_minutes(15, relay)
+    assert [email[:2] for email in await site.list_emails()] == [("sweep_missed", "now")] * 2
+
+
 async def test_a_scheduler_whose_clock_is_slightly_ahead_emails_nothing(site, monkeypatch):
     monkeypatch.setattr("workers.scheduler.scheduler.sweeps", lambda: {"": sweeps()["operators_on_call"]})
     await site.pass_minutes(2)

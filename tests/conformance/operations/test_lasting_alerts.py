@@ -14,7 +14,7 @@ from messages.errors import BrokerAway, Misconfigured, StoreTooSlow
 from store.dispensing import drugs
 from store.messaging import outbox
 from store.messaging.outbox import OutgoingMessage
-from store.operations import alarms, failures, integrity_checks, paused, sweep_progress
+from store.operations import alarms, failures, flow, integrity_checks, paused, sweep_progress
 from store.operations.audit import Operator
 from store.operations.integrity_checks import IntegrityResult
 from store.recovery import comparison, coverage, journal, unrouted
@@ -22,7 +22,7 @@ from store.statements import migrations, split_script
 from tests.conformance.operations.alert_causes import NOW, fail, mail, pause, receive, wait
 from tests.conformance.operations.watched_site import DAY, MINUTE, PROGRAMME, WatchedSite
 from tests.helpers.databases import change, rows
-from tests.helpers.running import load_as_directory, sample_queue
+from tests.helpers.running import load_as_directory, process, sample_queue
 from workers.broker.intake import IntakeCheck
 from workers.broker.management import Management, MayNotLook
 from workers.broker.replicas import check_nodes, check_replicas
@@ -136,8 +136,7 @@ EXPIRING = {
     "licenses_missing": "It describes the lists of the last 30 days. If they stop, `licenses_stale` follows.",
 }
 """The alerts that are meant to expire. So are a stopped process's own health checks, which nobody else can repeat, and
-the checks that count recent events: the HTTP API's 503 responses, and the secrets that a worker could not open. A paused job is
-not overdue, because `paused` takes over."""
+the checks that count recent events: the HTTP API's 503 responses, and the secrets that a worker could not open."""
 TESTED_ELSEWHERE = {
     "licenses_stale": "tests/conformance/accounts/test_unverified_registrations.py",
     "licenses_unconfirmed": "tests/conformance/accounts/test_license_lists.py",
@@ -273,6 +272,8 @@ SECOND_CAUSES = [
     ("key_unusable", checked("key_unusable", host="app1"), [checked("key_unusable", host="app2")]),
     ("queue_stalled", checked("queue_stalled", "pmp.files"), [checked("queue_stalled", "pmp.account")]),
     ("intake_blocked", checked("intake_blocked", "routing"), [checked("intake_blocked", "broker")]),
+    ("clock_wrong", checked("clock_wrong", host="app1:1"), [checked("clock_wrong", host="app2:1")]),
+    ("sweep_missed", stuck("review_due"), [stuck("access_check")]),
 ]
 
 
@@ -281,7 +282,7 @@ async def test_further_causes_get_one_email(site, name, first, later):
     for causes in ([first], later):
         for cause in causes:
             await cause(site)
-        await site.run(7 if name == "part_fails" else 3)
+        await site.run({"part_fails": 7, "sweep_missed": 13}.get(name, 3))
     assert await site.list_emails(name) == ["now", "now"]
 
 
@@ -351,7 +352,71 @@ async def test_a_resume_excuses_no_other_job(site, is_overdue):
     assert await site.list_emails("sweep_missed") == ["now"]
 
 
-@pytest.mark.parametrize("excuse", ["resumed after midnight", "behind a long job", "new site", "none"])
+async def test_pausing_or_resuming_an_overdue_job_does_not_resolve_its_alert(site):
+    site.stuck_jobs = {"review_due"}
+    await site.run()
+    await site.store.write(
+        lambda tx: paused.pause(tx, "review_due", operator=Operator("kim"), reason="Test", now=site.now)
+    )
+    await site.run()
+    await site.run(2, until=MIDNIGHT + HOUR)
+    await pause_and_resume(site, "review_due")
+    await site.run(2)
+    assert await site.list_emails("sweep_missed") == ["now"]
+
+    site.stuck_jobs.clear()
+    await site.run()
+    assert await site.list_emails("sweep_missed") == ["now", "over"]
+
+
+@pytest.mark.parametrize(
+    ("name", "component"),
+    [("queue_stalled", "pmp.files"), ("events_stand_still", "publish"), ("retries_overdue", "waiting")],
+)
+async def test_a_pause_resolves_no_alert(site, name, component):
+    decision = {"operator": Operator("kim"), "reason": "Test", "now": NOW + HOUR}
+    await dict(LASTING)[name](site)
+    await site.run(2, until=NOW + HOUR)
+    await site.store.write(lambda tx: paused.pause(tx, component, **decision))
+    site.checks.clear()
+    await site.run(3)
+    assert (await site.find(name), await site.list_emails(name)) == ([], ["now"])
+
+
+@pytest.mark.parametrize(("is_under_way", "emails"), [(True, ["now", "over"]), (False, ["now"])])
+async def test_jobs_that_are_late_after_an_outage_cause_only_the_delayed_email(site, is_under_way, emails):
+    await site.run()
+    site.stuck_jobs = {"access_check"}
+    await site.run(2, until=site.now + HOUR)
+    if is_under_way:
+        await site.store.write(lambda tx: sweep_progress.begin(tx, "access_check", site.now))
+    await site.run(6)
+    assert await site.list_emails("sweep_missed") == emails
+
+
+async def test_a_paused_job_hides_no_other_that_is_overdue_again(site):
+    site.stuck_jobs = {"review_due"}
+    await site.run()
+    await site.store.write(
+        lambda tx: paused.pause(tx, "review_due", operator=Operator("kim"), reason="Test", now=site.now)
+    )
+    for _ in range(2):
+        site.stuck_jobs.add("access_check")
+        await site.run(2, until=site.now + 15 * MINUTE)
+        site.stuck_jobs.remove("access_check")
+        await site.run()
+    assert await site.list_emails("sweep_missed") == ["now"] * 3
+
+
+async def test_a_job_that_keeps_failing_after_some_progress_is_overdue_after_midnight(site):
+    site.stuck_jobs = {"review_due"}
+    for _ in range(4):
+        await site.store.write(lambda tx: sweep_progress.begin(tx, "review_due", MIDNIGHT - MINUTE))
+    await site.run(until=MIDNIGHT + HOUR)
+    assert await site.find("sweep_missed")
+
+
+@pytest.mark.parametrize("excuse", ["resumed after midnight", "behind a long job", "new site", "new release", "none"])
 async def test_a_job_that_did_not_run_yesterday_is_overdue_until_it_runs(site, excuse):
     site.stuck_jobs = {"review_due"}
     if excuse == "behind a long job":
@@ -359,6 +424,9 @@ async def test_a_job_that_did_not_run_yesterday_is_overdue_until_it_runs(site, e
     site.now = MIDNIGHT + HOUR
     if excuse == "resumed after midnight":
         await pause_and_resume(site, "review_due")
+    if excuse == "new release":
+        stopped = replace(process(site.now, "app1:0"), version="0.0.1", is_stopped=True)
+        await site.store.write(lambda tx: flow.write_heartbeat(tx, stopped, {}))
     await site.run(until=MIDNIGHT + 3 * HOUR)
     if excuse == "new site":
         await change(site.store, f"DELETE FROM sweep_runs WHERE for_date = '{NOW.date()}'")
