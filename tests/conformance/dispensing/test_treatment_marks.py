@@ -168,7 +168,8 @@ async def test_a_program_s_unlisted_product_counts_once_it_is_listed_as_another_
     table = await registry.store.read(lambda tx: load_by_ndc(tx, [OXYCODONE]))
     await registry.load_drug(replace(table[OXYCODONE], ndc=UNKNOWN))
     await registry.settle()
-    assert (await registry.read_doses(), await registry.disclosed()) == ({80: 120}, set())
+    assert await rows(registry.store, "SELECT marks FROM dispensations") == [("",)]
+    assert (await observe(registry), await registry.disclosed()) == ((120, 1, [DOSE]), set())
 
 
 async def test_a_late_record_of_a_past_episode_is_still_news(registry):
