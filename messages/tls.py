@@ -49,9 +49,8 @@ def shared_client_context(tls: ClientTls) -> ssl.SSLContext:
     Raises:
         OSError: a file cannot be read.
     """
-    if (
-        tls.ca_folder
-    ):  # A context keeps what it has read from a folder. It is small, because it reads only what it needs.
+    # A context keeps what it has read from a folder. It is small, because it reads only what it needs.
+    if tls.ca_folder:
         return _build_context(tls)
     files = [tls.ca_file or ssl.get_default_verify_paths().cafile, tls.revocation_file]
     if tls.certificate_file:

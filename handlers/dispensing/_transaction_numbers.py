@@ -17,6 +17,7 @@ from dataclasses import replace
 
 from handlers.context import AnyContext
 from handlers.dispensing._resent_files import ResentFile
+from handlers.dispensing.differing import outline_fill
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.salvage import SalvagedFile, SalvagedPharmacy
 from messages.asap.report import FileReport
@@ -69,8 +70,7 @@ def _salvage(submission: ParsedSubmission) -> SalvagedFile:
     for run in submission.runs:
         for content in run.contents:
             record = AwaitedRecord(content.prescription_number, content.filled_on, run.status, content.quantity)
-            patient = content.patient_last_name + content.patient_first_name + content.patient_born_on
-            pharmacies[run.pharmacy].add(record, patient=patient)
+            pharmacies[run.pharmacy].add(record, outline_fill(content))
             if run.status == "revise":
                 pharmacies[run.pharmacy].revision_texts[record] = content.original
     # The runs have only the valid records, so the list is incomplete if any record was invalid.

@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from functools import cache, cached_property
 
 from handlers.dispensing._comparison import Differences, SentRecord, identify_fill
+from handlers.dispensing.differing import outline_fill
 from handlers.dispensing.json_records import LIST_VERSION
 from handlers.dispensing.parsing import Detail, ParsedSubmission, Run
 from handlers.dispensing.register_checks import (
@@ -358,4 +359,4 @@ class CheckedSubmission:
 
 def _open_error(record: SentRecord, checks: str) -> OpenError:
     awaited = AwaitedChange(record.status, record.content.quantity)
-    return OpenError(*correction_key(record.content), checks, awaited, record.line)
+    return OpenError(*correction_key(record.content), checks, awaited, record.line, outline_fill(record.content))

@@ -13,6 +13,7 @@ from typing import Final
 from handlers.patients.originals import read_ingredients, read_original
 from messages.asap.fields import ANIMAL
 from messages.asap.values import canonical_quantity
+from store.dispensing.awaited_changes import FillOutline
 from store.dispensing.dispensations import Content
 
 MINOR_FIELDS: Final = frozenset({"DSP03", "DSP16"})
@@ -97,6 +98,22 @@ def list_differing_patient_fields(one: Content, other: Content) -> list[str]:
 def _names_other_animal(one: Content, other: Content) -> bool:
     names = [read_original(content.original)("PAT23") for content in (one, other)]
     return all(names) and is_other_name(*names)
+
+
+def outline_fill(content: Content) -> FillOutline:
+    """Return a record's patient, drug and days' supply."""
+    return FillOutline(
+        last_name=content.patient_last_name,
+        first_name=content.patient_first_name,
+        born_on=content.patient_born_on,
+        product_id=content.product_id,
+        days_supply=str(content.days_supply or ""),
+    )
+
+
+def is_other_fill(one: FillOutline, other: FillOutline) -> bool:
+    """Return whether two outlines differ in a value that both have."""
+    return any(first and second and is_other_name(first, second) for first, second in zip(one, other, strict=True))
 
 
 def is_other_name(new: str, stored: str) -> bool:

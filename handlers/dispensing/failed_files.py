@@ -265,6 +265,8 @@ def _list_missing_of_day(
     known_quantities = [*(fill.quantity for fill in fills), *(record.quantity for record in records)]
     lasting = drop_undone([Change(record.status, record.quantity) for record in records])
     voids = {record for record in records if record.status == "void"}
+    # A revision of one of these is awaited in addition, because the new record does not make up for it.
+    new_quantities = {change.quantity for change in lasting if change.status == "new"}
     missing: _Missing = {}
     for status, quantity, _text in lasting:
         record = records[0]._replace(status=status, quantity=quantity)
@@ -274,10 +276,10 @@ def _list_missing_of_day(
         if has_taken_effect and record.as_void not in missing:
             continue
         change = build_awaited_change(
-            status, quantity, active_quantities=active_quantities, known_quantities=known_quantities
+            status, quantity, active_quantities=active_quantities | new_quantities, known_quantities=known_quantities
         )
         if status != "void" and record.as_void in voids:
-            change = change._replace(status="new", is_replacement=True)
+            change = change._replace(status=status if quantity in new_quantities else "new", is_replacement=True)
         missing[record._replace(status=change.status)] = change
     return missing
 

@@ -10,11 +10,13 @@ from functools import cache
 from itertools import groupby
 from operator import itemgetter
 from types import MappingProxyType
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
+from handlers.dispensing.differing import outline_fill
 from handlers.dispensing.salvage import SalvagedFile, salvage_file
 from handlers.patients.phonetic_index import patients_by_sound
 from handlers.program.policy import Policy
+from messages.asap import positions
 from messages.asap.fields import resolve_species
 from messages.asap.reader import FileReader
 from messages.asap.report import FileReport
@@ -23,7 +25,7 @@ from messages.asap.validation_errors import Fault
 from messages.asap.values import IDENTIFIER_CHARS_MAX, Memo, Pharmacy, Record, Status, ZeroReport
 from messages.values.identifiers import prescribing_number
 from store.contract import format_db_timestamp
-from store.dispensing.awaited_changes import AwaitedChange
+from store.dispensing.awaited_changes import AwaitedChange, FillOutline
 from store.dispensing.dispensations import Content
 from store.dispensing.submissions import OpenError
 from store.dispensing.unprojected_patients import PackedRows
@@ -98,6 +100,7 @@ class ParsedSubmission:
         return list(dict.fromkeys((self.content_digest, self.earlier_digest or self.content_digest)))
 
 
+_OUTLINE_FIELDS: Final = FillOutline("PAT07", "PAT08", "PAT18", "DSP08", "DSP10")
 _SUBMITTER_SEVERITIES: Mapping[str, Setting] = MappingProxyType({"accept": "off", "warn": "warning", "refuse": "error"})
 
 
@@ -266,6 +269,7 @@ def build_open_error(
     def blank_if_invalid(field: str, value: object) -> str:
         return "" if field in invalid_fields else str(value)
 
+    outline = outline_fill(record) if isinstance(record, Content) else _outline_record(record)
     return OpenError(
         dispenser="" if invalid_fields & _DISPENSER_NUMBER_FIELDS else record.dispenser,
         prescription_number=record.prescription_number[:IDENTIFIER_CHARS_MAX],
@@ -275,4 +279,15 @@ def build_open_error(
         checks=" ".join(sorted({fault.check for fault in errors})),
         awaited=AwaitedChange(blank_if_invalid("DSP01", status), blank_if_invalid("DSP09", record.quantity)),
         line=line,
+        outline=FillOutline._make(map(blank_if_invalid, _OUTLINE_FIELDS, outline)),
+    )
+
+
+def _outline_record(record: Record) -> FillOutline:
+    return FillOutline(
+        last_name=record.pat[positions.PAT_LAST_NAME],
+        first_name=record.pat[positions.PAT_FIRST_NAME],
+        born_on=record.born_on,
+        product_id=record.product_id,
+        days_supply=str(record.days_supply or ""),
     )

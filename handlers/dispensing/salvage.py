@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from itertools import chain, islice
 from typing import Final
 
-from handlers.dispensing.differing import is_other_name
+from handlers.dispensing.differing import is_other_fill
 from messages.asap import positions
 from messages.asap.frame import Frame, open_frame
 from messages.asap.records import STATUSES
@@ -19,6 +19,7 @@ from messages.asap.values import IDENTIFIER_CHARS_MAX, canonical_quantity, iso_d
 from messages.errors import Malformed
 from messages.files.archives import ArchiveLimits, unpack_single_file
 from messages.files.text import convert_utf16_to_utf8
+from store.dispensing.awaited_changes import FillOutline
 from store.dispensing.failed_files import AwaitedRecord
 
 _ZERO_REPORT_PERIOD: Final = re.compile(r"#[0-9]{8}#-#([0-9]{8})#")
@@ -43,16 +44,16 @@ class SalvagedPharmacy:
     """The text of each revision as it would be stored, which shows whether the revision was applied before."""
     zero_days: list[str] = field(default_factory=list)
     """The last day of each zero report."""
-    _new_patients: dict[AwaitedRecord, str] = field(default_factory=dict, init=False, compare=False, repr=False)
-    """The patient of each key whose last record so far is a new one, by the void of that key."""
+    _new_fills: dict[AwaitedRecord, FillOutline] = field(default_factory=dict, init=False, compare=False, repr=False)
+    """The outline of each key whose last record so far is a new one, by the void of that key."""
 
-    def add(self, record: AwaitedRecord, *, patient: str) -> None:
-        """Add the next record. ``patient`` has the names and the birth date, and is empty if a void names nobody."""
+    def add(self, record: AwaitedRecord, outline: FillOutline) -> None:
+        """Add the next record."""
         self.records.append(record)
-        new_patient = self._new_patients.pop(record.as_void, "")
+        new_fill = self._new_fills.pop(record.as_void, None)
         if record.status == "new":
-            self._new_patients[record.as_void] = patient
-        elif record.status == "void" and patient and new_patient and is_other_name(patient, new_patient):
+            self._new_fills[record.as_void] = outline
+        elif record.status == "void" and new_fill and is_other_fill(outline, new_fill):
             self.records.append(record._replace(status="new"))  # The replacement stands before its void (rule 49).
 
 
@@ -93,7 +94,7 @@ class _SegmentReader:
         self._period_ends_on = ""
         self._pharmacy: SalvagedPharmacy | None = None
         self._patient_text = ""
-        self._patient = ""
+        self._patient = FillOutline()
         self._is_zero_report = False
         self._record: AwaitedRecord | None = None
 
@@ -120,7 +121,7 @@ class _SegmentReader:
                 self._patient_text = text
                 patient_name = (fields[positions.PAT_LAST_NAME].upper(), fields[positions.PAT_FIRST_NAME].upper())
                 self._is_zero_report = patient_name == ("REPORT", "ZERO")
-                self._patient = "".join((*patient_name, fields[positions.PAT_DATE_OF_BIRTH]))
+                self._patient = FillOutline(*patient_name, born_on=fields[positions.PAT_DATE_OF_BIRTH])
             case "DSP" if self._pharmacy:
                 self._read_dispensation(self._pharmacy, text, fields)
             case "PRE" | "CDI" | "AIR" if self._pharmacy and self._record in self._pharmacy.revision_texts:
@@ -134,7 +135,8 @@ class _SegmentReader:
             pharmacy.zero_days.append(last_day)
             self._readable_record_count += 1
         elif record:
-            pharmacy.add(record, patient=self._patient)
+            product_id, days_supply = dsp[positions.DSP_PRODUCT_ID], dsp[positions.DSP_DAYS_SUPPLY].lstrip("0")
+            pharmacy.add(record, self._patient._replace(product_id=product_id, days_supply=days_supply))
             self._readable_record_count += 1
             if record.status == "revise":
                 pharmacy.revision_texts[record] = self._patient_text + self._terminator + text

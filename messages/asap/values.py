@@ -214,9 +214,8 @@ class ContentDigest:
         self._padding = re.compile(rf" (?:\n|{escaped}|(?<={escaped} ))")  # a space at either end of a field
         self._other_blanks = "\t\u00a0".replace(separator, "")
         self._hash = blake2b(digest_size=16)
-        self._earlier_hash: blake2b | None = (
-            None  # It exists from the first segments at which the two hashes may differ.
-        )
+        self._earlier_hash: blake2b | None = None
+        """It exists from the first segments at which the two hashes may differ."""
         self.may_be_padded = False
         """Whether any field so far may have surrounding spaces. The second pass looks for padding only then."""
 

@@ -27,6 +27,16 @@ class Change(NamedTuple):
     """The record as it was sent, if it was accepted."""
 
 
+class FillOutline(NamedTuple):
+    """What shows that a void is not meant for another record with its key. A missing or invalid value is empty."""
+
+    last_name: str = ""
+    first_name: str = ""
+    born_on: str = ""
+    product_id: str = ""
+    days_supply: str = ""
+
+
 class AwaitedChange(NamedTuple):
     """What a record that has not taken effect would have done. With the defaults, any record ends the wait."""
 

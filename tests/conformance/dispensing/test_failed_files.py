@@ -11,7 +11,7 @@ from messages.dispensation import DispensationFileSubmitted, DispensationFileUpl
 from messages.dispenser import DispenserErrorDismissed, DispenserErrorsClosed, DispenserSenderContactSet, ErrorsOfFile
 from tests.helpers.asap_writer import write_transaction, write_zero_report
 from tests.helpers.databases import change
-from tests.helpers.pharmacy_files import PHARMACY, as_test, file, hand_in, register
+from tests.helpers.pharmacy_files import NERVE, PHARMACY, as_test, file, hand_in, register
 from tests.helpers.reporting_month import ADMINISTRATOR, CONTACT, DEA, ReportingMonth, fill, june
 
 FIRST = fill(2, number="7004")
@@ -385,6 +385,27 @@ async def test_the_replacement_of_a_wrong_patient_is_awaited_until_it_follows_it
         await month.send_file(4, *records)
         assert await awaited(month) == ["7004"]
     await month.send_file(5, FOR_OTHER_PATIENT)
+    assert await month.open_errors() == []
+
+
+@pytest.mark.parametrize("correction", [{"DSP08": NERVE}, {"DSP10": "3"}])
+async def test_a_corrected_drug_or_supply_is_awaited_although_it_stands_before_its_void(month, correction):
+    replacement = fill(2, number="7004", **correction)
+    await month.send_file(2, FIRST)
+    await fail_with(month, 3, replacement, VOID)
+    await month.send_file(4, VOID)
+    assert await awaited(month) == ["7004"]
+    await month.send_file(5, replacement, VOID)
+    assert await month.open_errors() == []
+
+
+@pytest.mark.parametrize("before", [(), (VOID,)])
+async def test_a_new_record_does_not_replace_its_revision_in_the_same_failed_file(month, before):
+    revision = fill(2, number="7004", status="01", DSP10="3")
+    await fail_with(month, 3, *before, FIRST, revision)
+    await month.send_file(4, *before, FIRST)
+    assert await awaited(month) == ["7004"]
+    await month.send_file(5, revision)
     assert await month.open_errors() == []
 
 

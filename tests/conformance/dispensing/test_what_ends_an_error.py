@@ -11,6 +11,7 @@ from tests.helpers.reporting_month import CONTACT, ReportingMonth, fill, june
 NEW = fill(2)
 VOID = fill(2, status="02")
 REVISION = fill(2, status="01", DSP10="3")
+REVISED_VOID = fill(2, status="02", DSP10="3")
 NEW_60 = fill(2, DSP09="60")
 VOID_60 = fill(2, status="02", DSP09="60")
 BAD_NEW = fill(2, PAT18="none")
@@ -33,6 +34,15 @@ CASES = {
     "replacement that is voided": ([NEW], [VOID, BAD_NEW_60], [], [VOID_60]),
     "replacement with an invalid quantity": ([NEW], [VOID, BAD_QUANTITY], [[VOID], [NEW, VOID]], [NEW_60]),
     "replaced patient": ([NEW], [VOID, BAD_ALEX], [[VOID], [NEW, VOID]], [fill(2, status="02", PAT08="ALEX")]),
+    "replaced patient before the void": ([NEW], [BAD_ALEX, VOID], [[VOID]], [fill(2, PAT08="ALEX"), VOID]),
+    "replaced supply before the void": (
+        [NEW],
+        [fill(2, DSP10="3", PAT18="none"), VOID],
+        [[VOID]],
+        [fill(2, DSP10="3")],
+    ),
+    "repetition before its void": ([NEW], [BAD_NEW, VOID], [], [VOID]),
+    "record before its revision's void": ([], [BAD_NEW, REVISION, REVISED_VOID], [], [REVISED_VOID]),
     "repetition": ([NEW], [BAD_NEW], [], [NEW]),
     "record before its void": ([], [BAD_NEW, VOID], [], [NEW, VOID]),
     "record that gets another quantity": ([], [BAD_NEW], [], [NEW_60]),
@@ -60,6 +70,14 @@ async def test_only_a_correction_ends_the_error(month, stored, rejected, repetit
         await month.send_file(4, *records)
         assert await report_days(month) == [june(3)]
     await month.send_file(5, *correction)
+    assert await report_days(month) == []
+
+
+async def test_a_corrected_new_record_does_not_correct_its_rejected_revision(month):
+    await month.send_file(3, BAD_NEW, BAD_REVISION)
+    await month.send_file(4, NEW)
+    assert await report_days(month) == [june(3)]
+    await month.send_file(5, REVISION)
     assert await report_days(month) == []
 
 
