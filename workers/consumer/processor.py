@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import partial
 from typing import NamedTuple, TypeVar, TypeVarTuple
 
 import structlog
@@ -229,7 +230,9 @@ class Processor:
         try:
             envelope = open_body(envelope, self.programme.vault)  # A replayed dead letter is encrypted.
             is_slow = _is_slow_to_unpack(envelope)
-            message = await self._in_thread(self._decode, envelope) if is_slow else self._decode(envelope)
+            is_stored = attempt.deferred is not None or attempt.recovered_at is not None
+            read_message = partial(self._decode, envelope, is_stored=is_stored)
+            message = await self._in_thread(read_message) if is_slow else read_message()
         except Permanent as error:
             return await self._attach_decision(envelope, decide_after_unreadable(error, envelope))
         handler = handlers()[message.kind]
@@ -253,10 +256,10 @@ class Processor:
             return PreparedMessage(envelope, message, decision=prepared)
         return PreparedMessage(envelope, message, prepared)
 
-    def _decode(self, envelope: Envelope) -> Message:
+    def _decode(self, envelope: Envelope, *, is_stored: bool = False) -> Message:
         """Decode a message, and check that its sender may send this kind and act for the person that it names."""
         self.programme.publishers.check(envelope)
-        message = decode(envelope, self.limits)
+        message = decode(envelope, self.limits, is_stored=is_stored)
         self.programme.publishers.check_person(envelope.sender, message)
         return message
 

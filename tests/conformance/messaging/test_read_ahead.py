@@ -34,9 +34,9 @@ class Worker:
         self._processor = processor.Processor(store, programme, lambda: NOW, threads, Limits())
         self._ahead = ReadAhead(lambda: self.waiting)
 
-    def decode(self, envelope, limits):
+    def decode(self, envelope, limits, **options):
         self.decoded.append(envelope.message_id)
-        return decode(envelope, limits)
+        return decode(envelope, limits, **options)
 
     async def process(self, batch, waiting=()):
         """Return the ids of the messages that were decoded meanwhile."""

@@ -188,7 +188,7 @@ async def test_a_small_file_of_much_content_does_not_hold_the_loop(
     """It is unpacked in a thread: the loop goes on meanwhile, with everything on it that must answer in time."""
     loop, went_on = asyncio.get_running_loop(), threading.Event()
 
-    def unpacked(envelope: Envelope, limits: Limits) -> Message:
+    def unpacked(envelope: Envelope, limits: Limits, **_options) -> Message:
         loop.call_soon_threadsafe(went_on.set)
         assert went_on.wait(10), "the loop is held"
         return decode(envelope, limits)
