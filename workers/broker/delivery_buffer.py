@@ -55,6 +55,8 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
         self._is_closed = False
         self.taken = 0
         """How many deliveries have arrived."""
+        self.redelivered = 0
+        """How many of them RabbitMQ had delivered before."""
         self.released = 0
         """How many deliveries have been acknowledged."""
         self.crashed = asyncio.Event()
@@ -70,6 +72,7 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
                 one = one._replace(body=b"")
         self._held_bytes += len(one.body)
         self.taken += 1
+        self.redelivered += one.redelivered
         self.put_nowait(one)
 
     def peek(self, limit: int) -> list[Delivered]:

@@ -1,6 +1,7 @@
 """A quick request overtakes the office's reports, and each message is acknowledged only after its own commit."""
 
 import asyncio
+import time
 from collections import defaultdict
 from unittest.mock import AsyncMock, Mock
 
@@ -13,6 +14,7 @@ from messages.list import ListRequested
 from tests.helpers.contexts import quick_vault
 from tests.helpers.site import until
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
+from workers.consumer import queue_consumer
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.consumer.slow_requests import is_slow_request
 
@@ -58,9 +60,9 @@ class Worker:
         self.close = lambda: [on_close() for on_close in connection.close_callbacks]
         self.consuming = asyncio.create_task(self.consumer._consume(connection, self.buffer))
 
-    def deliver(self, *routing_keys):
+    def deliver(self, *routing_keys, is_redelivered=False):
         for routing_key in routing_keys:
-            self.buffer.take(Delivered(self.buffer.taken + 1, False, routing_key, {}, b"{}"))
+            self.buffer.take(Delivered(self.buffer.taken + 1, is_redelivered, routing_key, {}, b"{}"))
 
     async def _handle(self, batch):
         tags = {delivery.tag for delivery in batch}
@@ -106,3 +108,16 @@ async def test_every_batch_that_an_outage_interrupted_is_committed_before_the_ne
         worker.may_end[tag].set()
     assert await worker.consumer._wait_for_store()
     assert (sorted(worker.committed), worker.acknowledged) == ([1, 2, 3, 4], [3])
+
+
+async def test_a_careful_consumer_keeps_its_subscription_until_the_redeliveries_end(monkeypatch):
+    monkeypatch.setattr(queue_consumer, "_CAREFUL_SECONDS", 0.02)
+    worker = Worker()
+    worker.consumer._is_careful = True
+    ends_at = time.monotonic() + 0.08
+    while time.monotonic() < ends_at:
+        worker.deliver("quick", is_redelivered=True)
+        await asyncio.sleep(0)
+    assert worker.consumer._is_careful
+    await worker.consuming
+    assert (worker.consumer._is_careful, len(worker.acknowledged)) == (False, worker.buffer.taken)
