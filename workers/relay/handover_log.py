@@ -180,9 +180,8 @@ class HandoverLog:
                 if not marked.done():
                     marked.set_result(until if number in still_leased else None)
         finally:
-            for (
-                marked
-            ) in group.marks.values():  # Even after a bug in the store, no sender of this group may wait forever.
+            # Even after a bug in the store, no sender of this group may wait forever.
+            for marked in group.marks.values():
                 marked.cancel()
         for outcome in group.outcomes:
             log.info("mail_settled", outbox=outcome.no, state=outcome.state)

@@ -88,7 +88,7 @@ async def supervise(name: str, work: Work, stopping: asyncio.Event, report_end: 
 async def supervise_all(
     coroutines: Mapping[str, Work], stopping: asyncio.Event, report_end: ReportEnd
 ) -> AsyncIterator[None]:
-    """Run named coroutines while the block runs, and then set ``stopping``.
+    """Run one or more named coroutines while the block runs, and then set ``stopping``.
 
     If one ends earlier, the process shuts down as on SIGTERM, so that its other roles finish their messages. The block then
     raises that coroutine's error.
