@@ -1,12 +1,13 @@
 """Keep an investigator's report to the patient as they were when the request was approved (rule 97).
 
-The search runs only when the investigator collects the report. A merge in between must not add another patient's records to it.
+The search runs only when the investigator collects the report. For example, a request for Ann Lee is approved on Monday, and
+Ann Park is merged with her on Tuesday. On Wednesday, the report still has only the records that were Ann Lee's on Monday.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.matching import Names, PatientQuery, is_exact_match
@@ -20,35 +21,67 @@ from store.contract import Row, Transaction
 from store.history.requests import Request
 from store.patients import patients
 
+_SURVIVING_PATIENT = ""
+"""This stands for the patient into whom the others were merged."""
+
 
 async def load_approved_records(tx: Transaction, request: Request, patient_id: str) -> Sequence[Row] | None:
-    """Return the records that an approval covers, or None if the patient was not merged since then."""
-    key = patient_id[:KEY_DIGITS]
-    # The patient may be a namesake with a suffix, under a key that others were merged into.
-    current_ids = set((await patients.find_patient_ids(tx, [patient_id, key])).values())
-    earlier_ids: dict[str, str] = {}
-    for current_id in current_ids:
-        earlier_ids |= await patients.find_ids_at_approval(tx, current_id, request.request_id)
-    if not earlier_ids:
+    """Return the records of the requested period that an approval covers. There may be none.
+
+    None means that the patient was not merged since the approval, so that it covers all of their records.
+    """
+    ids_at_approval = await _load_ids_at_approval(tx, request, patient_id)
+    if not ids_at_approval:
         return None
-
-    def find_earlier_id(entry: ParsedRecord) -> str:
-        """Return the record's patient at the approval. It is empty for the patient into whom the others were merged."""
-        return next((earlier_ids[own_id] for own_id in (entry.key, *entry.ids) if own_id in earlier_ids), "")
-
-    query = _read_requested_person(request, patient_id)
-    unprojected = UnprojectedRecords(tx)
-    await unprojected.read([query.born_on])
-    entries = select_patient_records([patient_id], await load_patients_with_unprojected(unprojected, {key}))
-    requested = [entry for entry in entries if is_exact_match(query, read_identity(entry.row))]
-    if not requested:
+    person = _read_requested_person(request, patient_id)
+    records = await _load_current_records(tx, patient_id, born_on=person.born_on)
+    requested_record = _find_requested_record(records, person)
+    if requested_record is None:
         return ()
-    # Several of the earlier patients can have the requested name, for example if one of them lacks the sex.
-    best_entry = max(requested, key=lambda entry: (entry.zip == query.zip, entry.row["patient_gender"] in ("F", "M")))
-    approved_id = find_earlier_id(best_entry)
-    approved_rows = {entry.record: entry.row for entry in entries if find_earlier_id(entry) == approved_id}
+    approved_id = _get_id_at_approval(requested_record, ids_at_approval)
+    rows_by_fill = {
+        record.record: record.row for record in records if _get_id_at_approval(record, ids_at_approval) == approved_id
+    }
     first_day, last_day = request.from_on.isoformat(), request.to_on.isoformat()
-    return [row for row in approved_rows.values() if first_day <= row["filled_on"] <= last_day]
+    return [row for row in rows_by_fill.values() if first_day <= row["filled_on"] <= last_day]
+
+
+async def _load_ids_at_approval(tx: Transaction, request: Request, patient_id: str) -> dict[str, str]:
+    """Return each ID that was merged into this patient since the approval, with the patient to whom it belonged then."""
+    # The patient may be a namesake with a suffix, under a key that others were merged into.
+    current_ids = await patients.find_patient_ids(tx, [patient_id, patient_id[:KEY_DIGITS]])
+    ids_at_approval: dict[str, str] = {}
+    for current_id in set(current_ids.values()):
+        ids_at_approval |= await patients.find_ids_at_approval(tx, current_id, request.request_id)
+    return ids_at_approval
+
+
+def _get_id_at_approval(record: ParsedRecord, ids_at_approval: Mapping[str, str]) -> str:
+    """Return the patient to whom a record belonged at the approval."""
+    for possible_id in (record.key, *record.ids):
+        if possible_id in ids_at_approval:
+            return ids_at_approval[possible_id]
+    return _SURVIVING_PATIENT
+
+
+async def _load_current_records(tx: Transaction, patient_id: str, *, born_on: str) -> Sequence[ParsedRecord]:
+    """Return the records that a patient has now, including the new ones that can be found only by birth date."""
+    unprojected = UnprojectedRecords(tx)
+    await unprojected.read([born_on])
+    patients_with_key = await load_patients_with_unprojected(unprojected, {patient_id[:KEY_DIGITS]})
+    return select_patient_records([patient_id], patients_with_key)
+
+
+def _find_requested_record(records: Sequence[ParsedRecord], person: PatientQuery) -> ParsedRecord | None:
+    """Return the record that fits the request best. Several of the merged patients may have the requested name."""
+
+    def rank(record: ParsedRecord) -> tuple[bool, bool]:
+        has_requested_zip = record.zip == person.zip
+        has_known_sex = record.row["patient_gender"] in ("F", "M")
+        return has_requested_zip, has_known_sex
+
+    exact_matches = [record for record in records if is_exact_match(person, read_identity(record.row))]
+    return max(exact_matches, key=rank, default=None)
 
 
 def _read_requested_person(request: Request, patient_id: str) -> PatientQuery:

@@ -7,7 +7,7 @@ read those of a month every morning.
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
 from functools import partial
 from typing import Final, NamedTuple
@@ -39,34 +39,49 @@ class Finding(NamedTuple):
 
 
 async def add_open_findings(context: DigestContext, new_findings: Sequence[Finding]) -> list[Finding]:
-    """Return the earlier and the new findings that are not done, added up for each user and pattern."""
+    """Return the earlier and the new findings that are not done, added up for each user and pattern.
+
+    This also adds a step to ``context.writes``, with which the daily email's job stores them for the next day.
+    """
     findings = [*await _load_earlier(context), *new_findings]
     done_through = await follow_ups.list_done(context.tx, _FOLLOW_UP, since=context.now - timedelta(days=TASK_DAYS))
-    open_findings = [
-        finding
-        for finding in findings
-        if finding.task not in done_through or done_through[finding.task] < finding.newest
-    ]
+    open_findings = [finding for finding in findings if not _is_done(finding, done_through)]
     context.writes.append(partial(_store, findings=open_findings))
+    return _sum_by_task(open_findings)
+
+
+def _is_done(finding: Finding, done_through: Mapping[str, str]) -> bool:
+    """Return whether an administrator has marked the task as done, and the pattern has not occurred since then."""
+    if finding.task not in done_through:
+        return False
+    has_later_occurrence = finding.newest > done_through[finding.task]
+    return not has_later_occurrence
+
+
+def _sum_by_task(findings: Sequence[Finding]) -> list[Finding]:
+    """Return each task's last finding, with its total. The findings must come oldest first."""
     totals: dict[str, Finding] = {}
-    for finding in open_findings:
+    for finding in findings:
         earlier = totals.get(finding.task)
         totals[finding.task] = _add_up(earlier, finding) if earlier else finding
     return list(totals.values())
 
 
 def _add_up(earlier: Finding, later: Finding) -> Finding:
+    """Combine two findings: 2 searches on Monday and 3 on Tuesday make 5. Counts of 20 and 23 for a whole period make 23."""
     earlier_count = 0 if later.pattern == NO_TREATMENT_PATTERN else earlier.occurrences
     return later._replace(occurrences=earlier_count + later.occurrences, newest=max(earlier.newest, later.newest))
 
 
 async def _load_earlier(context: DigestContext) -> list[Finding]:
-    """Return the findings of earlier days, oldest first. The period since the last digest includes those of today's email."""
+    """Return the findings of earlier days, oldest first. The caller finds today's again, so they would count twice."""
     stored = await digest_sections.load(context.tx, digest_sections.FINDINGS_POSITION)
-    findings = [Finding(*fields) for fields in json.loads(stored[1])] if stored else []
-    return [
-        finding for finding in findings if 0 < (context.today - date.fromisoformat(finding.found_on)).days < TASK_DAYS
-    ]
+    if stored is None:
+        return []
+    _stored_on, findings_json = stored
+    findings = [Finding(*fields) for fields in json.loads(findings_json)]
+    expired_on = context.today - timedelta(days=TASK_DAYS)
+    return [finding for finding in findings if expired_on < date.fromisoformat(finding.found_on) < context.today]
 
 
 async def _store(context: Context, findings: Sequence[Finding]) -> None:

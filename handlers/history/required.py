@@ -1,7 +1,10 @@
 """Recognize the reports that the program itself requires a prescriber to read (rule 105).
 
 A report is required if its patient is on the prescriber's own list of due reviews or clinical alerts. The stored lists
-decide that, and never the sender.
+decide that, and never the sender. The user may have typed the patient's name, or clicked a row of such a list.
+
+Namesakes are different people with the same name and birth date. Until an administrator separates them, they share one row.
+Only those of them who have this prescriber's fills are required work.
 """
 
 from __future__ import annotations
@@ -42,34 +45,54 @@ async def find_required_matches(
         certain: The matches whose report an ordinary search would return without asking.
         listed_id: The patient of the row from which the user started, if any.
     """
-    prescriber_id = asker.actor.acts_for
     numbers = await asker.load_numbers(context.tx)
-    certain_ids = {search.known[match.patient_id].decided_id for match in certain}
     if listed_id is None:
-        return await _keep_if_listed(context, search, certain, numbers)
-    in_row = [match for match in matches if search.known[match.patient_id].decided_id == listed_id]
+        return certain if await _has_listed_patient(context, search, certain, numbers) else ()
+
+    in_row = [match for match in matches if _get_list_id(search, match) == listed_id]
     if not in_row:
         return ()
-    own_ids = await find_own_namesakes(context, search, listed_id, numbers)
-    own = [match for match in in_row if not own_ids or match.patient_id in own_ids]
+    own_matches = await _drop_other_namesakes(context, search, in_row, listed_id, numbers)
+    is_listed = await _is_listed(context, listed_id, numbers)
     # A colleague may have just completed this review. The row that the user clicked is still required work.
-    if not await _is_listed(context, listed_id, numbers) and not await _was_required_today(context, own, prescriber_id):
+    if not is_listed and not await _was_required_today(context, own_matches, asker.actor.acts_for):
         return ()
-    has_one_more_key = listed_id in certain_ids and len(certain_ids) > 1  # Some of the patient's records lack the sex.
-    return certain if has_one_more_key else own
+    return certain if _extends_row(search, certain, listed_id) else own_matches
 
 
-async def _keep_if_listed(
-    context: HandlerContext[Any], search: Search, certain: Sequence[Match], numbers: Numbers
+def _get_list_id(search: Search, match: Match) -> str:
+    """Return the ID under which a patient is on the lists. It follows merges and separations, but namesakes share it."""
+    return search.known[match.patient_id].decided_id
+
+
+def _extends_row(search: Search, certain: Sequence[Match], listed_id: str) -> bool:
+    """Return whether an ordinary report would have the row's patient together with the same person under another ID.
+
+    For example, one pharmacy has reported Ann Lee as female, and another without her sex. Her report needs both.
+    """
+    list_ids = {_get_list_id(search, match) for match in certain}
+    return listed_id in list_ids and len(list_ids) > 1
+
+
+async def _has_listed_patient(
+    context: HandlerContext[Any], search: Search, matches: Sequence[Match], numbers: Numbers
+) -> bool:
+    """Return whether one of the matches is a listed patient, and not just a namesake of one."""
+    for match in matches:
+        list_id = _get_list_id(search, match)
+        if await _is_listed(context, list_id, numbers) and await _drop_other_namesakes(
+            context, search, [match], list_id, numbers
+        ):
+            return True
+    return False
+
+
+async def _drop_other_namesakes(
+    context: HandlerContext[Any], search: Search, matches: Sequence[Match], list_id: str, numbers: Numbers
 ) -> Sequence[Match]:
-    """Return the matches of a typed search if they are a listed patient, and not just a namesake of one."""
-    for match in certain:
-        patient_id = search.known[match.patient_id].decided_id
-        if await _is_listed(context, patient_id, numbers):
-            own_ids = await find_own_namesakes(context, search, patient_id, numbers)
-            if not own_ids or match.patient_id in own_ids:
-                return certain
-    return ()
+    """Return the matches under one ID, without the namesakes who are known to be only other prescribers' patients."""
+    own_ids = await find_own_namesakes(context, search, list_id, numbers)
+    return [match for match in matches if match.patient_id in own_ids] if own_ids else matches
 
 
 async def has_due_review(context: HandlerContext[Any], patient_id: str, numbers: Numbers) -> bool:
@@ -115,10 +138,9 @@ async def load_running_treatments(
 async def find_own_namesakes(
     context: HandlerContext[Any], search: Search, shared_id: str, numbers: Numbers
 ) -> set[str]:
-    """Return which of the namesakes under one ID have this prescriber's fills. It is empty if there are no namesakes.
+    """Return which of the namesakes under one ID have this prescriber's fills. If a treatment is running, only its fills count.
 
-    Namesakes share their treatments and alerts until an administrator separates them. If a treatment is running, only
-    its fills count.
+    The result is empty if the fills single out nobody, because there are no namesakes or none of them has any.
     """
     namesakes = [person for person in search.known.values() if person.decided_id == shared_id and not person.is_animal]
     if len(namesakes) <= 1:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from handlers.history.supplies import Dispensed
 from handlers.patients.lookup import load_patient_lookup
@@ -16,13 +17,33 @@ from handlers.rights.review_duty import find_exempt_numbers
 from messages.history_report import HistoryReport
 from store.contract import Transaction
 from store.reviews import treatments
-from store.reviews.treatments import RecordKey
+from store.reviews.treatments import PatientRecord, RecordKey
+
+
+class _Prescribing(NamedTuple):
+    """What one review must precede: all that a prescriber wrote for a patient on one day."""
+
+    patient_id: str
+    prescriber: str
+    written_on: str
+
+
+class _Fill(NamedTuple):
+    patient_id: str
+    record: PatientRecord
+
+    @property
+    def prescribing(self) -> _Prescribing:
+        return _Prescribing(self.patient_id, self.record.prescriber, self.record.written_on)
 
 
 async def mark_unmatched_prescriptions(
     tx: Transaction, report: HistoryReport, fills: Sequence[Dispensed], policy: Policy, roles: Roles | None = None
 ) -> HistoryReport:
-    """Return the report with the mark ``no_matching_search``. ``fills`` are the report's fills, in the same order."""
+    """Return the report with the mark ``no_matching_search``. ``fills`` are the report's fills, in the same order.
+
+    ``roles`` says which prescribers are exempt from reviews. A site that has changed the standard roles must pass its own.
+    """
     unmatched = await _find_unmatched_fills(tx, fills, policy, roles or standard_roles())
     lines = tuple(
         line.model_copy(update={"marks": (*line.marks, "no_matching_search")}) if fill.record.key in unmatched else line
@@ -38,26 +59,32 @@ async def _find_unmatched_fills(
     records = [read_patient_record(fill.row) for fill in fills]
     if not records:
         return set()
+    needing_review = await _select_needing_review(tx, records, policy)
+    missed = await _load_missed_reviews(tx, needing_review, roles)
+    return {fill.record.key for fill in needing_review if fill.prescribing in missed}
+
+
+async def _select_needing_review(tx: Transaction, records: Sequence[PatientRecord], policy: Policy) -> list[_Fill]:
+    """Return the fills that required a review. A short supply or an unscheduled drug from the same day did not."""
     lookup = await load_patient_lookup(tx, {record.patient_key for record in records})
-    owned = [(patient_id, record) for record in records if (patient_id := lookup.owner_of(record))]
-    # A missed review names only a day. A short supply or an unscheduled drug from that day needed no review.
-    needing_review = [
-        (patient_id, record)
-        for patient_id, record, schedule in await load_scheduled_fills(tx, owned)
-        if build_course(patient_id, record, schedule, policy).missed
-    ]
-    first_days = earliest_days(
-        ((patient_id, record.prescriber), record.filled_on) for patient_id, record in needing_review
+    patient_records = [(patient_id, record) for record in records if (patient_id := lookup.owner_of(record))]
+    needing_review = []
+    for patient_id, record, schedule in await load_scheduled_fills(tx, patient_records):
+        # A new course has no reviews yet, so it has missed each one that its fill requires.
+        if build_course(patient_id, record, schedule, policy).missed:
+            needing_review.append(_Fill(patient_id, record))
+    return needing_review
+
+
+async def _load_missed_reviews(tx: Transaction, fills: Sequence[_Fill], roles: Roles) -> set[_Prescribing]:
+    """Return the missed reviews in the treatments that these fills belong to, except those of exempt prescribers."""
+    first_fill_days = earliest_days(
+        ((fill.patient_id, fill.record.prescriber), fill.record.filled_on) for fill in fills
     )
-    exempt_numbers = await find_exempt_numbers(tx, roles, {prescriber for _, prescriber in first_days})
-    missed = {
-        (course.patient_id, course.prescriber, written_on)
-        for course in await treatments.load_by_pairs(tx, first_days)
-        if course.prescriber not in exempt_numbers
-        for written_on in course.missed.split()
-    }
+    exempt_numbers = await find_exempt_numbers(tx, roles, {fill.record.prescriber for fill in fills})
     return {
-        record.key
-        for patient_id, record in needing_review
-        if (patient_id, record.prescriber, record.written_on) in missed
+        _Prescribing(treatment.patient_id, treatment.prescriber, written_on)
+        for treatment in await treatments.load_by_pairs(tx, since=first_fill_days)
+        if treatment.prescriber not in exempt_numbers
+        for written_on in treatment.missed.split()
     }
