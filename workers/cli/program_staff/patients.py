@@ -11,7 +11,8 @@ from typing import Annotated, Final
 
 from cyclopts import App, Parameter
 
-from handlers.history.proposals import describe, find_compared_ids
+from handlers.history.proposal_descriptions import describe_proposal
+from handlers.history.proposals import find_compared_ids
 from handlers.patients.keys import hash_id_suffix
 from handlers.patients.views import record_operator_view
 from handlers.program.dates import format_age
@@ -114,8 +115,8 @@ async def show(no: No, /, *, why: ReasonOption, json: AsJson = False) -> None:
             raise _build_not_found_error(no)
         # Write the access to the audit trail before any patient data is loaded.
         await store.write(lambda tx: _record_comparison(tx, proposal, operator_decision))
-        # The stored proposal has only IDs. ``describe`` loads the patients' details, and compares them again.
-        comparison = await store.read(lambda tx: describe(tx, proposal, policy, now=operator_decision.now()))
+        # The stored proposal has only IDs. This loads the patients' details, and compares them again.
+        comparison = await store.read(lambda tx: describe_proposal(tx, proposal, policy, now=operator_decision.now()))
     if json:
         print_json(comparison.model_dump(mode="json", exclude_none=True))
         return
