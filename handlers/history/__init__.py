@@ -1,9 +1,9 @@
 """Answer requests for patient reports, and record who has seen which patient (rules 80 to 119, 124).
 
 For example, a physician searches for a name and a birth date. ``check_may_ask`` checks her role and the request. Exactly one
-patient matches, so ``release`` builds his report, with its fills, indicators and cautions. It records the access, and stores her
-review. An encrypted copy of the reply is stored too. After the commit, that copy is sealed to the request's ``answer_key`` and
-sent. Had the match been uncertain, she would have got a numbered list, and chosen from it in a second message.
+patient matches, so ``release_report`` builds his report, with its fills, indicators and cautions. It records the access, and
+her review. An encrypted copy of the reply is stored too. After the commit, that copy is sealed to the request's ``answer_key``
+and sent. Had the match been uncertain, she would have got a numbered list, and chosen from it in a second message.
 
 Words with a special meaning:
 
@@ -27,7 +27,7 @@ Words with a special meaning:
 Read the main modules in this order:
 
 1. ``requests.py`` has the handlers, ``permission.py`` checks a request, and ``requested_patient.py`` finds its patient.
-2. ``release.py`` gives out a report, and ``review_status.py`` decides whether that completes a review.
+2. ``_search_replies.py`` replies, ``release.py`` gives out a report, and ``review_status.py`` decides whether that is a review.
 3. ``report.py`` builds the report from ``supplies.py``, ``visibility.py``, ``fills.py``, ``indicators.py`` and ``cautions.py``.
 4. ``answers.py``, ``copies.py`` and ``sealing.py`` store and encrypt the reply.
 5. ``investigations.py`` has investigators' requests, and ``activity.py`` has the reports on prescribers and pharmacies.

@@ -12,21 +12,21 @@ from dataclasses import replace
 from typing import Final
 
 from handlers.context import HandlerContext
+from handlers.history._stored_requests import find_existing_request, new_request, store_new_request
+from handlers.history._subject_fills import read_newest_days
 from handlers.history.activity_report import describe_subject
 from handlers.history.answers import sealed_answer, store_reply, validate_reply_key
 from handlers.history.approved_activity import check_entered_subject
 from handlers.history.included_patients import find_unmerged_ids
 from handlers.history.permission import Asker, match_prescriber_names, validate_request
-from handlers.history.release import build_report_request, release_again, send_report
+from handlers.history.release import build_report_request, release_activity_report, release_again
 from handlers.history.report import list_fills
-from handlers.history.requests import find_existing_request, new_request, store_new_request
 from handlers.history.subjects import (
     NO_FILLS_ADVICE,
     Subject,
     identify_own_subject,
     identify_subject,
     name_subject,
-    read_newest_days,
 )
 from handlers.history.supplies import FILLS_MAX, Dispensed, build_fills_from_rows
 from handlers.history.unmatched_prescriptions import mark_unmatched_prescriptions
@@ -102,7 +102,7 @@ async def activity_requested(context: _Context) -> Done:
         )
     # The access log records each patient whose fills are released.
     patient_ids = await find_unmerged_ids(context.tx, [fill.row for fill in visible_fills])
-    return await send_report(context, asker, request, report, sorted(patient_ids), text=advice)
+    return await release_activity_report(context, asker, request, report, sorted(patient_ids), text=advice)
 
 
 async def _request_approval(context: _Context, actor: Actor) -> Done:

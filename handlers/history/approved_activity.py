@@ -9,28 +9,29 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 from datetime import date
-from typing import Final
+from typing import Final, NamedTuple
 
 from handlers.context import HandlerContext
+from handlers.history._subject_fills import read_newest_days
 from handlers.history.activity_report import describe_subject
 from handlers.history.answers import store_repeated_reply, store_reply
 from handlers.history.included_patients import find_unmerged_ids
 from handlers.history.linked_numbers import LinkedNumbers
 from handlers.history.permission import Asker
-from handlers.history.release import build_report_request, record_release, send_report
+from handlers.history.release import build_report_request, record_release, release_activity_report
 from handlers.history.report import list_fills
 from handlers.history.subjects import (
     NO_FILLS_ADVICE,
     Subject,
     identify_visible_subject,
     name_subject,
-    read_newest_days,
 )
 from handlers.history.supplies import FILLS_MAX, build_fills_from_rows
 from handlers.history.visibility import refuse_treatment_programs, select_visible_fills
 from handlers.outcomes import Done, Refuse
 from handlers.reviews.treatments import DAY
 from messages.history import HistoryActivityRequested, HistoryReportCollected, HistoryRequestDecided, Period
+from messages.history_report import HistoryReport
 from messages.values.date_display import format_date
 from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 from store.contract import Row, Transaction
@@ -56,6 +57,20 @@ _STILL_PROCESSING: Final = (
     "A large number of new records are still being processed, so this page would be incomplete. "
     "Please retrieve it again later."
 )
+
+
+class _Page(NamedTuple):
+    """One page of an approved report, before it is built."""
+
+    number: int
+    rows: Sequence[Row]
+    period: Period
+    """The part of the approved period that the page covers. It may share its first and last day with its neighbors."""
+    has_more: bool
+
+
+class _IncompleteRecords(Exception):
+    """So many new records await processing that a page may lack some."""
 
 
 async def check_entered_subject(context: HandlerContext[HistoryActivityRequested]) -> str:
@@ -120,41 +135,53 @@ async def _repeat_page(context: _Context, asker: Asker, request: Request, page: 
 
 
 async def _send_next_page(
-    context: _Context, asker: Asker, request: Request, subject: Subject, pages: Sequence[CollectedPage]
+    context: _Context, asker: Asker, request: Request, subject: Subject, earlier_pages: Sequence[CollectedPage]
 ) -> Done:
-    after = pages[-1].ends_at if pages else ()
-    remaining = Period(from_on=request.from_on, to_on=_read_day(after) if after else request.to_on)
-    approved_period = Period(from_on=request.from_on, to_on=request.to_on)
-    links = LinkedNumbers(context, subject, approved_period)
-    rows = await _read_visible_rows(context, subject, remaining, after, links)
-    if rows is None:
+    try:
+        page = await _read_next_page(context, request, subject, earlier_pages)
+    except _IncompleteRecords:
         return await store_reply(context, request.request_id, "error", text=_STILL_PROCESSING)
-    has_more = len(rows) > _PAGE_FILLS
-    del rows[_PAGE_FILLS:]
-    ends_at = get_position(rows[-1]) if rows else ()
-    period = Period(from_on=_read_day(ends_at), to_on=remaining.to_on) if has_more else remaining
+    report = await _build_page_report(context, asker, request, subject, page)
+    collected = CollectedPage(report.report_id, context.seq, ends_at=get_position(page.rows[-1]) if page.rows else ())
+    await approvals.set_pages(context.tx, request.request_id, [*earlier_pages, collected])
+    patient_ids = sorted(await find_unmerged_ids(context.tx, page.rows))
+    return await release_activity_report(context, asker, request, report, patient_ids, _write_advice(page, subject))
 
-    number = len(pages) + 1
-    parameters = await build_report_request(context, replace(asker, period=period), request)
-    report_id = f"{parameters.report_id}-{number}" if pages else parameters.report_id
+
+async def _read_next_page(
+    context: _Context, request: Request, subject: Subject, earlier_pages: Sequence[CollectedPage]
+) -> _Page:
+    after = earlier_pages[-1].ends_at if earlier_pages else None
+    remaining = Period(from_on=request.from_on, to_on=_read_day(after) if after else request.to_on)
+    links = LinkedNumbers(context, subject, _get_approved_period(request))
+    rows = await _read_visible_rows(context, subject, remaining, after, links)
+    number = len(earlier_pages) + 1
+    if len(rows) <= _PAGE_FILLS:
+        return _Page(number, rows, remaining, has_more=False)
+    rows = rows[:_PAGE_FILLS]
+    period = Period(from_on=date.fromisoformat(rows[-1]["filled_on"]), to_on=remaining.to_on)
+    return _Page(number, rows, period, has_more=True)
+
+
+async def _build_page_report(
+    context: _Context, asker: Asker, request: Request, subject: Subject, page: _Page
+) -> HistoryReport:
+    parameters = await build_report_request(context, replace(asker, period=page.period), request)
+    report_id = parameters.report_id if page.number == 1 else f"{parameters.report_id}-{page.number}"
     parameters = replace(parameters, report_id=report_id, subject=subject.label)
-    page_fills = await build_fills_from_rows(context.tx, rows, context.policy, context.today)
-    report = await list_fills(context.tx, parameters, page_fills, context.policy, now=context.now)
-    report = describe_subject(report, subject, page_fills)
-    paging = {"page": number, "next_page": number + 1 if has_more else None}
-    report = report.model_copy(update=paging | {"case_number": request.case_number, "approved_period": approved_period})
-
-    await approvals.set_pages(context.tx, request.request_id, [*pages, CollectedPage(report_id, context.seq, ends_at)])
-    patient_ids = sorted(await find_unmerged_ids(context.tx, rows))
-    text = _describe_page(number, period, has_more=has_more) if rows or pages else NO_FILLS_ADVICE
-    if _may_omit_npi_fills(subject):
-        text = f"{text} {_EARLIER_APPROVAL}" if text else _EARLIER_APPROVAL
-    return await send_report(context, asker, request, report, patient_ids, text=text)
+    fills = await build_fills_from_rows(context.tx, page.rows, context.policy, context.today)
+    report = await list_fills(context.tx, parameters, fills, context.policy, now=context.now)
+    page_fields = {
+        "page": page.number,
+        "next_page": page.number + 1 if page.has_more else None,
+        "case_number": request.case_number,
+        "approved_period": _get_approved_period(request),
+    }
+    return describe_subject(report, subject, fills).model_copy(update=page_fields)
 
 
-def _may_omit_npi_fills(subject: Subject) -> bool:
-    """Return whether an earlier release approved a prescriber's NPI. Whether any fill is omitted is not revealed."""
-    return not subject.is_pharmacy and not subject.entered and any(map(npi_is_valid, subject.numbers))
+def _get_approved_period(request: Request) -> Period:
+    return Period(from_on=request.from_on, to_on=request.to_on)
 
 
 def _read_day(position: Position) -> date:
@@ -162,17 +189,17 @@ def _read_day(position: Position) -> date:
 
 
 async def _read_visible_rows(
-    context: _Context, subject: Subject, period: Period, after: Position, links: LinkedNumbers
-) -> list[Row] | None:
-    """Return the visible records after a position, until there are more than a page holds. None means that some are missing."""
+    context: _Context, subject: Subject, period: Period, after: Position | None, links: LinkedNumbers
+) -> list[Row]:
+    """Return the visible records after a position, until they exceed a page, or raise ``_IncompleteRecords``."""
     visible: list[Row] = []
     last_day = period.to_on
     limit = _PAGE_FILLS
     while last_day >= period.from_on and len(visible) <= _PAGE_FILLS:
         days = await read_newest_days(context.tx, subject, Period(from_on=period.from_on, to_on=last_day), limit=limit)
         if days.complete_to is not None:
-            return None
-        if days.first_day is None:  # A single day has more fills than that.
+            raise _IncompleteRecords
+        if days.first_day is None:  # The newest day alone has more fills than the limit.
             limit *= 2
             continue
         unchecked = [row for row in days.rows if not after or get_position(row) < after]
@@ -186,20 +213,29 @@ async def _read_visible_rows(
     return visible
 
 
-def _describe_page(number: int, period: Period, *, has_more: bool) -> str | None:
-    """Return what the reader must know about the other pages, if there are any."""
+def _write_advice(page: _Page, subject: Subject) -> str | None:
+    """Return what the reader must know about the other pages, and about fills that may be missing."""
     sentences = []
-    if has_more:
+    if page.number == 1 and not page.rows:
+        sentences.append(NO_FILLS_ADVICE)
+    if page.has_more:
         sentences.append(
-            f"The report continues on page {number + 1} with earlier fills, and possibly with more fills from "
-            f"{format_date(period.from_on)}."
+            f"The report continues on page {page.number + 1} with earlier fills, and possibly with more fills from "
+            f"{format_date(page.period.from_on)}."
         )
-    if number > 1:
+    if page.number > 1:
         sentences.append(
             "Fills that pharmacies reported, corrected or voided after an earlier page was retrieved are not updated on "
             "that page. To see such changes, submit a new request."
         )
+    if _may_omit_npi_fills(subject):
+        sentences.append(_EARLIER_APPROVAL)
     return " ".join(sentences) or None
+
+
+def _may_omit_npi_fills(subject: Subject) -> bool:
+    """Return whether an older version of this software approved a prescriber's NPI. It does not reveal if a fill is omitted."""
+    return not subject.is_pharmacy and subject.has_only_assigned_fills and any(map(npi_is_valid, subject.numbers))
 
 
 async def find_reopened_patients(tx: Transaction, request: Request, report_id: str | None) -> Sequence[str]:

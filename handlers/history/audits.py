@@ -1,20 +1,19 @@
 """Show an administrator the searches by one user, or the searches for one patient (rule 124).
 
-Each audit is itself recorded in the audit trail. The searches come in pages, newest first. A page's cursor has the time of its
-last search, in microseconds since 1970, and the sequence number of that search's message.
+Each audit is itself recorded in the audit trail. The searches come in pages, newest first.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from handlers.context import HandlerContext
+from handlers.history._patient_searches import find_former_keys, find_patient_searches
 from handlers.history.answers import sealed_answer, store_reply, validate_reply_key
 from handlers.history.audit_omissions import PATIENT_AUDIT_OMISSIONS, USER_AUDIT_OMISSIONS
 from handlers.history.audit_rows import audited_searches
-from handlers.history.oversight import find_former_keys, find_patient_searches
 from handlers.history.permission import check_may_audit
 from handlers.outcomes import Done, Refuse
 from handlers.patients.candidates import LISTED_MAX
@@ -29,6 +28,7 @@ from messages.message import normalize_address
 from messages.values.operators import OPERATOR_PREFIX
 from store.accounts import accounts
 from store.accounts.accounts import Account
+from store.contract import Transaction
 from store.history import searches
 from store.history.searches import Search, Span
 from store.reviews import reviews
@@ -44,6 +44,40 @@ _INCOMPLETE: Final = (
 )
 
 
+class _Cursor(NamedTuple):
+    """The position of a search: its time, and the sequence number of its message."""
+
+    asked_at: datetime
+    seq: int
+
+    @classmethod
+    def locate(cls, search: Search) -> _Cursor:
+        return cls(*search.place)
+
+    @classmethod
+    def parse(cls, text: str) -> _Cursor:
+        microseconds, seq = map(int, text.split("-"))
+        return cls(_EPOCH + microseconds * _MICROSECOND, seq)
+
+    def format(self) -> str:
+        """Return the time in microseconds since 1970, and the number, as in "1767225600000000-42"."""
+        return f"{(self.asked_at - _EPOCH) // _MICROSECOND}-{self.seq}"
+
+
+class _PatientChoice(NamedTuple):
+    """Whom the search for an audit's patient has found."""
+
+    candidates: Sequence[Match]
+    selected: Sequence[Match] = ()
+    """The candidates to audit. Without any, the audit is about the typed name alone."""
+    must_choose: bool = False
+    """Whether the administrator must choose among the candidates before any search is listed."""
+
+    @property
+    def selected_ids(self) -> list[str]:
+        return [match.patient_id for match in self.selected]
+
+
 # A private reply is built after the commit: ``sealed_answer`` loads what the handler stored, and encrypts it for the client.
 @handles(HistoryUserAudited, reply=ReplyPolicy.private(sealed_answer))
 async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
@@ -53,9 +87,7 @@ async def user_audited(context: HandlerContext[HistoryUserAudited]) -> Done:
     await check_may_audit(context)
     account = await accounts.get(context.tx, message.account_id)
     user_searches = await _find_user_searches(context, account)
-    audit = await _build_page(
-        context, user_searches, user_name=account and account.name, omissions=USER_AUDIT_OMISSIONS
-    )
+    audit = await _build_page(context, user_searches, USER_AUDIT_OMISSIONS, user_name=account.name if account else None)
     await searches.log_audit(
         context.tx,
         "user_audit",
@@ -88,74 +120,93 @@ async def patient_audited(context: HandlerContext[HistoryPatientAudited]) -> Don
     validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     await check_may_audit(context)
     search = PatientSearch(context.tx)
-    candidates, selection = await _find_patient(search, message)
-    must_choose = selection is None
-    selected = selection or []
-    patient_ids = [match.patient_id for match in selected]
-    # After a wrong merge, the audit may be given to the patient, so it does not name the other one (rule 119).
-    former_keys = await find_former_keys(context.tx, patient_ids)
-    shown_candidates = [match for match in candidates if match.patient_id[:KEY_DIGITS] not in former_keys]
-    persons = []
-    for list_number, match in enumerate(shown_candidates, start=1):
-        details = match.shown(list_number).model_dump()
-        persons.append(AuditedPerson(**details, patient_id=match.patient_id, is_included=match in selected))
-    patient_searches = []
-    if not must_choose:
-        patient_searches = await find_patient_searches(
-            context.tx, message.patient, patient_ids, _calculate_page_span(context), limit=_PAGE + 1
-        )
+    choice = await _find_patient(search, message)
+    persons = await _list_persons(context.tx, choice)
+    patient_searches = [] if choice.must_choose else await _find_searches_for_patient(context, choice.selected_ids)
     audit = await _build_page(
-        context, patient_searches, patient_ids, persons=tuple(persons), omissions=PATIENT_AUDIT_OMISSIONS
+        context, patient_searches, PATIENT_AUDIT_OMISSIONS, patient_ids=choice.selected_ids, persons=persons
     )
+    await _record_patient_audit(context, choice, persons)
+    audit_reference = " ".join(choice.selected_ids)
+    return await store_reply(
+        context,
+        request_id="",  # An audit is not a stored request.
+        outcome="choose" if choice.must_choose else "complete",
+        record=audit_reference,
+        audit=audit,
+        text=None if search.is_complete else _INCOMPLETE,
+    )
+
+
+async def _find_patient(search: PatientSearch, message: HistoryPatientAudited) -> _PatientChoice:
+    matches = (await search.persons(message.patient))[:LISTED_MAX]
+    exact = [match for match in matches if match.is_exact]
+    is_unambiguous = await search.are_one_patient(exact)
+    if is_unambiguous:
+        candidates = await _add_similar_patients(search, matches, exact, message.patient)
+    else:  # Show how the candidates differ from each other, to help with the choice.
+        candidates = await search.with_differences(matches)
+    if message.patient_ids is not None:  # The administrator has chosen, perhaps none of them.
+        return _PatientChoice(candidates, selected=_validate_choice(candidates, message.patient_ids))
+    if is_unambiguous or not candidates:
+        return _PatientChoice(candidates, selected=exact)
+    return _PatientChoice(candidates, must_choose=True)
+
+
+async def _add_similar_patients(
+    search: PatientSearch, matches: Sequence[Match], exact: Sequence[Match], typed: Criteria
+) -> list[Match]:
+    """Return the matches, and the other persons who may be the exactly matching patient under another ID."""
+    similar = await search.beside([match.patient_id for match in exact], [str(typed.date_of_birth)])
+    listed_ids = {match.patient_id for match in matches}
+    return [*matches, *(match for match in similar[:LISTED_MAX] if match.patient_id not in listed_ids)]
+
+
+def _validate_choice(candidates: Sequence[Match], patient_ids: Sequence[str]) -> list[Match]:
+    chosen = [match for match in candidates if match.patient_id in patient_ids]
+    if len(chosen) != len(set(patient_ids)):
+        raise Refuse(
+            "not_listed", "This patient is no longer in the search results. Please search again.", field="patient_ids"
+        )
+    return chosen
+
+
+async def _list_persons(tx: Transaction, choice: _PatientChoice) -> tuple[AuditedPerson, ...]:
+    """Return the candidates. After a wrong merge, the patient may get the audit, so it omits the other one (rule 119)."""
+    former_keys = await find_former_keys(tx, choice.selected_ids)
+    candidates = [match for match in choice.candidates if match.patient_id[:KEY_DIGITS] not in former_keys]
+    return tuple(
+        AuditedPerson(
+            **match.shown(number).model_dump(), patient_id=match.patient_id, is_included=match in choice.selected
+        )
+        for number, match in enumerate(candidates, start=1)
+    )
+
+
+async def _find_searches_for_patient(
+    context: HandlerContext[HistoryPatientAudited], patient_ids: Sequence[str]
+) -> list[Search]:
+    span = _calculate_page_span(context)
+    return await find_patient_searches(context.tx, context.message.patient, patient_ids, span, limit=_PAGE + 1)
+
+
+async def _record_patient_audit(
+    context: HandlerContext[HistoryPatientAudited], choice: _PatientChoice, persons: Iterable[AuditedPerson]
+) -> None:
+    """Record that the administrator has audited this patient, and has seen the names of the other candidates."""
+    message = context.message
     other_ids = [person.patient_id for person in persons if not person.is_included]
     await record_message_view(context, "similar", other_ids, reason=message.reason)
+    patient = _build_recorded_criteria(choice.selected[0]) if choice.selected else message.patient
     await searches.log_audit(
         context.tx,
         "patient_audit",
         message.requester,
         message.reason,
-        patient=_build_recorded_criteria(selected[0]) if selected else message.patient,
+        patient=patient,
         now=context.now,
         seq=context.seq,
     )
-    return await store_reply(
-        context,
-        request_id="",  # An audit is not a stored request.
-        outcome="choose" if must_choose else "complete",
-        # ``record`` tells the audit trail whose data the reply contains.
-        record=" ".join(patient_ids),
-        audit=audit,
-        # The search is incomplete if it could not cover all records that are not indexed by patient yet.
-        text=None if search.is_complete else _INCOMPLETE,
-    )
-
-
-async def _find_patient(
-    search: PatientSearch, message: HistoryPatientAudited
-) -> tuple[list[Match], list[Match] | None]:
-    """Return the candidates, and those of them to audit. The second is None if the administrator must choose first."""
-    matches = (await search.persons(message.patient))[:LISTED_MAX]
-    exact = [match for match in matches if match.is_exact]
-    is_unambiguous = await search.are_one_patient(exact)
-    if is_unambiguous:  # Also offer the other persons who may be the same patient.
-        listed_ids = {match.patient_id for match in matches}
-        # ``beside`` finds the same people under other patient IDs. With the birth date, it also reads records that are not
-        # indexed yet.
-        similar = await search.beside([match.patient_id for match in exact], [str(message.patient.date_of_birth)])
-        matches += [match for match in similar[:LISTED_MAX] if match.patient_id not in listed_ids]
-    else:  # Show how the candidates differ from each other, to help with the choice.
-        matches = await search.with_differences(matches)
-    # None means that the administrator has not chosen yet. An empty list means that none of the candidates is the patient.
-    if message.patient_ids is None:
-        if is_unambiguous or not matches:
-            return matches, exact
-        return matches, None
-    chosen = [match for match in matches if match.patient_id in message.patient_ids]
-    if len(chosen) != len(set(message.patient_ids)):
-        raise Refuse(
-            "not_listed", "This patient is no longer in the search results. Please search again.", field="patient_ids"
-        )
-    return matches, chosen
 
 
 def _build_recorded_criteria(match: Match) -> Criteria:
@@ -172,25 +223,35 @@ def _calculate_page_span(context: HandlerContext[Any]) -> Span:
     """Return the part of the period that earlier pages did not cover."""
     period = context.message.period
     policy = context.policy
-    end = policy.day_begins(period.to_on + timedelta(days=1)), 0
-    cursor = context.message.before
-    if cursor:
-        microseconds, seq = map(int, cursor.split("-"))
-        end = min(end, (_EPOCH + microseconds * _MICROSECOND, seq))
-    to_at, before_seq = end
-    return Span(from_at=policy.day_begins(period.from_on), to_at=to_at, before_seq=before_seq)
+    end = _Cursor(policy.day_begins(period.to_on + timedelta(days=1)), seq=0)
+    if context.message.before:
+        end = min(end, _Cursor.parse(context.message.before))
+    return Span(from_at=policy.day_begins(period.from_on), to_at=end.asked_at, before_seq=end.seq)
+
+
+def _cut_page(all_searches: Iterable[Search]) -> tuple[list[Search], _Cursor | None]:
+    """Return the newest of these searches, and a cursor if there are more. No message may have more entries than a page holds."""
+    newest_first = sorted(all_searches, key=_Cursor.locate, reverse=True)
+    if len(newest_first) <= _PAGE:
+        return newest_first, None
+    page = newest_first[:_PAGE]
+    # A cursor cannot point between the entries of one message, so they all move to the next page if they fit on one.
+    first_omitted = _Cursor.locate(newest_first[_PAGE])
+    page = [search for search in page if _Cursor.locate(search) != first_omitted] or page
+    return page, _Cursor.locate(page[-1])
 
 
 async def _build_page(
-    context: HandlerContext[Any], all_searches: Iterable[Search], patient_ids: Sequence[str] = (), **audit_fields: Any
+    context: HandlerContext[Any],
+    all_searches: Iterable[Search],
+    omissions: tuple[str, ...],
+    *,
+    user_name: str | None = None,
+    patient_ids: Sequence[str] = (),
+    persons: tuple[AuditedPerson, ...] = (),
 ) -> SearchAudit:
-    """Return the newest of these searches as a page. No message may have more entries than a page holds."""
-    page = sorted(all_searches, key=lambda search: search.place, reverse=True)  # By time, then by sequence number.
-    next_cursor = None
-    if len(page) > _PAGE:
-        # A cursor cannot point between the entries of one message, so they all move to the next page if they fit on one.
-        page = [search for search in page[:_PAGE] if search.place != page[_PAGE].place] or page[:_PAGE]
-        next_cursor = f"{(page[-1].asked_at - _EPOCH) // _MICROSECOND}-{page[-1].seq}"
+    """Return the newest of these searches as a page. ``omissions`` tells the reader what such an audit does not list."""
+    page, cursor = _cut_page(all_searches)
     auditor = await accounts.get(context.tx, context.message.requester)
     assert auditor is not None, "the rights were checked"
     users = {user for search in page for user in (search.requester_id, search.on_behalf_of) if user}
@@ -202,6 +263,8 @@ async def _build_page(
         searches=await audited_searches(context.tx, page, patient_ids, now=context.now),
         # These are each user's DEA numbers and National Provider Identifier.
         numbers={user: tuple(await reviews.load_prescriber_numbers(context.tx, user)) for user in sorted(users)},
-        next=next_cursor,
-        **audit_fields,
+        next=cursor.format() if cursor else None,
+        user_name=user_name,
+        persons=persons,
+        omissions=omissions,
     )

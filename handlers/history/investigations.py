@@ -5,10 +5,11 @@ from __future__ import annotations
 from datetime import date, timedelta
 
 from handlers.context import HandlerContext
+from handlers.history._search_replies import search_and_reply
+from handlers.history._stored_requests import require_own_request
 from handlers.history.answers import sealed_answer, validate_reply_key
 from handlers.history.approved_activity import approve_subject, collect_page
 from handlers.history.permission import Asker
-from handlers.history.requests import require_own_request, search_and_reply
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.dates import format_local_datetime
 from handlers.registry import ReplyPolicy, handles

@@ -12,8 +12,9 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from handlers.context import HandlerContext
+from handlers.history._subject_fills import read_prescriber_fills
 from handlers.history.prescriber_fills import is_selected_by_name
-from handlers.history.subjects import Subject, read_prescriber_fills
+from handlers.history.subjects import Subject
 from handlers.history.supplies import build_fills_from_rows
 from handlers.history.visibility import select_visible_fills
 from handlers.reviews.attribution import read_number_pair

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from handlers.context import HandlerContext
+from handlers.history._review_credit import choose_additional_review_key, record_review
 from handlers.history.answers import store_repeated_reply, store_reply
 from handlers.history.approved_records import load_approved_records
 from handlers.history.cases import select_former_users_cases, write_withholding_warning
@@ -14,115 +15,133 @@ from handlers.history.included_patients import find_included_ids, find_unmerged_
 from handlers.history.oversight import find_withheld_cases
 from handlers.history.permission import Asker
 from handlers.history.report import ReportRequest, build_report
-from handlers.history.review_status import ReportReview, is_current_period, is_for_prescriber, mark_alerts_viewed
+from handlers.history.review_status import ReportReview, mark_alerts_viewed
+from handlers.history.split_histories import SplitWarning
 from handlers.outcomes import Done, Refuse
-from handlers.patients.keys import Person, patient_key, split_patient_id
 from handlers.patients.views import record_listed_persons, record_view
-from handlers.reviews.reviews import key_without_sex
 from messages.history import Animal, Criteria
-from messages.history_report import HistoryReport, ListedPerson, ReportedPatient, ReviewStatus, Similar
+from messages.history_report import HistoryReport, ListedPerson, ReviewStatus, Similar
 from store.accounts import accounts
 from store.contract import Row
 from store.history import releases, requests
 from store.history.requests import Request
 from store.history.views import View
-from store.reviews import reviews
 
 
-async def release(
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PatientSelection:
+    """Whom a patient report is about."""
+
+    patient_ids: Sequence[str]
+    """The patients whose fills the report combines."""
+    birth_dates: Collection[str]
+    """Records that are not indexed by patient yet can be found only by these."""
+    records: Sequence[Row] | None
+    """All of the patients' records, if the search has already read them."""
+    animal: Animal | None
+    similar: tuple[ListedPerson, ...]
+    """Other persons who may be the same patient, and whom the user may add to the report."""
+    candidates_json: str
+    """All persons that the replies to this request have listed."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReplyExtras:
+    """What a reply has beside its report. None of it becomes part of the report."""
+
+    text: str | None = None
+    similar: tuple[ListedPerson, ...] = ()
+    animal: Animal | None = None
+    review_status: ReviewStatus | None = None
+    possible_matches: tuple[int, ...] | None = None
+    """The numbers of the possible patient matches that the text is about."""
+
+
+async def release_report(
     context: HandlerContext[Any],
     asker: Asker,
     request: Request,
-    patient_ids: Sequence[str],
-    similar: Iterable[ListedPerson],
+    selection: PatientSelection,
     *,
-    born_on: Collection[str] = (),
-    listed: str = "",
-    animal: Animal | None = None,
-    records: Sequence[Row] | None = None,
-    review: ReportReview | None = None,
-    split_warning: str | None = None,
-    possible_matches: tuple[int, ...] | None = None,
+    review: ReportReview,
+    split_warning: SplitWarning,
 ) -> Done:
-    """Reply with the report of these patients. For prescribers, it counts as a review (rules 85, 88, 105).
-
-    Args:
-        context: The message that is being handled.
-        asker: The user, with the access level and the period.
-        request: The stored request.
-        patient_ids: The patients whose fills the report combines.
-        similar: Other persons who may be the same patient, and whom the user may add to the report.
-        born_on: The patients' birth dates. Records that are not indexed by patient yet can be found only by birth date.
-        listed: All persons that the replies to this request have listed, as JSON.
-        animal: The animal that the report is about, if any.
-        records: All of the patients' records, if the caller has already read them.
-        review: What the report means for the prescriber's duty to review.
-        split_warning: A text for the administrator who makes a patient's copy. It must not become part of the report.
-        possible_matches: The numbers of the possible patient matches that this text is about.
-    """
-    review = review or ReportReview()
-    similar = tuple(similar)
+    """Reply with the report of the selected patients. For prescribers, it counts as a review (rules 85, 88, 105)."""
     approved_records = None
     if asker.sees == "investigator":  # An approval covers one patient.
-        approved_records = await load_approved_records(context.tx, request, patient_ids[0])
-        records = records if approved_records is None else approved_records
-    parameters = await build_report_request(context, asker, request, patient_ids, similar)
-    parameters = replace(parameters, born_on=born_on, records=records)
-    # A request has patient IDs once it has produced a report. The user is then adding a person to that report.
-    extends_earlier_report = bool(request.patient_ids)
-    if extends_earlier_report:
-        # The extended report needs its own ID, so the number of patients is appended.
-        parameters = replace(parameters, report_id=f"{parameters.report_id}-{len(patient_ids)}")
+        approved_records = await load_approved_records(context.tx, request, selection.patient_ids[0])
+    if approved_records is not None:
+        selection = replace(selection, records=approved_records)
+    parameters = await _describe_patient_report(context, asker, request, selection)
     try:
         report = await build_report(context.tx, parameters, context.policy, now=context.now)
-    except Refuse as too_many:  # There are more fills than a report can hold.
-        if not extends_earlier_report:  # Store the failure as the request's outcome.
-            await requests.settle(context.tx, request.request_id, "error", now=context.now)
-        return await store_reply(context, request.request_id, "error", text=too_many.text)
+    except Refuse as too_many_fills:
+        return await _reply_with_error(context, request, too_many_fills.text)
+
     if approved_records:
         included_ids = await find_unmerged_ids(context.tx, approved_records)
     else:
-        included_ids = await find_included_ids(context.tx, patient_ids, records, born_on)
+        included_ids = await find_included_ids(
+            context.tx, selection.patient_ids, selection.records, selection.birth_dates
+        )
     if not review.is_withheld:
-        additional_key = _choose_additional_review_key(report.patient, similar)
+        additional_key = choose_additional_review_key(report.patient, selection.similar)
         await record_review(context, asker, sorted(included_ids), also_key=additional_key)
         await mark_alerts_viewed(context, review)
-    warning = review.status.text if review.status else None
-    if warning:  # Every format of the report has its notices, including FHIR and a saved file.
-        report = report.model_copy(update={"notices": (warning, *report.notices)})
-    await record_listed_persons(context, request, listed, {person.no for person in similar})
-    # A report without fills has no `patient` to hold the similar persons, so the reply lists them.
-    similar_in_reply = similar if report.patient is None else ()
-    return await send_report(
-        context,
-        asker,
-        request,
-        report,
-        patient_ids,
-        split_warning or warning,
-        possible_matches=possible_matches,
-        listed=listed,
-        similar=similar_in_reply,
-        animal=animal,
-        review=review.status,
-        included_ids=included_ids,
+    await record_listed_persons(
+        context, request, selection.candidates_json, {person.no for person in selection.similar}
     )
+    await settle_request(context, asker, request, report, selection.patient_ids, selection.candidates_json)
+    await record_askers_release(context, asker, request, included_ids or selection.patient_ids)
+
+    review_warning = review.status.text if review.status else None
+    if review_warning:  # Every format of the report has its notices, including FHIR and a saved file.
+        report = report.model_copy(update={"notices": (review_warning, *report.notices)})
+    extras = ReplyExtras(
+        text=split_warning.text or review_warning,
+        # A report without fills has no `patient` to hold the similar persons, so the reply lists them.
+        similar=selection.similar if report.patient is None else (),
+        animal=selection.animal,
+        review_status=review.status,
+        possible_matches=split_warning.matches,
+    )
+    return await reply_with_report(context, asker, request, report, selection.patient_ids, extras)
 
 
-def _choose_additional_review_key(patient: ReportedPatient | None, similar: Sequence[ListedPerson]) -> str:
-    """Return the key of the records that lack the patient's sex. The review counts for them, unless they may be another's."""
-    # A person's ``likeness`` says how sure the match is: "weak", "probable" or "same".
-    has_close_match = any(person.likeness != "weak" for person in similar)
-    if patient is None or patient.animal_name is not None or has_close_match:
-        return ""
-    key = key_without_sex(_build_person(patient, patient.zip))
-    # The key may be that of a weak match, for example one that an administrator has declined.
-    is_another_persons = any(patient_key(_build_person(person, patient.zip)) == key for person in similar)
-    return "" if is_another_persons else key
+async def release_activity_report(
+    context: HandlerContext[Any],
+    asker: Asker,
+    request: Request,
+    report: HistoryReport,
+    patient_ids: Sequence[str],
+    text: str | None,
+) -> Done:
+    """Reply with the report on a prescriber or pharmacy, and store that the user got these patients' fills (rules 104, 109)."""
+    await settle_request(context, asker, request, report, patient_ids)
+    await record_askers_release(context, asker, request, patient_ids)
+    return await reply_with_report(context, asker, request, report, patient_ids, ReplyExtras(text))
 
 
-def _build_person(person: ReportedPatient | ListedPerson, zip_code: str) -> Person:
-    return Person(person.last_name, person.first_name, person.date_of_birth.isoformat(), person.gender, zip_code)
+def _has_earlier_report(request: Request) -> bool:
+    """Return whether the user is adding a person to a report that this request has already produced."""
+    return bool(request.patient_ids)
+
+
+async def _describe_patient_report(
+    context: HandlerContext[Any], asker: Asker, request: Request, selection: PatientSelection
+) -> ReportRequest:
+    parameters = await build_report_request(context, asker, request, selection.patient_ids, selection.similar)
+    report_id = parameters.report_id
+    if _has_earlier_report(request):  # The extended report needs an ID of its own.
+        report_id = f"{report_id}-{len(selection.patient_ids)}"
+    return replace(parameters, report_id=report_id, born_on=selection.birth_dates, records=selection.records)
+
+
+async def _reply_with_error(context: HandlerContext[Any], request: Request, text: str) -> Done:
+    """Say why there is no report. An earlier report stays the request's outcome."""
+    if not _has_earlier_report(request):
+        await requests.settle(context.tx, request.request_id, "error", now=context.now)
+    return await store_reply(context, request.request_id, "error", text=text)
 
 
 async def build_report_request(
@@ -147,37 +166,39 @@ async def build_report_request(
     )
 
 
-async def send_report(
+async def settle_request(
     context: HandlerContext[Any],
     asker: Asker,
     request: Request,
     report: HistoryReport,
     patient_ids: Sequence[str],
-    text: str | None = None,
-    *,
-    listed: str = "",
-    similar: tuple[ListedPerson, ...] = (),
-    animal: Animal | None = None,
-    review: ReviewStatus | None = None,
-    included_ids: Collection[str] = (),
-    possible_matches: tuple[int, ...] | None = None,
-) -> Done:
-    """Store that the user got these patients' fills, and answer with the report (rules 104, 109).
-
-    The access is logged under ``included_ids``, the IDs from before any merge, or else under ``patient_ids``.
-    """
-    # An investigator collects an approved report, and that is a state of its own.
-    state = "collected" if asker.sees == "investigator" else "complete"
+    candidates_json: str = "",
+) -> None:
+    """Store that a request has produced a report."""
     if report.next_page:
-        state = "approved"
-    # A request without search criteria is for a prescriber's or pharmacy's fills. It may have thousands of patients, so only
-    # the releases name those.
-    stored_ids = patient_ids if request.criteria else ()
+        state = "approved"  # The investigator has more pages to collect.
+    elif asker.sees == "investigator":
+        state = "collected"
+    else:
+        state = "complete"
+    # The report on a prescriber or pharmacy may have thousands of patients, so only the releases name those.
+    is_about_patient = bool(request.criteria)
+    stored_ids = patient_ids if is_about_patient else ()
     await requests.settle(
-        context.tx, request.request_id, state, persons=listed, patient_ids=stored_ids, now=context.now
+        context.tx, request.request_id, state, persons=candidates_json, patient_ids=stored_ids, now=context.now
     )
-    logged_ids = included_ids or patient_ids
-    await record_release(context, request, logged_ids, asker.actor.account_id, asker.actor.role.name, request.reason)
+
+
+async def reply_with_report(
+    context: HandlerContext[Any],
+    asker: Asker,
+    request: Request,
+    report: HistoryReport,
+    patient_ids: Sequence[str],
+    extras: ReplyExtras,
+) -> Done:
+    """Store the reply. With a patient's copy, it names the cases of former users that keep accesses out of the copy."""
+    text = extras.text
     withholding_cases = None
     if asker.audience == "patient":
         withheld_cases = await find_withheld_cases(context.tx, patient_ids)
@@ -192,12 +213,19 @@ async def send_report(
         record=audit_reference,
         report=report,
         text=text,
-        persons=similar,
-        animal=animal,
-        review=review,
-        possible_matches=possible_matches,
+        persons=extras.similar,
+        animal=extras.animal,
+        review=extras.review_status,
+        possible_matches=extras.possible_matches,
         withholding_cases=withholding_cases,
     )
+
+
+async def record_askers_release(
+    context: HandlerContext[Any], asker: Asker, request: Request, patient_ids: Iterable[str]
+) -> None:
+    """Store that the asker got these patients' fills, for the reason in the request. The IDs are those from before any merge."""
+    await record_release(context, request, patient_ids, asker.actor.account_id, asker.actor.role.name, request.reason)
 
 
 async def record_release(
@@ -231,47 +259,3 @@ async def release_again(context: HandlerContext[Any], asker: Asker, request: Req
 async def _load_user_name(context: HandlerContext[Any], account_id: str) -> str:
     account = await accounts.get(context.tx, account_id)
     return f"{account.first_name} {account.last_name}" if account else account_id
-
-
-async def record_review(
-    context: HandlerContext[Any], asker: Asker, patient_ids: Iterable[str], *, also_key: str = ""
-) -> None:
-    """Store that the prescriber, or a delegate for the prescriber, reviewed these patients (rules 105, 106).
-
-    ``also_key`` is another patient key for which the review counts. Nothing is stored for a period in the past.
-    """
-    if not is_current_period(asker.period, context.today):
-        return
-    numbers = await asker.load_numbers(context.tx)
-    # The "treating" audience is prescribers, pharmacists and their delegates.
-    if asker.audience != "treating" or not (any(numbers) or await is_for_prescriber(context, asker)):
-        return
-    for patient_id in patient_ids:
-        key, suffix = split_patient_id(patient_id)
-        await reviews.insert(
-            context.tx,
-            key,
-            part=suffix,
-            reviewer_id=asker.actor.account_id,
-            prescriber_id=asker.actor.acts_for,
-            numbers=numbers,
-            reviewed_on=context.today,
-            reviewed_at=context.now,
-            seq=context.seq,
-            also_key=also_key,
-        )
-
-
-def keys_without_fills(patient: Criteria) -> list[str]:
-    """Return the keys under which this person's first fill may be reported, so that a review counts in advance (rule 106)."""
-    sexes: list[str]
-    if patient.gender in ("F", "M"):
-        sexes = [patient.gender]
-    elif patient.zip:  # In the key of a patient of unknown sex, the ZIP code replaces the sex.
-        sexes = ["F", "M", "U"]
-    else:
-        sexes = ["F", "M"]
-    born_on = patient.date_of_birth.isoformat()
-    return [
-        patient_key(Person(patient.last_name, patient.first_name, born_on, sex, patient.zip or "")) for sex in sexes
-    ]

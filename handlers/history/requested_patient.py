@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from handlers.context import HandlerContext
+from handlers.history._review_credit import keys_without_fills
 from handlers.history.approved_person import may_be_approved_person
 from handlers.history.permission import Asker
-from handlers.history.release import keys_without_fills
 from handlers.history.required import find_required_matches
 from handlers.patients.matches import Match
 from handlers.patients.search import Search, resolve_patient_ids

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
 from handlers.context import HandlerContext
+from handlers.history._review_credit import keys_without_fills, record_review
 from handlers.history.permission import Asker
-from handlers.history.release import keys_without_fills, record_review
 from handlers.history.review_status import is_for_prescriber
 from handlers.patients.keys import Person
 from handlers.patients.matches import Match

@@ -6,8 +6,9 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from handlers.history._subject_fills import read_prescriber_fills
 from handlers.history.prescriber_fills import FullName, read_prescriber_name
-from handlers.history.subjects import Subject, describe_mistaken_type, read_prescriber_fills
+from handlers.history.subjects import Subject, describe_mistaken_type
 from handlers.history.supplies import FILLS_MAX
 from handlers.patients.matching import is_same_full_name, is_similar_name
 from handlers.patients.originals import read_original

@@ -1,24 +1,21 @@
-"""Identify the prescriber or pharmacy that an activity report is about, and read that subject's fills (rules 100, 102)."""
+"""Identify the prescriber or pharmacy that an activity report is about (rules 100, 102).
+
+A request stores what the user entered as a label, such as "pharmacy AB1234563". Its ``Subject`` adds all other numbers that the
+accounts or the register have for it.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from datetime import date, datetime
 from typing import Final, NamedTuple
 
-from handlers.history import prescriber_fills
-from handlers.history.prescriber_fills import FullName, NamedPrescriber, is_among_names
-from handlers.reviews.attribution import attribute_rows
-from handlers.reviews.projection import read_patient_record
-from handlers.reviews.treatments import DAY
-from messages.history import Period
-from store.accounts import accounts, prescriber_numbers
+from handlers.history.prescriber_fills import FullName, is_among_names
+from store.accounts import accounts
 from store.accounts.accounts import Account
-from store.contract import Row, Transaction
+from store.contract import Transaction
 from store.dispensing import dispensers, number_holders, pharmacy_numbers
 from store.dispensing.dispensers import Dispenser
-from store.history import fills
 from store.registration import registrations
 from store.reviews import reviews
 
@@ -44,11 +41,7 @@ class Subject:
     names: Sequence[Sequence[str]] = ()
     """The last and first name of a prescriber's account, both in the profile and on the approved form."""
     entered: str = ""
-    """The prescriber's number in the request.
-
-    It is empty for a prescriber's own list, and in an approval from before release 0.9.0. Those have only the fills that
-    rule 21 assigns to the prescriber.
-    """
+    """The prescriber's number in the request, if it has one."""
 
     @property
     def full_names(self) -> tuple[FullName, ...]:
@@ -60,15 +53,30 @@ class Subject:
         """Return whether the subject is a pharmacy."""
         return self.label.startswith("pharmacy ")
 
+    @property
+    def has_only_assigned_fills(self) -> bool:
+        """Return whether a prescriber's report has only the fills that rule 21 assigns, instead of all with the entered number.
 
-class NewestDays(NamedTuple):
-    """The fills of as many of a period's newest whole days as fit into a limit, newest first."""
+        That is so for a prescriber's own list, and for an approval from before release 0.9.0.
+        """
+        return not self.entered
 
-    rows: Sequence[Row]
-    first_day: date | None
-    """The first of those days, or None if not even one day fits."""
-    complete_to: datetime | None
-    """If this is set, records that were received after it may be missing."""
+
+class _EnteredNumber(NamedTuple):
+    """What a user has entered."""
+
+    subject_type: str
+    """Either "prescriber" or "pharmacy"."""
+    number: str
+
+    @classmethod
+    def parse(cls, label: str) -> _EnteredNumber:
+        """Read the result of ``name_subject``."""
+        return cls(*label.split())
+
+    @property
+    def is_pharmacy(self) -> bool:
+        return self.subject_type == "pharmacy"
 
 
 def name_subject(*, prescriber: str | None, pharmacy: str | None) -> str:
@@ -83,12 +91,15 @@ def build_prescriber_subject(numbers: Collection[str]) -> Subject:
 
 async def identify_subject(tx: Transaction, entered: str) -> Subject:
     """Return the subject that ``name_subject`` has named, with all numbers that the accounts or the register have for it."""
-    subject_type, number = entered.split()
-    if subject_type == "prescriber":
-        return await _identify_prescriber(tx, number)
-    pharmacy = await _find_pharmacy(tx, number)
+    entry = _EnteredNumber.parse(entered)
+    identify = _identify_pharmacy if entry.is_pharmacy else _identify_prescriber
+    return await identify(tx, entry.number)
+
+
+async def _identify_pharmacy(tx: Transaction, entered_number: str) -> Subject:
+    pharmacy = await _find_pharmacy(tx, entered_number)
     if pharmacy is None:
-        return Subject(entered, [number])
+        return Subject(f"pharmacy {entered_number}", [entered_number])
     own_numbers = pharmacy.numbers if pharmacy.dea else await pharmacy_numbers.list_record_numbers(tx, pharmacy)
     numbers = sorted({*own_numbers, *pharmacy.shared_numbers})
     other_numbers = [number for number in numbers if number not in pharmacy.current_numbers]
@@ -110,7 +121,7 @@ async def identify_visible_subject(tx: Transaction, entered: str) -> Subject:
     The entered number and the pharmacy's main numbers stay, so that a request about a program is recognized as one (rule 98).
     """
     subject = await identify_subject(tx, entered)
-    _, number = entered.split()
+    number = _EnteredNumber.parse(entered).number
     pharmacy = await _find_pharmacy(tx, number) if subject.is_pharmacy else None
     if pharmacy is None:
         return subject
@@ -165,71 +176,24 @@ def _join_names(holders: Sequence[Account]) -> str:
 
 async def find_subject_name(tx: Transaction, entered: str) -> str:
     """Return the name in the accounts or in the register, or an empty string. No fill is read."""
-    subject_type, number = entered.split()
-    if subject_type == "pharmacy":
-        pharmacy = await _find_pharmacy(tx, number)
+    return await _find_name(tx, _EnteredNumber.parse(entered))
+
+
+async def _find_name(tx: Transaction, entry: _EnteredNumber) -> str:
+    if entry.is_pharmacy:
+        pharmacy = await _find_pharmacy(tx, entry.number)
         return pharmacy.name if pharmacy else ""
-    return _join_names(await _load_holders(tx, number))
+    return _join_names(await _load_holders(tx, entry.number))
 
 
 async def describe_mistaken_type(tx: Transaction, entered: str) -> str | None:
     """Return a warning if an unregistered prescriber's number is a registered pharmacy's, or the reverse."""
-    subject_type, number = entered.split()
-    other_type = "prescriber" if subject_type == "pharmacy" else "pharmacy"
-    other_name = await find_subject_name(tx, f"{other_type} {number}")
-    if not other_name or await find_subject_name(tx, entered):  # A prescriber who dispenses is registered as both.
+    entry = _EnteredNumber.parse(entered)
+    other_type = "prescriber" if entry.is_pharmacy else "pharmacy"
+    other_name = await _find_name(tx, _EnteredNumber(other_type, entry.number))
+    if not other_name or await _find_name(tx, entry):  # A prescriber who dispenses is registered as both.
         return None
     return (
-        f"The investigator entered this number as a {subject_type}'s, but it is registered to the {other_type} "
-        f"{other_name}. A report on it as a {subject_type} will probably be empty."
-    )
-
-
-async def read_newest_days(tx: Transaction, subject: Subject, period: Period, *, limit: int) -> NewestDays:
-    """Read the fills of the period, and drop the oldest days if there are more than ``limit`` fills."""
-    read = _read_pharmacy_fills if subject.is_pharmacy else read_prescriber_fills
-    result = await read(tx, subject, period, limit + 1)
-    rows = result.rows
-    first_day: date | None = period.from_on
-    if len(rows) > limit:
-        incomplete_day = rows[limit]["filled_on"]
-        rows = [row for row in rows if row["filled_on"] > incomplete_day]
-        first_day = date.fromisoformat(incomplete_day) + DAY if rows else None
-    if subject.dispenser:
-        rows = await number_holders.select_own_rows(tx, subject.dispenser, rows)
-    return NewestDays(rows, first_day, result.complete_to)
-
-
-async def _read_pharmacy_fills(tx: Transaction, subject: Subject, period: Period, limit: int) -> fills.FillSearchResult:
-    rows: list[Row] = []
-    for number in subject.numbers:
-        result = await fills.load_by_dispenser(tx, number, from_on=period.from_on, to_on=period.to_on, limit=limit)
-        rows += result.rows
-    return fills.FillSearchResult(sorted(rows, key=fills.get_position, reverse=True), complete_to=None)
-
-
-async def read_prescriber_fills(
-    tx: Transaction, subject: Subject, period: Period, limit: int
-) -> fills.FillSearchResult:
-    """Return a prescriber's newest fills, in whole months until there are at least ``limit``."""
-    if not subject.entered:
-        return await _read_assigned_fills(tx, subject.numbers, period, limit)
-    prescriber = NamedPrescriber(subject.entered, subject.numbers, subject.full_names)
-    return await prescriber_fills.read_fills(tx, prescriber, period, limit)
-
-
-async def _read_assigned_fills(
-    tx: Transaction, numbers: Collection[str], period: Period, limit: int
-) -> fills.FillSearchResult:
-    """Return the newest fills under a prescriber's numbers, and those that are the prescriber's by NPI (rule 21)."""
-
-    async def select_own_rows(rows: Sequence[Row]) -> Sequence[Row]:
-        records = await attribute_rows(tx, [read_patient_record(row) for row in rows], rows)
-        return [row for record, row in zip(records, rows, strict=True) if record.prescriber in numbers]
-
-    by_npi = fills.NpiSearch(
-        dea_numbers=await prescriber_numbers.find_unregistered_numbers(tx, numbers), select_own_rows=select_own_rows
-    )
-    return await fills.load_by_prescriber(
-        tx, numbers, from_on=period.from_on, to_on=period.to_on, limit=limit, by_npi=by_npi
+        f"The investigator entered this number as a {entry.subject_type}'s, but it is registered to the {other_type} "
+        f"{other_name}. A report on it as a {entry.subject_type} will probably be empty."
     )
