@@ -18,6 +18,7 @@ from store.accounts import prescriber_numbers
 from store.contract import Row, Transaction
 from store.dispensing import number_holders
 from store.history import fills
+from store.history.fills_by_prescriber import NpiSearch, load_by_prescriber
 
 
 class NewestDays(NamedTuple):
@@ -72,10 +73,8 @@ async def _read_assigned_fills(
     with her NPI, so its fills are read too, and those with her NPI are kept.
     """
     hospital_numbers = await prescriber_numbers.find_unregistered_numbers(tx, numbers)
-    by_npi = fills.NpiSearch(hospital_numbers, select_own_rows=partial(_select_assigned_rows, tx, numbers))
-    return await fills.load_by_prescriber(
-        tx, numbers, from_on=period.from_on, to_on=period.to_on, limit=limit, by_npi=by_npi
-    )
+    by_npi = NpiSearch(hospital_numbers, select_own_rows=partial(_select_assigned_rows, tx, numbers))
+    return await load_by_prescriber(tx, numbers, from_on=period.from_on, to_on=period.to_on, limit=limit, by_npi=by_npi)
 
 
 async def _select_assigned_rows(tx: Transaction, numbers: Collection[str], rows: Sequence[Row]) -> Sequence[Row]:

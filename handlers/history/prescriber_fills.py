@@ -22,7 +22,7 @@ from messages.history import Period
 from messages.values.identifiers import npi_is_valid
 from store.accounts import prescriber_numbers
 from store.contract import Row, Transaction
-from store.history import fills
+from store.history import fills, fills_by_prescriber
 
 FullName = tuple[str, str]
 """A last name and a first name."""
@@ -59,14 +59,14 @@ async def read_fills(
 ) -> fills.FillSearchResult:
     """Return the prescriber's newest fills, including hidden ones."""
     # This comes first. The projection stores a record's pair of numbers before it advances, so one of the two reads has the pair.
-    unprojected = await fills.load_unprojected(tx, born_on=(), from_on=period.from_on, to_on=period.to_on)
+    unprojected = await fills.load_unread_fills(tx, from_on=period.from_on, to_on=period.to_on)
     linked_numbers = await prescriber_numbers.find_dea_numbers(tx, prescriber.numbers)
     linked_numbers |= {dea for dea, npi in map(read_number_pair, unprojected.rows) if dea and npi in prescriber.numbers}
     linked_numbers -= set(prescriber.numbers)
     registered = await prescriber_numbers.find_dea_holders(tx, linked_numbers)
     select_rows = partial(_select_rows, tx, prescriber, hospital_numbers=linked_numbers - registered.keys())
     searched_numbers = {*prescriber.numbers, *linked_numbers}
-    return await fills.load_selected(
+    return await fills_by_prescriber.load_selected(
         tx, searched_numbers, unprojected, select_rows, from_on=period.from_on, to_on=period.to_on, limit=limit
     )
 
