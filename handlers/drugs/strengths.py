@@ -10,7 +10,7 @@ from typing import Final
 from handlers.drugs.derived_fields import complete_drug
 from handlers.drugs.forms import infer_quantity_unit
 from handlers.drugs.ingredients import load_mme_factors, parse_ingredient_strengths
-from handlers.drugs.table import normalize_package_or_product_code
+from handlers.drugs.ndc_codes import normalize_package_or_product_code
 from messages.errors import FieldFault, Invalid
 from messages.files.tables import Layout, Row, Table
 from messages.values.identifiers import NDC_DIGITS

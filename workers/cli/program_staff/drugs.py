@@ -15,8 +15,9 @@ from cyclopts import App, Parameter, validators
 
 from handlers.drugs import changes as drug_changes
 from handlers.drugs.derived_fields import complete_drug, read_schedule
+from handlers.drugs.ndc_codes import normalize_labeler_code, normalize_package_or_product_code
 from handlers.drugs.strengths import apply_strengths
-from handlers.drugs.table import DrugFiles, normalize_labeler_code, normalize_package_or_product_code
+from handlers.drugs.table import DrugFiles
 from handlers.drugs.unknown_drugs import unknown_drugs
 from messages.errors import Permanent, PmpError, Transient
 from messages.values.date_display import format_date
