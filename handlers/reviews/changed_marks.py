@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from operator import attrgetter
 
 from handlers.program.policy import Policy
 from handlers.reviews.alert_episodes import PrescriberAlert
@@ -21,22 +22,47 @@ from store.patients.alert_notices import Risk
 def apply_marks_changes(
     alert: PrescriberAlert, fills: Iterable[tuple[Supply, int]], changes: Mapping[str, MarksChange], policy: Policy
 ) -> Risk:
-    """Return an alert's risk. ``fills`` has the patient's supplies, each with the sequence number of its message."""
+    """Return an alert's risk, adjusted to whether it is news.
+
+    ``fills`` has the patient's supplies, each with the sequence number of its message, and ``changes`` has each dispenser's
+    last change. If a change covered one of the alert's fills, there are three cases:
+
+    * The threshold was still reached on the day of the change. The alert is news.
+    * It ended earlier, but one of its records arrived after the change. The usual rules decide.
+    * Otherwise only the change has revealed an old episode, which is no news.
+    """
     risk = alert.risk
-    seqs = []
-    relevant_changes = []
-    for supply, seq in fills:
-        period = find_counted_period(alert.rule, supply, policy)
-        if period is None or period[1] < risk.first_on or period[0] > risk.last_on:
-            continue
-        seqs.append(seq)
-        change = changes.get(FillKey._make(supply.key).dispenser)
-        if change is not None and seq <= change.upto_seq:
-            relevant_changes.append(change)
-    if not relevant_changes:
+    counted_fills = [(supply, seq) for supply, seq in fills if _counts_toward(alert, supply, policy)]
+    covering_changes = [change for supply, seq in counted_fills if (change := _find_change(supply, seq, changes))]
+    if not covering_changes:
         return risk
-    latest = max(relevant_changes)
-    if risk.last_on >= latest.changed_on:  # It is emailed even if its fills are from before the last upgrade.
-        return replace(risk, new_fill_on=risk.new_fill_on or risk.continued_on)
-    has_later_record = max(seqs) > latest.upto_seq
-    return risk if has_later_record else replace(risk, new_fill_on=None)
+    last_change = max(covering_changes, key=attrgetter("changed_on", "upto_seq"))
+    if risk.last_on >= last_change.changed_on:
+        return _as_news(risk)
+    has_later_record = any(seq > last_change.upto_seq for _, seq in counted_fills)
+    return risk if has_later_record else _as_no_news(risk)
+
+
+def _counts_toward(alert: PrescriberAlert, supply: Supply, policy: Policy) -> bool:
+    """Return whether the alert's rule counts a supply on any of the alert's days."""
+    period = find_counted_period(alert.rule, supply, policy)
+    if period is None:
+        return False
+    first_on, last_on = period
+    return first_on <= alert.risk.last_on and last_on >= alert.risk.first_on
+
+
+def _find_change(supply: Supply, seq: int, changes: Mapping[str, MarksChange]) -> MarksChange | None:
+    """Return the change of the dispenser's marks, if this record was already stored by then."""
+    change = changes.get(FillKey._make(supply.key).dispenser)
+    return change if change is not None and seq <= change.upto_seq else None
+
+
+def _as_news(risk: Risk) -> Risk:
+    """Have a risk emailed, which needs a ``new_fill_on``. It has none if all its fills were imported or predate an upgrade."""
+    return replace(risk, new_fill_on=risk.new_fill_on or risk.continued_on)
+
+
+def _as_no_news(risk: Risk) -> Risk:
+    """Keep a risk from being emailed."""
+    return replace(risk, new_fill_on=None)

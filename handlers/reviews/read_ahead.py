@@ -1,11 +1,15 @@
-"""Read today's records ahead of an import that the projection has not read yet, together with their patients' imported records.
+"""Keep a large import from delaying the alerts and reminders for the records that pharmacies send today.
 
-Nothing is skipped: the projection's cursor passes all of these records again, and finds them stored.
+The projection reads messages in the order of their sequence numbers, and an import puts thousands of batches into that line. So
+the records that arrive behind those batches are read out of turn. A patient can be counted only with a whole history, so their
+patients' imported records are read with them.
+
+Nothing is skipped: the projection later passes all of these records in order, and finds them stored.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from handlers.patients.keys import KEY_DIGITS
@@ -28,33 +32,51 @@ class WholeHistories(NamedTuple):
     """Some of today's records, and whatever the unread batches have for their patients."""
 
     backlog: Backlog
+    """All of those records, ready to be stored."""
     patient_keys: set[str]
+    """The patients of today's records, whom the caller marks for a recount. That also covers their related keys."""
 
 
 async def load_next_records(tx: Transaction, start: Position, *, upto: int) -> tuple[Sequence[Row], Position]:
-    """Return the next records that pharmacies have sent, and the position after them."""
+    """Return the next records that pharmacies have sent in the messages through ``upto``, and the position after them."""
     seq = await imported_history.find_next_submission(tx, first=start.seq, upto=upto)
     if seq is None:
         return (), max(start, Position(upto + 1))
-    next_batches = await imported_history.load_batch_seqs(tx, after=seq, limit=1)
-    last_seq = min([upto, *(batch_seq - 1 for batch_seq in next_batches)])
+    last_seq = await _find_end_before_next_batch(tx, after_seq=seq, through_seq=upto)
     span = await spans.next_span(tx, max(start, Position(seq)), upto=last_seq, limit=_RECORDS_MAX)
     return (await projection_progress.load_page(tx, span)).records, span.end
 
 
+async def _find_end_before_next_batch(tx: Transaction, *, after_seq: int, through_seq: int) -> int:
+    """Return the last message of a range that can be read without running into a batch of an import."""
+    batch_seqs = await imported_history.load_batch_seqs(tx, after=after_seq, limit=1)
+    return min(through_seq, batch_seqs[0] - 1) if batch_seqs else through_seq
+
+
 async def load_whole_histories(tx: Transaction, rows: Sequence[Row], *, after: int, upto: int) -> WholeHistories:
-    """Add the imported records of the same patients, from the batches in a range of messages."""
-    birth_dates = {read_patient_record(row).patient_key: row["patient_born_on"] for row in rows}
-    related_birth_dates = await _load_related_birth_dates(tx, birth_dates)
-    keys = birth_dates.keys() | related_birth_dates.keys()
-    days = {*birth_dates.values(), *related_birth_dates.values()}
-    imported = await imported_history.load_by_birth_dates(tx, days, after=after, upto=upto)
-    # An extract that corrected a name has moved the record away from its patient, so every changed record is included.
-    needed = (row for row in imported if row["revision"] > 1 or read_patient_record(row).patient_key in keys)
-    distinct = {read_fill_key(row): row for row in (*needed, *rows)}
-    backlog = Backlog(upto)
-    backlog.add(Page(upto=upto, records=list(distinct.values()), reviews=(), late=()))
-    return WholeHistories(backlog, set(birth_dates))
+    """Add to today's rows their patients' imported records, from the batches between the messages ``after`` and ``upto``."""
+    own_birth_dates = _map_birth_dates(rows)
+    related_birth_dates = await _load_related_birth_dates(tx, own_birth_dates)
+    keys = own_birth_dates.keys() | related_birth_dates.keys()
+    # Unread records can be found only by birth date, so these include strangers.
+    birth_dates = {*own_birth_dates.values(), *related_birth_dates.values()}
+    imported = await imported_history.load_by_birth_dates(tx, birth_dates, after=after, upto=upto)
+    needed = [row for row in imported if _may_concern(row, keys)]
+    return WholeHistories(_build_backlog([*needed, *rows], through_seq=upto), patient_keys=set(own_birth_dates))
+
+
+def _may_concern(row: Row, patient_keys: Collection[str]) -> bool:
+    """Return whether a record is one of these patients', or may have been before an import corrected its name."""
+    was_changed = row["revision"] > 1
+    return was_changed or read_patient_record(row).patient_key in patient_keys
+
+
+def _build_backlog(rows: Iterable[Row], *, through_seq: int) -> Backlog:
+    """Return the records as the projection takes them, each fill once."""
+    rows_by_fill = {read_fill_key(row): row for row in rows}
+    backlog = Backlog(through_seq)
+    backlog.add(Page(upto=through_seq, records=list(rows_by_fill.values()), reviews=(), late=()))
+    return backlog
 
 
 async def _load_related_birth_dates(tx: Transaction, birth_dates: Mapping[str, str]) -> dict[str, str]:
@@ -63,4 +85,9 @@ async def _load_related_birth_dates(tx: Transaction, birth_dates: Mapping[str, s
     partner_ids = await proposals.find_match_partners(tx, lookup.patients)
     other_keys = {patient_id[:KEY_DIGITS] for patient_id in (*lookup.keys, *partner_ids)} - birth_dates.keys()
     rows = await fills.load_all_by_patient_keys(tx, other_keys) if other_keys else ()
+    return _map_birth_dates(rows)
+
+
+def _map_birth_dates(rows: Iterable[Row]) -> dict[str, str]:
+    """Return the birth date of each patient key."""
     return {read_patient_record(row).patient_key: row["patient_born_on"] for row in rows}

@@ -21,9 +21,10 @@ from handlers.rights.review_duty import is_exempt_role
 from store.accounts import accounts
 from store.contract import Transaction
 from store.patients import unread_alerts
-from store.reviews import reviews, treatments
+from store.reviews import due_reviews, reviews
+from store.reviews.due_reviews import ReviewCounts
 from store.reviews.reviews import Prescriber
-from store.reviews.treatments import ReviewCounts, Treatment
+from store.reviews.treatments import Treatment
 
 _ROLE_CHANGED = Withhold("the recipient's role has changed")
 
@@ -120,7 +121,7 @@ async def _load_due_dates(tx: Transaction, account_id: str, today: date, policy:
     to_on = last_announced_due_date(today, policy)
     listed: list[Treatment] = []
     for number in await reviews.load_prescriber_numbers(tx, account_id):
-        listed += await treatments.load_due_treatments(tx, number, today=today, to_on=to_on)
+        listed += await due_reviews.load_due_treatments(tx, number, today=today, to_on=to_on)
     current = await _apply_new_reviews(tx, listed, policy)
     due_dates = [date.fromisoformat(treatment.due_on) for treatment in current if treatment.due_on]
     return [due_on for due_on in due_dates if due_on <= to_on]

@@ -23,9 +23,9 @@ from handlers.reviews.reminders import (
 )
 from handlers.sweeps import daily
 from store.operations import sweep_runs
-from store.reviews import treatments
+from store.reviews import due_reviews
+from store.reviews.due_reviews import ReviewCounts
 from store.reviews.reviews import Prescriber
-from store.reviews.treatments import ReviewCounts
 
 
 @daily(DAILY_TIMES["review_due"], catches_up=True)
@@ -43,7 +43,7 @@ async def review_due(context: Context) -> AsyncIterator[None]:
     # A review that is due on one of these dates causes an email on any weekday. These are the covered days, unless the
     # program has chosen to send reminders a fixed number of days before each due date.
     triggering_due_dates = list_triggering_due_dates(covered_days, policy)
-    counts_by_prescriber_number = await treatments.count_due_reviews(
+    counts_by_prescriber_number = await due_reviews.count_due_reviews(
         context.tx, today=context.today, due_by=due_soon_until, triggering_due_dates=triggering_due_dates
     )
     if not counts_by_prescriber_number:
