@@ -7,11 +7,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, S
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, date, datetime, timedelta
 from operator import attrgetter
-from typing import Final, get_args
+from typing import Any, Final, get_args
 
 from handlers.accounts.current_password import compare_unless_locked
 from handlers.accounts.passwords import CheckedPassword, NewPassword, hash_new_password
-from handlers.context import AnyContext, PrepareContext
+from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.digest import DigestContext, DigestEntry, SectionRows, first_rows, format_on_demand
 from handlers.dispensing._record_replies import build_faults, build_reply, format_warning
 from handlers.dispensing.coverage import ReportedDays
@@ -31,6 +31,17 @@ from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
 from handlers.drugs.table import DrugFiles
 from handlers.history.indicators import build_indicators, rounded_mme
 from handlers.history.missing_days import MissingDays, check_reported_days
+from handlers.history.permission import Asker
+from handlers.history.release import (
+    PatientSelection,
+    ReplyExtras,
+    record_askers_release,
+    release_report,
+    reply_with_report,
+    settle_request,
+)
+from handlers.history.review_status import ReportReview
+from handlers.history.split_histories import SplitWarning
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.patients.blocking_keys import BlockingKeyScan, hash_identity_numbers, read_phone, scan_for_blocking_keys
 from handlers.patients.comparison_levels import middle_names_conflict
@@ -72,7 +83,7 @@ from messages.asap.validation_errors import Fault, Finding
 from messages.files.tables import Table
 from messages.history import Animal, Criteria
 from messages.history import Period as HistoryPeriod
-from messages.history_report import Indicator, Pharmacy
+from messages.history_report import HistoryReport, Indicator, ListedPerson, Pharmacy, ReviewStatus
 from messages.message import normalize_address
 from messages.ticket import Category
 from messages.values.identifiers import NDC_DIGITS
@@ -91,7 +102,7 @@ from store._legacy import (
 )
 from store.accounts import accounts
 from store.accounts.accounts import Account
-from store.contract import Transaction
+from store.contract import Row, Transaction
 from store.dispensing import failed_files
 from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser, Period, Report
@@ -101,6 +112,7 @@ from store.dispensing.registrants import Registrant
 from store.dispensing.treatment_statuses import PROGRAM
 from store.help_desk import ticket_targets
 from store.help_desk.ticket_targets import MissedTarget
+from store.history.requests import Request
 from store.messaging.bounces import Bounce
 from store.operations import unprocessed
 from store.patients.alerts import Crossing
@@ -638,3 +650,55 @@ class CheckedRecord:
         added = [format_warning(fault) for fault in build_faults(self.rules, [finding], self.context.message)]
         result["warnings"] = [*earlier, *added] if isinstance(earlier, list) else added
         return Done(result)
+
+
+async def release(
+    context: HandlerContext[Any],
+    asker: Asker,
+    request: Request,
+    patient_ids: Sequence[str],
+    similar: Iterable[ListedPerson],
+    *,
+    born_on: Collection[str] = (),
+    listed: str = "",
+    animal: Animal | None = None,
+    records: Sequence[Row] | None = None,
+    review: ReportReview | None = None,
+    split_warning: str | None = None,
+    possible_matches: tuple[int, ...] | None = None,
+) -> Done:
+    """Reply with the report of these patients, as ``release_report`` does."""
+    selection = PatientSelection(
+        patient_ids=patient_ids,
+        birth_dates=born_on,
+        records=records,
+        animal=animal,
+        similar=tuple(similar),
+        candidates_json=listed,
+    )
+    warning = SplitWarning(split_warning, possible_matches)
+    return await release_report(
+        context, asker, request, selection, review=review or ReportReview(), split_warning=warning
+    )
+
+
+async def send_report(
+    context: HandlerContext[Any],
+    asker: Asker,
+    request: Request,
+    report: HistoryReport,
+    patient_ids: Sequence[str],
+    text: str | None = None,
+    *,
+    listed: str = "",
+    similar: tuple[ListedPerson, ...] = (),
+    animal: Animal | None = None,
+    review: ReviewStatus | None = None,
+    included_ids: Collection[str] = (),
+    possible_matches: tuple[int, ...] | None = None,
+) -> Done:
+    """Store that the user got these patients' fills, and answer with the report."""
+    await settle_request(context, asker, request, report, patient_ids, listed)
+    await record_askers_release(context, asker, request, included_ids or patient_ids)
+    extras = ReplyExtras(text, similar, animal, review, possible_matches)
+    return await reply_with_report(context, asker, request, report, patient_ids, extras)

@@ -42,8 +42,14 @@ from store.engines.long_reads import long_reads
 from store.fields import build_from_row, collect_parameters, full_name, read_count, run_with_attribute_parameters
 from store.fill_rows import FillKey, RecordKey, read_fill_key
 from store.help_desk.ticket_targets import TargetNotice, iter_due_notifications, mark_notified
+from store.history import fills as stored_fills
 from store.history.cases import Case
-from store.history.fills import find_unprojected_scope
+from store.history.fills import (
+    FillSearchResult,
+    find_unprojected_scope,
+    load_unread_fills,
+    received_at,
+)
 from store.history.report_keys import oldest_reports
 from store.history.requests import ReportCopy, Request, request_from_row
 from store.messaging import bounces, mail_failures
@@ -871,3 +877,16 @@ async def load_record_times(tx: Transaction, prescriptions: Collection[tuple[str
     for record in await load_stored_records(tx, prescriptions):
         times[record.identity] = max(record.said_at, record.confirmed_at, times.get(record.identity, ""))
     return times
+
+
+async def load_unprojected(
+    tx: Transaction, born_on: Collection[str], *, from_on: date, to_on: date
+) -> FillSearchResult:
+    """Return the active, unread records of the people who were born on one of these days, or of everybody if none is given."""
+    if not born_on:
+        return await load_unread_fills(tx, from_on=from_on, to_on=to_on)
+    scope = await find_unprojected_scope(tx)
+    rows: list[Row] = []
+    for day in sorted(set(born_on)):
+        rows += await stored_fills.load_by_birth_date(tx, scope, day, from_on=from_on, to_on=to_on)
+    return FillSearchResult(rows, complete_to=await received_at(tx, scope.missing))
