@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
 from typing import Final
@@ -14,31 +13,27 @@ from messages.history_report import (
     Fill,
     HistoryReport,
     Identity,
-    Indicator,
     ListedPerson,
     Pharmacy,
-    Prescriber,
     Similar,
     Thresholds,
 )
-from workers.patient_report.earlier import describe_days
+from workers.patient_report import _mme_chart, _released_view
+from workers.patient_report.active_drugs import ActiveDrug, list_active_drugs
 from workers.patient_report.fills import (
     find_last_supply_end,
     group_by_product,
     has_days,
     has_known_end,
-    has_questionable_days,
-    has_unknown_mme,
     is_superseded,
-    is_treatment_methadone,
     latest_possible_end,
-    remarks,
 )
+from workers.patient_report.findings import EarlierFinding, Finding, build_findings, summarize_earlier
 from workers.patient_report.gaps import LatePharmacy, has_mme, late_pharmacies, list_cautions, list_similar_persons
-from workers.patient_report.labels import Label, place_labels
-from workers.patient_report.repeats import find_repeat_numbers, select_counted_fills
+from workers.patient_report.labels import Label
+from workers.patient_report.repeats import find_repeat_numbers
+from workers.patient_report.rows import Row, build_rows
 from workers.patient_report.timeline import (
-    CLASSES,
     DAY,
     DayRange,
     Lane,
@@ -48,66 +43,13 @@ from workers.patient_report.timeline import (
     build_mme_steps,
     find_overlaps,
 )
-from workers.patient_report.wording import format_number, readable
 
+_ACTIVE: Final = "Active today"
 _END_UNKNOWN: Final = "End date unknown"
-
-
-_MME_ZERO_Y: Final = 89
-_MME_HEIGHT: Final = 66
-"""The baseline and the height of the MME chart, in pixels."""
+_ENDED: Final = "Supply ended"
+"""The titles of the table's sections."""
 _FUTURE_DAYS_MAX: Final = 31
 """How far the timeline extends past the report's period to show active supplies."""
-
-
-@dataclass(frozen=True, slots=True)
-class Row:
-    """One row of the table: a fill with its prescriber, its pharmacy and its remarks."""
-
-    fill: Fill
-    prescriber: Prescriber
-    pharmacy: Pharmacy
-    note: str
-
-
-@dataclass(frozen=True, slots=True)
-class Finding:
-    """One indicator with the fills that caused it. ``is_now``: the threshold is reached today."""
-
-    indicator: Indicator
-    causes: Sequence[Row]
-    is_now: bool
-
-    @property
-    def prescribers(self) -> int:
-        """Return how many people prescribed these fills."""
-        return len({row.prescriber.no for row in self.causes})
-
-    @property
-    def pharmacies(self) -> int:
-        """Return how many pharmacies dispensed them."""
-        return len({row.pharmacy.no for row in self.causes})
-
-    @property
-    def by_prescriber(self) -> Mapping[str, int]:
-        """Return the number of fills of each prescriber, the most first. Equal names are followed by the DEA number and NPI."""
-        names = {row.prescriber.no: row.prescriber.name.casefold() for row in self.causes}
-        shared_names = {name for name, prescribers in Counter(names.values()).items() if prescribers > 1}
-        fill_counts = Counter(
-            _name_with_numbers(row.prescriber) if names[row.prescriber.no] in shared_names else row.prescriber.name
-            for row in self.causes
-        )
-        return {name: fill_counts[name] for name in sorted(fill_counts, key=lambda name: (-fill_counts[name], name))}
-
-
-@dataclass(frozen=True, slots=True)
-class EarlierFinding:
-    """All past periods in which one rule's threshold was reached."""
-
-    highest: Finding
-    """The period with the highest value, or the latest of those. For an overlap, it is the latest period."""
-    days: str
-    """When the threshold was reached, in words."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,56 +60,6 @@ class CautionProduct:
     """Its fills that the caution names."""
     pharmacies: Sequence[Pharmacy]
     """The pharmacies to ask about them."""
-
-
-@dataclass(frozen=True, slots=True)
-class ActiveDrug:
-    """One product that the patient is taking today."""
-
-    rows: Sequence[tuple[Row, date]]
-    """Each current fill, with the day on which it and its consecutive refills end."""
-    refills: Sequence[Row]
-    """The early refills that have not started yet and that extend these fills."""
-    uncounted: Collection[int] = ()
-    """The numbers of the fills that do not count toward the dose, because they may be duplicates."""
-    shows_mme: bool = True
-    """Whether the report shows MME. If it does not, as for an animal, a missing MME does not mean an unknown dose."""
-
-    @property
-    def fill(self) -> Fill:
-        """Return a fill that stands for all."""
-        first_row, _ = self.rows[0]
-        return first_row.fill
-
-    @property
-    def until(self) -> date:
-        """Return the day on which the last supply ends."""
-        return max(until for row, until in self.rows if not is_superseded(row.fill))
-
-    @property
-    def counted(self) -> list[Fill]:
-        """Return the fills that add up to today's dose."""
-        return [row.fill for row, _ in self.rows if row.fill.no not in self.uncounted]
-
-    @property
-    def mme(self) -> float:
-        """Return the known MME of a day."""
-        return sum(fill.mme_per_day or 0 for fill in self.counted)
-
-    @property
-    def mg(self) -> float:
-        """Return the known milligrams of a day, for an opioid that has no MME."""
-        return sum(fill.mg_per_day or 0 for fill in self.counted)
-
-    @property
-    def is_partly_known(self) -> bool:
-        """Return whether the dose may be higher."""
-        fills = [row.fill for row, _ in self.rows]
-        lacks_mg = self.mg > 0 and any(fill.mg_per_day is None for fill in fills)
-        lacks_doses = len({bool(fill.daily_doses) for fill in fills}) > 1
-        lacks_mme = self.shows_mme and any(map(has_unknown_mme, fills))
-        is_doubtful = any(fill.is_unknown or has_questionable_days(fill) for fill in fills)
-        return lacks_mg or lacks_doses or lacks_mme or is_doubtful
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,38 +106,14 @@ class View:
     @property
     def active(self) -> list[ActiveDrug]:
         """Return the products that the patient is taking today, opioids first. Early refills extend a supply."""
-        future_rows = [row for row in self._supply_rows if row.fill.starts_on > self.today]
-        future_rows.sort(key=lambda row: row.fill.starts_on)
-        ordered_rows = sorted(
-            self._drug_rows, key=lambda row: (row.fill.drug_class != "opioid", not row.fill.is_sedative)
-        )
-        rows_by_product: dict[tuple[object, ...], list[tuple[Row, date]]] = defaultdict(list)
-        refills_by_product: dict[tuple[object, ...], list[Row]] = defaultdict(list)
-        for row in ordered_rows:
-            # Without a reported days' supply, it is unknown whether a fill is active.
-            if has_days(row.fill) and row.fill.starts_on <= self.today <= row.fill.ends_on:
-                refills = [] if is_superseded(row.fill) else _take_consecutive_refills(row.fill, future_rows)
-                last_row = refills[-1] if refills else row
-                product = _product_key(row.fill)
-                rows_by_product[product].append((row, last_row.fill.ends_on))
-                refills_by_product[product] += refills
-
-        current_fills = [row.fill for rows in rows_by_product.values() for row, _ in rows]
-        # A fill that may have been reported twice (a repeat) counts toward the dose only once.
-        counted_fills = select_counted_fills(current_fills, find_repeat_numbers(self.report.fills))
-        uncounted = {fill.no for fill in current_fills} - {fill.no for fill in counted_fills}
-        drugs = [
-            ActiveDrug(rows, refills_by_product[product], uncounted, shows_mme=self.is_clinical)
-            for product, rows in rows_by_product.items()
-        ]
-        return [drug for drug in drugs if drug.counted]
+        repeat_numbers = find_repeat_numbers(self.report.fills)
+        return list_active_drugs(self._drug_rows, self.today, repeat_numbers, shows_mme=self.is_clinical)
 
     @property
     def following(self) -> list[Row]:
         """Return the fills that wait for a supply of another strength or product to end, the next one first."""
-        excluded_numbers = {row.fill.no for drug in self.active for row in drug.refills} | find_repeat_numbers(
-            self.report.fills
-        )
+        refill_numbers = {row.fill.no for drug in self.active for row in drug.refills}
+        excluded_numbers = refill_numbers | find_repeat_numbers(self.report.fills)
         future_rows = (
             row for row in self._drug_rows if row.fill.starts_on > self.today and row.fill.no not in excluded_numbers
         )
@@ -277,18 +145,7 @@ class View:
     @property
     def earlier(self) -> list[EarlierFinding]:
         """Return one summary for each rule whose threshold was reached in the past, the latest first."""
-        findings_by_rule: dict[str, list[Finding]] = defaultdict(list)
-        for finding in self.findings:
-            if not finding.is_now:
-                findings_by_rule[finding.indicator.rule].append(finding)
-        summaries = []
-        for rule, findings in findings_by_rule.items():
-            highest = findings[0]
-            if rule != "opioid_with_benzodiazepine":  # The value of an overlap is only its length.
-                highest = max(findings, key=lambda finding: finding.indicator.value)
-            indicators = [finding.indicator for finding in findings]
-            summaries.append(EarlierFinding(highest, describe_days(indicators, self.report.period.from_on, self.today)))
-        return summaries
+        return summarize_earlier(self.findings, from_on=self.report.period.from_on, today=self.today)
 
     def list_products(self, caution: Caution) -> list[CautionProduct]:
         """Return each product that a caution concerns, once."""
@@ -309,7 +166,7 @@ class View:
     @property
     def groups(self) -> Iterator[tuple[str, Sequence[Row]]]:
         """Yield the title and the rows of each section of the table that is not empty."""
-        sections: dict[str, list[Row]] = {"Active today": [], _END_UNKNOWN: [], "Supply ended": []}
+        sections: dict[str, list[Row]] = {_ACTIVE: [], _END_UNKNOWN: [], _ENDED: []}
         for row in self.rows:
             sections[self._choose_section(row.fill)].append(row)
         yield from ((title, rows) for title, rows in sections.items() if rows)
@@ -318,10 +175,10 @@ class View:
         if is_superseded(fill):
             # It is listed with its revision. The report lacks a revision whose supply ended before the period.
             revision = next((other for other in self.report.fills if other.no == fill.same_as), None)
-            return self._choose_section(revision) if revision else "Supply ended"
+            return self._choose_section(revision) if revision else _ENDED
         if has_days(fill) and self.is_active(fill):
-            return "Active today"
-        return "Supply ended" if has_known_end(fill) else _END_UNKNOWN
+            return _ACTIVE
+        return _ENDED if has_known_end(fill) else _END_UNKNOWN
 
     @property
     def last_supply_on(self) -> date | None:
@@ -343,24 +200,16 @@ class View:
         return max(self.report.thresholds.daily_mme, *(step.mme for step in self.steps))
 
     def mme_y(self, mme: float) -> float:
-        """Return the vertical position of an MME value. There is room for a label above the highest value."""
-        return round(_MME_ZERO_Y - mme / self.mme_top * _MME_HEIGHT, 1)
+        """Return the vertical position of an MME value."""
+        return _mme_chart.compute_y(mme, top=self.mme_top)
 
     @property
     def mme_labels(self) -> list[Label]:
         """Return the assessed peak, and a question mark for each time with an unknown amount."""
-
-        def label(step: MmeStep, text: str) -> Label:
-            return Label(text, self.scale.middle(step.first, step.last), y=self.mme_y(step.mme) - 6).inside()
-
-        labels = []
-        if assessment := self.assessment("daily_mme"):
-            # The steps are rounded, so they match the assessed peak only approximately.
-            peak_steps = [step for step in self.steps if step.mme and abs(step.mme - assessment.highest) < 0.5]
-            if peak_steps:
-                labels.append(label(peak_steps[0], self.at_least("daily_mme") + format_number(assessment.highest)))
-        labels += [label(step, "?") for step in self.steps if step.is_unknown]
-        return place_labels(labels)
+        peak = self.assessment("daily_mme")
+        return _mme_chart.build_labels(
+            self.steps, self.scale, peak, top=self.mme_top, prefix=self.at_least("daily_mme")
+        )
 
     def assessment(self, rule: str) -> Assessment | None:
         """Return what is known about an indicator."""
@@ -387,12 +236,7 @@ class View:
     @property
     def is_calm(self) -> bool:
         """Return whether nothing needs attention. It remains for callers of release 0.2.0; the page gives no all-clear."""
-        active = self.active
-        has_opioid = any(drug.fill.drug_class == "opioid" for drug in active)
-        is_mixed = has_opioid and any(drug.fill.is_sedative for drug in active)
-        is_doubled = any(len(drug.rows) > 1 for drug in active)
-        is_doubtful = self.cautions or self.late or self.may_be_active or self.report.facts
-        return self.is_current and not (is_doubtful or self.findings or is_mixed or is_doubled)
+        return _released_view.is_calm(self)
 
     # Release 0.1.0 offered these three. They count only what is known, so the page uses ``assessment`` instead.
 
@@ -408,41 +252,24 @@ class View:
 
     def most(self, thresholds: Thresholds) -> tuple[int, int]:
         """Return the highest numbers of prescribers and of pharmacies within any window of the threshold's length."""
-        window = thresholds.window_days * DAY
-        max_prescribers = 0
-        max_pharmacies = 0
-        fills = [row.fill for row in self.rows]
-        for last_day in {fill.filled_on for fill in fills}:
-            window_fills = [fill for fill in fills if last_day - window < fill.filled_on <= last_day]
-            max_prescribers = max(max_prescribers, len({fill.prescriber for fill in window_fills}))
-            max_pharmacies = max(max_pharmacies, len({fill.pharmacy for fill in window_fills}))
-        return max_prescribers, max_pharmacies
+        return _released_view.count_most_providers(self, thresholds)
 
 
 def build_view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> View:
     """Return the view model of a report. ``listed`` are the similar patients that the reply names next to the report."""
     today = report.made_on
-    period = report.period
     has_overlap = any(indicator.rule == "opioid_with_benzodiazepine" for indicator in report.indicators or ())
     overlaps = find_overlaps(report.fills, today) if has_overlap else []
-    # ``fill.prescriber`` and ``fill.pharmacy`` are keys of these two mappings.
-    prescribers = {prescriber.no: prescriber for prescriber in report.prescribers}
-    pharmacies = {pharmacy.no: pharmacy for pharmacy in report.pharmacies}
-    rows = [
-        Row(fill, prescribers[fill.prescriber], pharmacies[fill.pharmacy], _build_note(fill, report, overlaps))
-        for fill in report.fills
-    ]
+    rows = build_rows(report, overlaps)
     # The timeline shows neither diabetes supplies (devices) nor the records that a revision has replaced.
     drugs = [fill for fill in report.fills if not fill.is_device and not is_superseded(fill)]
-    active_until = [fill.ends_on for fill in drugs if fill.ends_on >= today and period.to_on >= today]
-    last_supply_day = max([period.to_on, *active_until])
-    scale = Scale(first=period.from_on, last=min(last_supply_day, period.to_on + _FUTURE_DAYS_MAX * DAY))
+    scale = _choose_scale(report, drugs)
     return View(
         report=report,
         today=today,
         rows=rows,
         is_clinical=has_mme(report),
-        findings=_build_findings(report, rows),
+        findings=build_findings(report, rows),
         cautions=list_cautions(report, listed),
         similar=list_similar_persons(report, listed),
         late=list(late_pharmacies(report)),
@@ -453,70 +280,10 @@ def build_view(report: HistoryReport, listed: Sequence[ListedPerson] = ()) -> Vi
     )
 
 
-def _name_with_numbers(prescriber: Prescriber) -> str:
-    numbers = {"DEA": prescriber.dea, "NPI": prescriber.npi}
-    labels = [f"{kind} {number}" for kind, number in numbers.items() if number]
-    return f"{readable(prescriber.name)} [{', '.join(labels)}]" if labels else prescriber.name
-
-
-def _product_key(fill: Fill) -> tuple[object, ...]:
-    """Return a key that is equal for fills of one product. Unknown drugs and compounds differ only by drug code (NDC)."""
-    ndc = fill.ndc if fill.is_unknown or fill.is_compound else ""
-    return fill.drug, fill.strength, fill.form, fill.route, ndc, is_treatment_methadone(fill)
-
-
-def _take_consecutive_refills(fill: Fill, future_rows: list[Row]) -> list[Row]:
-    """Remove and return the refills that continue a fill without a gap. ``future_rows`` is sorted by start date."""
-    product = _product_key(fill)
-    last_day = fill.ends_on
-    refills = []
-    for row in list(future_rows):
-        if row.fill.starts_on == last_day + DAY and _product_key(row.fill) == product:
-            last_day = row.fill.ends_on
-            future_rows.remove(row)
-            refills.append(row)
-    return refills
-
-
-def _build_note(fill: Fill, report: HistoryReport, overlaps: Sequence[DayRange]) -> str:
-    """Return the remarks on a fill, including its part in a high dose or in an opioid-benzodiazepine overlap."""
-    high_doses = [
-        indicator.value
-        for indicator in report.indicators or ()
-        if indicator.rule == "daily_mme" and fill.no in indicator.fills
-    ]
-    notes = list(remarks(fill, report))
-    if high_doses and max(high_doses) != fill.mme_per_day:
-        notes.append(f"contributes to a total of {format_number(max(high_doses))} MME/day")
-    can_overlap = fill.drug_class in ("opioid", "benzodiazepine") and not is_superseded(fill)
-    if can_overlap and any(fill.starts_on <= run.last and run.first <= fill.ends_on for run in overlaps):
-        notes.append("opioid/benzodiazepine overlap")
-    if fill.payment == "Private pay":
-        notes.append("private pay")
-    text = ", ".join(dict.fromkeys(notes))
-    return text[:1].upper() + text[1:]
-
-
-def is_current_warning(indicator: Indicator, report: HistoryReport) -> bool:
-    """Return whether a threshold is still reached on the day of the report."""
-    return indicator.last_day >= report.made_on
-
-
-def _build_findings(report: HistoryReport, rows: Sequence[Row]) -> list[Finding]:
-    """Return the indicators: those of today first, then the latest."""
-    rows_by_number = {row.fill.no: row for row in rows}
-    findings = []
-    for indicator in report.indicators or ():
-        causes = _interleave_drugs([rows_by_number[fill_number] for fill_number in indicator.fills])
-        findings.append(Finding(indicator, causes, is_now=is_current_warning(indicator, report)))
-    return sorted(findings, key=lambda finding: (not finding.is_now, -finding.indicator.day.toordinal()))
-
-
-def _interleave_drugs(rows: Sequence[Row]) -> list[Row]:
-    """Put one fill of each drug first, because a sentence names four at most."""
-    seen_drugs: list[str] = []
-    rank_within_drug = {}
-    for row in rows:
-        seen_drugs.append(row.fill.drug)
-        rank_within_drug[row.fill.no] = seen_drugs.count(row.fill.drug)
-    return sorted(rows, key=lambda row: (rank_within_drug[row.fill.no], CLASSES.index(row.fill.drug_class)))
+def _choose_scale(report: HistoryReport, drugs: Sequence[Fill]) -> Scale:
+    """Return the days of the timeline: the report's period and, if that reaches today, the rest of the active supplies."""
+    period = report.period
+    last_day = period.to_on
+    if period.to_on >= report.made_on:
+        last_day = max([last_day, *(fill.ends_on for fill in drugs)])
+    return Scale(first=period.from_on, last=min(last_day, period.to_on + _FUTURE_DAYS_MAX * DAY))

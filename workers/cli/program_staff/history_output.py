@@ -15,7 +15,8 @@ from workers.command_support.terminal import print_notice
 from workers.patient_report.fills import amount, drug_name, format_mme_cell, has_days, has_known_end, list_unmatched
 from workers.patient_report.gaps import describe_cutoff, list_cautions, list_notices, list_older_missing_days
 from workers.patient_report.page import describe_differences, report_summary
-from workers.patient_report.view import Row, build_view
+from workers.patient_report.rows import Row
+from workers.patient_report.view import build_view
 from workers.patient_report.wording import (
     among_listed,
     format_inline_date,

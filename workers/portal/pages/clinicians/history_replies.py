@@ -19,7 +19,7 @@ from messages.history import Criteria, OtherName
 from messages.history_report import HistoryAnswer, HistoryReport
 from messages.values.typed import format_phone
 from workers.patient_report import embedded, fills, gaps, wording
-from workers.patient_report.view import is_current_warning
+from workers.patient_report.findings import is_current_warning
 from workers.portal import activity_view, cached_pages
 from workers.portal.pages.clinicians.queues import NextStep
 from workers.portal.request_context import RequestContext, parse_result
