@@ -22,7 +22,7 @@ from store.contract import Transaction
 from store.operations import audit
 from store.operations.audit import AuditEntry, AuditKeys
 from store.operations.recording import Recording
-from store.patients import alerts, patients, proposals
+from store.patients import alerts, merge_checks, patients, proposals
 from store.patients.patients import SYSTEM, Decision
 from store.patients.proposals import Proposal
 
@@ -45,7 +45,7 @@ class MergeCheck(NamedTuple):
 async def check_next_match(tx: Transaction) -> MergeCheck | None:
     """Check the newest unchecked match, or return None if there is none. This writes nothing."""
     # An upgrade or a changed setting may leave years of matches to check, and today's must not wait for them.
-    match = await proposals.find_newest_unchecked(tx)
+    match = await merge_checks.find_newest_unchecked(tx)
     if match is None:
         return None
     pair = set((await patients.find_patient_ids(tx, [match.patient_id, match.other_id])).values())
@@ -65,7 +65,7 @@ async def apply_check(tx: Transaction, check: MergeCheck, *, audit_keys: AuditKe
     current_ids = await patients.find_patient_ids(tx, check.patient_ids)
     if set(current_ids.values()) != check.patient_ids:
         return  # An administrator has merged one of them meanwhile, so the match is checked again.
-    await proposals.mark_checked(tx, check.match.no)
+    await merge_checks.mark_checked(tx, check.match.no)
     if not check.patient_ids or await _is_left_to_administrators(tx, check.patient_ids):
         return
     # The patient with the most keys keeps its ID, so that an earlier merge is not moved, and can be undone by itself.
@@ -75,7 +75,7 @@ async def apply_check(tx: Transaction, check: MergeCheck, *, audit_keys: AuditKe
     recording_tx = Recording(tx, audit_keys.first)
     await _keep_known_alerts(tx, check.patient_ids)
     await merge_patients(recording_tx, check.patient_ids - {target_id}, target_id, decision)
-    await proposals.mark_merge_checked(tx, check.match.no, check.rare_homes)
+    await merge_checks.mark_merge_checked(tx, check.match.no, check.rare_homes)
     entry = AuditEntry(
         actor="pmp",
         act="patient.merged",

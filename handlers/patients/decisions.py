@@ -27,7 +27,7 @@ from messages.patient import (
     PatientToldApart,
 )
 from store.contract import Transaction
-from store.patients import alerts, identities, patients, proposals
+from store.patients import identities, merge_checks, patients, posted_alerts, proposals
 from store.patients.patients import Decision
 from store.patients.proposals import Proposal, State
 from store.reviews import corrections, treatments
@@ -138,7 +138,7 @@ async def merge_declined(context: HandlerContext[PatientMergeDeclined]) -> Done:
     if not proposal.is_mix:
         await corrections.drop_between(context.tx, affected_keys)
     await treatments.mark_for_recount(context.tx, affected_keys)
-    await proposals.request_check(context.tx, affected_keys)
+    await merge_checks.request_check(context.tx, affected_keys)
     return DONE
 
 
@@ -241,7 +241,7 @@ async def alert_posted(context: HandlerContext[PatientAlertPosted]) -> Done:
     """Store the alert with its author. Only the administrators see it, in their digest (rule 28)."""
     message = context.message
     patient = await resolve_patient(context.tx, message.patient)
-    is_new = await alerts.post(
+    is_new = await posted_alerts.post(
         context.tx, message, patient_key=patient.key, part=patient.part, now=context.now, seq=context.seq
     )
     if not is_new:
@@ -253,7 +253,7 @@ async def alert_posted(context: HandlerContext[PatientAlertPosted]) -> Done:
 async def alert_withdrawn(context: HandlerContext[PatientAlertWithdrawn]) -> Done:
     """Withdraw an alert, but keep it in the store. Its author and every administrator may do this (rule 28)."""
     message = context.message
-    alert = await alerts.get(context.tx, message.alert_id)
+    alert = await posted_alerts.get(context.tx, message.alert_id)
     if alert is None:
         raise Refuse("alert_unknown", "There is no patient alert with this ID.", field="alert_id")
     if message.administrator is None and message.author != alert.author_id:
@@ -263,6 +263,6 @@ async def alert_withdrawn(context: HandlerContext[PatientAlertWithdrawn]) -> Don
             field="author",
         )
     withdrawn_by = message.administrator or alert.author_id
-    if not await alerts.withdraw(context.tx, message.alert_id, by=withdrawn_by, now=context.now):
+    if not await posted_alerts.withdraw(context.tx, message.alert_id, by=withdrawn_by, now=context.now):
         raise Refuse("alert_withdrawn", "This patient alert has already been withdrawn.", field="alert_id")
     return DONE

@@ -20,7 +20,7 @@ from handlers.patients.persons import load_patients
 from handlers.patients.search import resolve_patient_ids
 from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Transaction
-from store.patients import patients, proposals
+from store.patients import merge_checks, patients, proposals
 from store.patients.patients import SYSTEM, Decision
 from store.patients.proposals import Proposal
 from store.reviews import treatments
@@ -48,7 +48,9 @@ async def update_outdated_matches(tx: Transaction, matches: Iterable[Proposal], 
             await proposals.reopen_ended(tx, match.no, now=now)
         current_ids = await patients.find_patient_ids(tx, [match.patient_id, match.other_id])
         await treatments.mark_for_recount(tx, set(current_ids.values()))
-        await proposals.request_check(tx, current_ids.values())  # This match may have kept another from being merged.
+        await merge_checks.request_check(
+            tx, current_ids.values()
+        )  # This match may have kept another from being merged.
 
 
 async def find_changed_matches(tx: Transaction, span: Span, new_people: Collection[KeyAndZip]) -> Sequence[Proposal]:

@@ -1,8 +1,9 @@
-"""Store the alerts that users post about patients (rule 28), and the clinical alerts that the records cause (rule 29).
+"""Store the clinical alerts that the records cause (rule 29). ``posted_alerts.py`` has those that users post.
 
 A clinical alert is also called a crossing, because the patient's fills crossed a threshold, such as a high daily opioid
 dose. A series is all clinical alerts of one patient, rule and prescriber, where ``rule`` is the type of alert. An alert
-is raised on the day of the crossing, and noticed on the day on which we first found it.
+is raised on the day of the crossing, and noticed on the day on which we first found it. Each is stored with the state
+of its notification: whether it has been emailed or viewed.
 """
 
 from __future__ import annotations
@@ -11,33 +12,20 @@ import json
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import date, datetime
+from datetime import date
 from itertools import product
 from types import MappingProxyType
 from typing import Literal, NamedTuple
 
-from messages.patient import PatientAlertPosted
 from messages.values.alert_gaps import is_short_gap
 from store.accounts import prescriber_numbers
-from store.contract import Row, Transaction, format_db_timestamp
-from store.fields import build_from_row, read_one, run_with_attribute_parameters
-from store.operations.audit import Change, Operator, record_operator_action
+from store.contract import Row, Transaction
 from store.paging import SortColumn, paged
 from store.patients import patients
 from store.patients.alert_notices import NotificationState, Risk, StoredAlert, decide_notifications
 from store.reviews import additional_dea_numbers
 
 _Series = tuple[str, str, str]  # The patient ID, the rule and the prescriber.
-
-
-@dataclass(frozen=True, slots=True)
-class PostedAlert:
-    """An alert that a user has posted, without its text."""
-
-    alert_id: str
-    author_id: str
-    concern: str
-    state: Literal["posted", "withdrawn"]
 
 
 class Crossing(NamedTuple):
@@ -91,69 +79,6 @@ class CrossingCount:
     """How many of them no email has announced yet. Only ``page_crossing_counts`` counts these."""
 
 
-async def post(
-    tx: Transaction, message: PatientAlertPosted, *, patient_key: str, part: str, now: datetime, seq: int
-) -> bool:
-    """Store an alert with its author. Return False if it exists already."""
-    columns = {"patient_key": patient_key, "part": part, "author_id": message.author, "posted_at": now, "seq": seq}
-    return await run_with_attribute_parameters(tx, "alerts.post", message, **columns) == 1
-
-
-async def get(tx: Transaction, alert_id: str) -> PostedAlert | None:
-    """Return a posted alert, or None."""
-    return await read_one(tx, PostedAlert, "alerts.one", alert_id=alert_id)
-
-
-async def withdraw(tx: Transaction, alert_id: str, *, by: str, now: datetime) -> bool:
-    """Withdraw an alert. The store keeps it. Return False if it is already withdrawn."""
-    return (
-        await tx.run("alerts.withdraw", alert_id=alert_id, withdrawn_at=format_db_timestamp(now), withdrawn_by=by) == 1
-    )
-
-
-async def load_page(tx: Transaction, *, state: str, before: int, limit: int) -> Sequence[Row]:
-    """Return a page of posted alerts without patient and text, newest first. An empty ``state`` selects all."""
-    return await tx.rows("alerts.listed", state=state, before=before, most=limit)
-
-
-async def list_patient_ids(tx: Transaction, alert_id: str) -> list[str]:
-    """Return the ID under which an alert's patient was posted, or an empty list if there is no such alert."""
-    return [row["patient_key"] + row["part"] for row in await tx.rows("alerts.whole", alert_id=alert_id)]
-
-
-async def reveal_alert(
-    tx: Transaction, alert_id: str, *, operator: Operator, reason: str, now: datetime, changes: Sequence[Change] = ()
-) -> tuple[Row, str] | None:
-    """Return an alert with its text, and the patient's current ID. Return None if there is no such alert.
-
-    The audit trail records that the operator saw it (rule 60).
-    """
-    row = await tx.row("alerts.whole", alert_id=alert_id)
-    if row is None:
-        return None
-    await record_operator_action(
-        tx, "alert revealed", f"alert {alert_id}", operator=operator, reason=reason, now=now, changes=changes
-    )
-    _is_shared, patient_id = await patients.resolve(tx, row["patient_key"], row["part"])
-    return row, patient_id
-
-
-async def page_posted(
-    tx: Transaction, *, from_at: datetime, to_at: datetime, page: int = 1000
-) -> AsyncIterator[Sequence[PostedAlert]]:
-    """Yield the alerts that were posted in a period and are not withdrawn, page by page."""
-    period = {"from_at": format_db_timestamp(from_at), "to_at": format_db_timestamp(to_at)}
-    async for rows in paged(
-        tx, "alerts.posted", page=page, after={"after": SortColumn("no", starts_after=0)}, **period
-    ):
-        yield [build_from_row(PostedAlert, row) for row in rows]
-
-
-async def load_by_patient_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
-    """Return the alerts about patients with these keys, with their texts. Withdrawn ones are left out."""
-    return await tx.rows("alerts.of_keys", keys=json.dumps(sorted(keys)))
-
-
 async def load_upgrade_seq(tx: Transaction) -> int:
     """Return the sequence number of the last message whose records an earlier release evaluated; 0 in a new database."""
     (row,) = await tx.rows("alerts.earlier_seq")  # The migration makes the row.
@@ -166,12 +91,12 @@ async def find_ongoing(tx: Transaction, since: Mapping[str, str]) -> set[str]:
     ``since`` maps each patient ID to the first day that changed. An empty day means that everything may have changed.
     """
     ongoing = set()
-    stored = await _load_notices(tx, since)
-    for crossing, notice in stored.items():
+    stored = await _load_states(tx, since)
+    for crossing, state in stored.items():
         changed_on = since[crossing.patient_id]
         # ``last_on`` is the last day on which the threshold was reached. It is empty if an earlier release stored the alert.
-        are_days_known = changed_on and notice.last_on
-        if not are_days_known or is_short_gap(date.fromisoformat(notice.last_on), date.fromisoformat(changed_on)):
+        are_days_known = changed_on and state.last_on
+        if not are_days_known or is_short_gap(date.fromisoformat(state.last_on), date.fromisoformat(changed_on)):
             ongoing.add(crossing.patient_id)
     return ongoing
 
@@ -189,45 +114,63 @@ async def replace_crossings(
     ``noticed_on`` is today. An alert that is not news to its prescriber keeps the day on which it was first found, so it is
     not emailed again.
     """
-    stored = await _load_notices(tx, since)
-    old_notices = {
-        crossing: notice for crossing, notice in stored.items() if crossing.raised_on >= since[crossing.patient_id]
+    stored = await _load_states(tx, since)
+    old_states = {
+        crossing: state for crossing, state in stored.items() if crossing.raised_on >= since[crossing.patient_id]
     }
-    risks_by_series: dict[_Series, dict[date, Risk]] = defaultdict(dict)
-    for crossing in crossings:
-        raised_on = date.fromisoformat(crossing.raised_on)
-        basis = bases.get(crossing, AlertEvidence())
-        risks_by_series[_get_series(crossing)][raised_on] = basis.risk or _build_single_day_risk(raised_on, basis)
-    old_alerts_by_series = await _group_by_current_series(tx, old_notices, risks_by_series.keys())
+    evidence = {crossing: bases.get(crossing, AlertEvidence()) for crossing in crossings}
+    new_states = await _decide_states(tx, old_states, evidence, today=noticed_on)
 
-    new_notices = {}
+    for crossing in sorted(old_states.keys() - new_states.keys()):
+        await _end_alert(tx, crossing, old_states[crossing])
+    changed = sorted(new_states.items() - old_states.items())
+    await tx.insert_all("alerts.put_clinical", [(*crossing, *state) for crossing, state in changed])
+
+
+async def _decide_states(
+    tx: Transaction,
+    old_states: Mapping[Crossing, NotificationState],
+    evidence: Mapping[Crossing, AlertEvidence],
+    *,
+    today: date,
+) -> dict[Crossing, NotificationState]:
+    """Return the state of each alert in ``evidence``. It inherits that of an old alert about the same risk, if there is one."""
+    risks_by_series = _group_risks(evidence)
+    old_alerts_by_series = await _group_by_current_series(tx, old_states, risks_by_series.keys())
+    new_states = {}
     for series, risks in risks_by_series.items():
         patient_id, rule, prescriber = series
-        # Each alert inherits the state of an old one that covers the same risk, or else gets a new state.
-        notices_by_day = decide_notifications(old_alerts_by_series.get(series, ()), risks, today=noticed_on)
-        for raised_on, notice in notices_by_day.items():
+        states_by_day = decide_notifications(old_alerts_by_series.get(series, ()), risks, today=today)
+        for raised_on, state in states_by_day.items():
             crossing = Crossing(patient_id, rule, raised_on.isoformat(), prescriber)
-            basis = bases.get(crossing, AlertEvidence())
-            new_notices[crossing] = notice._replace(
-                is_doubtful=int(basis.is_doubtful), has_doubted_fill=int(basis.has_doubted_fill)
-            )
-
-    for crossing in sorted(old_notices.keys() - new_notices.keys()):
-        await _end_alert(tx, crossing, old_notices[crossing])
-    changed = sorted(new_notices.items() - old_notices.items())
-    await tx.insert_all("alerts.put_clinical", [(*crossing, *notice) for crossing, notice in changed])
+            new_states[crossing] = _add_doubts(state, evidence[crossing])
+    return new_states
 
 
-async def _end_alert(tx: Transaction, crossing: Crossing, notice: NotificationState) -> None:
+def _group_risks(evidence_by_crossing: Mapping[Crossing, AlertEvidence]) -> dict[_Series, dict[date, Risk]]:
+    """Return the risk of each alert, by series and by the day on which it is raised."""
+    risks_by_series: dict[_Series, dict[date, Risk]] = defaultdict(dict)
+    for crossing, evidence in evidence_by_crossing.items():
+        raised_on = date.fromisoformat(crossing.raised_on)
+        risks_by_series[_get_series(crossing)][raised_on] = evidence.risk or _build_single_day_risk(raised_on, evidence)
+    return risks_by_series
+
+
+def _add_doubts(state: NotificationState, evidence: AlertEvidence) -> NotificationState:
+    return state._replace(is_doubtful=int(evidence.is_doubtful), has_doubted_fill=int(evidence.has_doubted_fill))
+
+
+async def _end_alert(tx: Transaction, crossing: Crossing, state: NotificationState) -> None:
     """Delete an alert. If its prescriber knew of it, keep its state, because a correction may bring it back."""
     await tx.run("alerts.drop_clinical", **crossing._asdict())
-    if _is_known(notice):
+    if _is_known(state):
         await tx.run("alerts.drop_ended", **crossing._asdict())
-        await tx.run("alerts.add_ended", **crossing._asdict(), **notice._asdict())
+        await tx.run("alerts.add_ended", **crossing._asdict(), **state._asdict())
 
 
-def _is_known(notice: NotificationState) -> bool:
-    return not notice.is_unsent or notice.viewed_on >= notice.noticed_on
+def _is_known(state: NotificationState) -> bool:
+    """Return whether the prescriber was emailed about an alert, or has viewed it."""
+    return not state.is_unsent or state.viewed_on >= state.noticed_on
 
 
 async def find_continuations(
@@ -235,12 +178,12 @@ async def find_continuations(
 ) -> list[Continuation]:
     """Return these patients' unannounced alerts that have the rule, day and prescriber of an ended alert of ``former_ids``."""
     rows = [row for former_id in former_ids for row in await tx.rows("alerts.ended_of", patient_id=former_id)]
-    ended = _read_notices(rows)
-    current = await _load_notices(tx, patient_ids) if ended else {}
+    ended = _read_states(rows)
+    current = await _load_states(tx, patient_ids) if ended else {}
     continuations = {}
-    for (crossing, notice), (ended_crossing, known) in product(current.items(), ended.items()):
-        if not _is_known(notice) and crossing == ended_crossing._replace(patient_id=crossing.patient_id):
-            continuations[crossing] = Continuation(crossing, notice, ended_crossing, known)
+    for (crossing, state), (ended_crossing, known) in product(current.items(), ended.items()):
+        if not _is_known(state) and crossing == ended_crossing._replace(patient_id=crossing.patient_id):
+            continuations[crossing] = Continuation(crossing, state, ended_crossing, known)
     return list(continuations.values())
 
 
@@ -254,30 +197,30 @@ async def continue_alerts(tx: Transaction, continuations: Iterable[Continuation]
 
 async def copy_crossings(tx: Transaction, patient_id: str, other_id: str) -> None:
     """Give another patient a copy of each clinical alert of a patient, with the state of its notification."""
-    stored = await _load_notices(tx, [patient_id])
-    copies = [(*crossing._replace(patient_id=other_id), *notice) for crossing, notice in sorted(stored.items())]
+    stored = await _load_states(tx, [patient_id])
+    copies = [(*crossing._replace(patient_id=other_id), *state) for crossing, state in sorted(stored.items())]
     await tx.insert_all("alerts.put_clinical", copies)
 
 
-async def _load_notices(tx: Transaction, patient_ids: Collection[str]) -> dict[Crossing, NotificationState]:
+async def _load_states(tx: Transaction, patient_ids: Collection[str]) -> dict[Crossing, NotificationState]:
     """Return all stored clinical alerts of these patients, each with the state of its notification."""
-    return _read_notices(await tx.rows("alerts.clinical_of", patients=json.dumps(sorted(patient_ids))))
+    return _read_states(await tx.rows("alerts.clinical_of", patients=json.dumps(sorted(patient_ids))))
 
 
-def _read_notices(rows: Iterable[Row]) -> dict[Crossing, NotificationState]:
+def _read_states(rows: Iterable[Row]) -> dict[Crossing, NotificationState]:
     # Each row has the fields of a ``Crossing``, and then those of a ``NotificationState``.
     key_length = len(Crossing._fields)
     return {Crossing._make(row[:key_length]): NotificationState._make(row[key_length:]) for row in rows}
 
 
-def _build_single_day_risk(raised_on: date, basis: AlertEvidence) -> Risk:
+def _build_single_day_risk(raised_on: date, evidence: AlertEvidence) -> Risk:
     return Risk(
         persons=frozenset({raised_on.isoformat()}),  # A dummy person keeps it apart from the alerts of other days.
         first_on=raised_on,
         last_on=raised_on,
         continued_on=raised_on,
-        new_fill_on=None if basis.fills == "earlier" else raised_on,
-        is_certain=not basis.is_doubtful and not basis.has_doubted_fill,
+        new_fill_on=None if evidence.fills == "earlier" else raised_on,
+        is_certain=not evidence.is_doubtful and not evidence.has_doubted_fill,
     )
 
 
@@ -292,14 +235,14 @@ async def _group_by_current_series(
     main_numbers = await _load_main_numbers(tx, {crossing.prescriber for crossing in vanished})
     alerted_prescribers = {(rule, prescriber) for _, rule, prescriber in current}
     grouped: dict[_Series, list[StoredAlert]] = defaultdict(list)
-    for crossing, notice in stored.items():
+    for crossing, state in stored.items():
         patient_id, rule, prescriber = _get_series(crossing)
         if crossing in vanished:
             prescriber = main_numbers.get(prescriber, prescriber)
         if (patient_id, rule, prescriber) not in current and (rule, prescriber) in alerted_prescribers:
             # The patient may have been merged into another.
             patient_id = await patients.find_patient_id(tx, patient_id)
-        grouped[patient_id, rule, prescriber].append(StoredAlert(date.fromisoformat(crossing.raised_on), notice))
+        grouped[patient_id, rule, prescriber].append(StoredAlert(date.fromisoformat(crossing.raised_on), state))
     return grouped
 
 

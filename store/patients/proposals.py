@@ -23,6 +23,8 @@ from store.reviews.spans import Span
 State = Literal["open", "merged", "declined", "told_apart", "ended"]
 _KEY_DIGITS: Final = 32
 """The length of a patient key. The IDs of people who were split begin with the same key."""
+_NO_OTHER_ID: Final = ""
+"""What a mix-up stores in place of a second patient."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,7 +45,7 @@ class Proposal:
     decided_by: str | None
     reason: str | None
     merge_seq: int | None
-    """The sequence number of the message that merged the patients, if one did."""
+    """The sequence number of the message that merged the patients, if one did. It is negative if the system merged them."""
 
     @property
     def is_mix(self) -> bool:
@@ -62,11 +64,18 @@ class Proposal:
 
     @property
     def is_witnessed(self) -> bool:
-        """Return whether a prescription or a user's choice supports a match. Do not ask this about a mix-up.
+        """Return whether a prescription or a user's choice supports a match. Do not ask this about a mix-up."""
+        return any(map(_is_witnessed, self.evidence))
 
-        Among the evidence for a match, only these two kinds have details after a colon.
-        """
-        return any(":" in fact for fact in self.evidence)
+
+def _is_witnessed(fact: str) -> bool:
+    """Tell "one prescription: 4711 of pharmacy 7" from the model's "same street". Only the former kind has details."""
+    return ":" in fact
+
+
+async def propose_mix_up(tx: Transaction, patient_id: str, evidence: Iterable[str], *, now: datetime) -> None:
+    """Store that one patient may be two people. The rules of ``propose_match`` apply."""
+    await propose_match(tx, patient_id, _NO_OTHER_ID, evidence, now=now)
 
 
 async def propose_match(
@@ -83,40 +92,28 @@ async def propose_match(
 
     A declined proposal opens again only if there is new evidence (rule 118). A user's new ``text`` counts as evidence, and is
     appended to the earlier texts. People who were split are never proposed. ``bits`` is the match weight, by which open
-    proposals are ranked. A proposal keeps the highest weight that it has been given.
+    proposals are ranked. A proposal keeps the highest weight that came with new evidence.
     """
-    # Either patient may have been merged into another, so their current IDs are used.
     patient_id = await patients.find_patient_id(tx, patient)
-    other_id = await patients.find_patient_id(tx, other_patient) if other_patient else ""
-    keys = await patients.load_keys(tx, [patient_id, other_id])
-    base_keys = {key[:_KEY_DIGITS] for key in keys[patient_id]}
-    other_base_keys = {key[:_KEY_DIGITS] for key in keys[other_id]}
-    if patient_id == other_id or base_keys & other_base_keys:  # They were already merged, or deliberately split.
+    other_id = await patients.find_patient_id(tx, other_patient) if other_patient else _NO_OTHER_ID
+    unmerged_ids = await patients.load_keys(tx, [patient_id, other_id])
+    if patient_id == other_id or _were_told_apart(unmerged_ids[patient_id], unmerged_ids[other_id]):
         return
 
-    existing = await load_by_key_pairs(tx, keys[patient_id], keys[other_id])
-    stored_evidence = {item for proposal in existing for item in proposal.evidence}
-    new_evidence = set(evidence) - stored_evidence
+    existing = await load_by_key_pairs(tx, unmerged_ids[patient_id], unmerged_ids[other_id])
+    stored_evidence = {fact for proposal in existing for fact in proposal.evidence}
+    all_evidence = stored_evidence.union(evidence)
     stored_text = existing[0].text if existing else ""
-    # An empty text is never new, because every string contains it.
-    has_new_text = text not in stored_text
-    if not new_evidence and not has_new_text:
+    if all_evidence == stored_evidence and text in stored_text:
         return
 
-    if existing:
-        first_id = existing[0].patient_id
-        second_id = existing[0].other_id
-    elif other_patient:
-        first_id, second_id = sorted((patient_id, other_id))
-    else:
-        first_id = patient_id
-        second_id = ""
+    first_id, second_id = _choose_stored_ids(patient_id, other_id, existing)
     await tx.run(
         "proposals.put",
         patient_id=first_id,
         other_id=second_id,
-        evidence=json.dumps(sorted(stored_evidence | new_evidence)),
-        text=f"{stored_text}\n\n{text}".lstrip() if has_new_text else stored_text,
+        evidence=json.dumps(sorted(all_evidence)),
+        text=_append_text(stored_text, text),
         found_at=format_db_timestamp(now),
     )
     if bits is not None:
@@ -124,12 +121,36 @@ async def propose_match(
         await tx.run("proposals.weigh", patient_id=first_id, other_id=second_id, bits=bits, is_first=int(not existing))
 
 
+def _were_told_apart(ids: Iterable[str], other_ids: Iterable[str]) -> bool:
+    """Return whether two patients have IDs under one key, which only a separation gives them."""
+    keys = {patient_id[:_KEY_DIGITS] for patient_id in ids}
+    return any(patient_id[:_KEY_DIGITS] in keys for patient_id in other_ids)
+
+
+def _append_text(stored_text: str, text: str) -> str:
+    return stored_text if text in stored_text else f"{stored_text}\n\n{text}".lstrip()
+
+
+def _choose_stored_ids(patient_id: str, other_id: str, existing: Sequence[Proposal]) -> tuple[str, str]:
+    """Return the IDs of the row to write. After merges, two patients may have several rows, and the first one is extended."""
+    if existing:
+        return existing[0].patient_id, existing[0].other_id
+    if other_id == _NO_OTHER_ID:
+        return patient_id, other_id
+    return min(patient_id, other_id), max(patient_id, other_id)
+
+
+async def load_mix_ups(tx: Transaction, patient_id: str) -> Sequence[Proposal]:
+    """Return the mix-ups of a patient ID, in any state."""
+    return await load_by_key_pairs(tx, [patient_id], [_NO_OTHER_ID])
+
+
 async def load_by_key_pairs(tx: Transaction, keys: Iterable[str], others: Collection[str]) -> Sequence[Proposal]:
     """Return the proposals, in any state, that pair one of ``keys`` with one of ``others``."""
     proposals = []
     for key in keys:
         for row in await tx.rows("proposals.of_key", patient_key=key):
-            proposal = _read_proposal(row)
+            proposal = read_proposal(row)
             counterpart = proposal.other_id if proposal.patient_id == key else proposal.patient_id
             if counterpart in others:
                 proposals.append(proposal)
@@ -165,18 +186,18 @@ async def _load_open_matches(tx: Transaction, patient_ids: Collection[str]) -> d
 async def load_matches(tx: Transaction, patient_ids: Collection[str], state: State) -> Sequence[Proposal]:
     """Return the possible matches in a state that involve one of these patients."""
     rows = await tx.rows("proposals.matches_with", patient_ids=json.dumps(sorted(patient_ids)), state=state)
-    return [_read_proposal(row) for row in {row["no"]: row for row in rows}.values()]
+    return [read_proposal(row) for row in {row["no"]: row for row in rows}.values()]
 
 
 async def get(tx: Transaction, no: int) -> Proposal | None:
     """Return the proposal with this row number, or None."""
     row = await tx.row("proposals.one", no=no)
-    return None if row is None else _read_proposal(row)
+    return None if row is None else read_proposal(row)
 
 
 async def load_page(tx: Transaction, state: State, *, before: int, limit: int) -> Sequence[Proposal]:
     """Return a page of the proposals in a state, newest first. ``before`` is the last row number of the previous page."""
-    return [_read_proposal(row) for row in await tx.rows("proposals.listed", state=state, before=before, most=limit)]
+    return [read_proposal(row) for row in await tx.rows("proposals.listed", state=state, before=before, most=limit)]
 
 
 async def load_ranked_page(
@@ -190,53 +211,7 @@ async def load_ranked_page(
     if state != "open":
         return await load_page(tx, state, before=before, limit=limit)
     rows = await tx.rows("proposals.current_first", after=before, most=limit, today=today.isoformat(), has_mix_ups=1)
-    return [_read_proposal(row) for row in rows]
-
-
-async def find_newest_unchecked(tx: Transaction) -> Proposal | None:
-    """Return the newest pending match that must still be checked for an automatic merge, or None."""
-    row = await tx.row("proposals.newest_unchecked")
-    return None if row is None else _read_proposal(row)
-
-
-async def mark_checked(tx: Transaction, no: int) -> None:
-    """Store that a match was checked for an automatic merge."""
-    await tx.run("proposals.set_checked", no=no, is_checked=1)
-
-
-async def request_check(tx: Transaction, patient_ids: Iterable[str]) -> None:
-    """Have the pending matches of these patients checked again, because an obstacle to their merge may be gone."""
-    await mark_unchecked(tx, await load_matches(tx, set(patient_ids), "open"))
-
-
-async def mark_unchecked(tx: Transaction, matches: Iterable[Proposal]) -> None:
-    """Have these matches checked again for an automatic merge."""
-    for match in matches:
-        await tx.run("proposals.set_checked", no=match.no, is_checked=0)
-
-
-async def request_recheck(tx: Transaction, patient_ids: Collection[str]) -> None:
-    """Have the automatic merges of these patients checked again, because their evidence may have changed."""
-    for match in await load_matches(tx, patient_ids, "merged") if patient_ids else ():
-        if match.has_automatic_merge:
-            await tx.run("proposals.set_checked", no=match.no, is_checked=0)
-
-
-async def find_unchecked_merge(tx: Transaction) -> Proposal | None:
-    """Return the oldest match whose automatic merge must be checked again, or None."""
-    row = await tx.row("proposals.unchecked_merge")
-    return None if row is None else _read_proposal(row)
-
-
-async def mark_merge_checked(tx: Transaction, no: int, rare_homes: Iterable[str]) -> None:
-    """Store that an automatic merge was checked, with the hashes of the addresses and phone numbers that support it."""
-    await tx.run("proposals.set_merge_checked", no=no, rare_homes=json.dumps(sorted(rare_homes)))
-
-
-async def load_rare_homes(tx: Transaction, numbers: Iterable[int]) -> set[str] | None:
-    """Return what ``mark_merge_checked`` stored for these matches, or None if it was never called for one of them."""
-    rows = [row for number in numbers for row in await tx.rows("proposals.rare_homes", no=number)]
-    return {hashed for row in rows for hashed in json.loads(row["rare_homes"])} if rows else None
+    return [read_proposal(row) for row in rows]
 
 
 async def confirm_merges(tx: Transaction, patient_ids: Collection[str], decision: Decision) -> None:
@@ -248,7 +223,7 @@ async def confirm_merges(tx: Transaction, patient_ids: Collection[str], decision
 
 async def end_merge(tx: Transaction, match: Proposal, evidence: Iterable[str], decision: Decision) -> None:
     """End a match whose merge the system has undone. ``evidence`` replaces what the matching model found earlier."""
-    witnessed = [fact for fact in match.evidence if ":" in fact]
+    witnessed = [fact for fact in match.evidence if _is_witnessed(fact)]
     stored_evidence = json.dumps(sorted({*evidence, *witnessed}))
     await tx.run("proposals.end", no=match.no, evidence=stored_evidence, **_build_decision_columns(decision))
 
@@ -261,7 +236,7 @@ async def withdraw_mix_up(tx: Transaction, no: int, decision: Decision) -> None:
 async def load_by_keys(tx: Transaction, keys: Iterable[str]) -> Sequence[Proposal]:
     """Return all proposals that name one of these ids, newest first."""
     rows = {row["no"]: row for key in keys for row in await tx.rows("proposals.of_key", patient_key=key)}
-    return [_read_proposal(rows[number]) for number in sorted(rows, reverse=True)]
+    return [read_proposal(rows[number]) for number in sorted(rows, reverse=True)]
 
 
 async def load_merge_numbers(tx: Transaction, key: str) -> Sequence[int]:
@@ -272,7 +247,7 @@ async def load_merge_numbers(tx: Transaction, key: str) -> Sequence[int]:
 async def page_mix_ups(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[Proposal]]:
     """Yield the pending mix-ups, page by page."""
     async for rows in paged(tx, "proposals.mixes", page=page, after={"after": SortColumn("no", starts_after=0)}):
-        yield [_read_proposal(row) for row in rows]
+        yield [read_proposal(row) for row in rows]
 
 
 async def count_pending(tx: Transaction, from_at: datetime, to_at: datetime) -> tuple[int, int]:
@@ -353,5 +328,9 @@ def _build_decision_columns(decision: Decision) -> dict[str, str]:
     return {"decided_at": format_db_timestamp(decision.now), "decided_by": decision.by, "reason": decision.reason}
 
 
-def _read_proposal(row: Row) -> Proposal:
+def read_proposal(row: Row) -> Proposal:
+    """Return the proposal in a row of its table."""
     return build_from_row(Proposal, row, evidence=tuple(json.loads(row["evidence"])))
+
+
+_read_proposal = read_proposal  # ``store/_legacy.py`` uses this name.

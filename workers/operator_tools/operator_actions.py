@@ -25,7 +25,7 @@ from store.messaging.dead_letters import Filter
 from store.messaging.deferred import read_envelope
 from store.operations import paused, sweep_progress, unsent
 from store.operations.audit import Operator, record_operator_action
-from store.patients import alerts
+from store.patients import posted_alerts
 
 if TYPE_CHECKING:  # most commands need no sweeps
     from handlers.sweeps import AnySweep
@@ -237,9 +237,11 @@ async def read_alert(store: Store, alert_id: str, decision: Decision) -> tuple[R
     operator, reason, now = decision.operator, decision.why, decision.now()
 
     async def reveal(tx: Transaction) -> tuple[Row, str] | None:
-        patient_ids = await alerts.list_patient_ids(tx, alert_id)
+        patient_ids = await posted_alerts.list_patient_ids(tx, alert_id)
         changes = await record_operator_view(tx, "alert", patient_ids, operator=operator, reason=reason, now=now)
-        return await alerts.reveal_alert(tx, alert_id, operator=operator, reason=reason, now=now, changes=changes)
+        return await posted_alerts.reveal_alert(
+            tx, alert_id, operator=operator, reason=reason, now=now, changes=changes
+        )
 
     return await store.write(reveal)
 

@@ -9,7 +9,7 @@ from messages.samples import load_sample
 from store.contract import Store, Transaction
 from store.operations import sweep_runs
 from store.operations.audit import Operator
-from store.patients import alerts
+from store.patients import posted_alerts
 from tests.helpers.databases import change, rows
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
@@ -24,19 +24,23 @@ async def test_rule_28_alerts_are_listed_and_one_is_revealed(store: Store) -> No
             given = {"alert_id": name, "author": "DR-1", "concern": "misuse", "text": "Text."}
             sample = PatientAlertPosted.model_validate_json(load_sample(PatientAlertPosted))
             message = sample.model_copy(update=given)
-            await alerts.post(tx, message, patient_key=KEY, part="", now=NOW, seq=1)
-        await alerts.withdraw(tx, "ALERT-1", by="DR-1", now=NOW)
+            await posted_alerts.post(tx, message, patient_key=KEY, part="", now=NOW, seq=1)
+        await posted_alerts.withdraw(tx, "ALERT-1", by="DR-1", now=NOW)
         asked = [("", 99, 9), ("posted", 99, 9), ("withdrawn", 99, 9), ("", 99, 1), ("", 2, 9)]
         return [
-            [row["alert_id"] for row in await alerts.load_page(tx, state=state, before=before, limit=most)]
+            [row["alert_id"] for row in await posted_alerts.load_page(tx, state=state, before=before, limit=most)]
             for state, before, most in asked
         ]
 
     listed = [["ALERT-2", "ALERT-1"], ["ALERT-2"], ["ALERT-1"], ["ALERT-2"], ["ALERT-1"]]
     assert await store.write(unit) == listed
     grace = Operator("grace")
-    nothing = await store.write(lambda tx: alerts.reveal_alert(tx, "ALERT-9", operator=grace, reason="a call", now=NOW))
-    found = await store.write(lambda tx: alerts.reveal_alert(tx, "ALERT-1", operator=grace, reason="a call", now=NOW))
+    nothing = await store.write(
+        lambda tx: posted_alerts.reveal_alert(tx, "ALERT-9", operator=grace, reason="a call", now=NOW)
+    )
+    found = await store.write(
+        lambda tx: posted_alerts.reveal_alert(tx, "ALERT-1", operator=grace, reason="a call", now=NOW)
+    )
     assert nothing is None
     assert found is not None
     assert (found[0]["text"], found[0]["withdrawn_by"], found[1]) == ("Text.", "DR-1", KEY)

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from cyclopts import App, Parameter
 
 from messages.errors import Permanent
-from store.patients import alerts
+from store.patients import posted_alerts
 from workers.cli.app import (
     NO_LIMIT,
     AsJson,
@@ -38,7 +38,7 @@ async def list_(
     """List patient alerts, newest first, without the patient or the alert text."""
     async with open_existing_store(load_site_settings()) as store:
         rows = await store.read(
-            lambda tx: alerts.load_page(tx, state=choice_to_filter(state), before=before, limit=most)
+            lambda tx: posted_alerts.load_page(tx, state=choice_to_filter(state), before=before, limit=most)
         )
     print_list(
         f"Patient alerts ({state})",

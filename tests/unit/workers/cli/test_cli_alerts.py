@@ -12,7 +12,7 @@ import pytest
 from messages.patient import PatientAlertPosted
 from messages.samples import load_sample
 from store.contract import Transaction
-from store.patients import alerts
+from store.patients import posted_alerts
 from tests.unit.workers.cli.filled_store import Pmp, in_store, rows
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
@@ -28,8 +28,8 @@ def alerted(site: Path) -> Path:
             given = {"alert_id": name, "author": "DR-1", "concern": "diversion", "text": TEXT}
             sample = PatientAlertPosted.model_validate_json(load_sample(PatientAlertPosted))
             message = sample.model_copy(update=given)
-            await alerts.post(tx, message, patient_key=KEY, part="", now=NOW, seq=1)
-        await alerts.withdraw(tx, "ALERT-2", by="DR-1", now=NOW)
+            await posted_alerts.post(tx, message, patient_key=KEY, part="", now=NOW, seq=1)
+        await posted_alerts.withdraw(tx, "ALERT-2", by="DR-1", now=NOW)
 
     in_store(site, unit)
     return site
