@@ -17,7 +17,7 @@ from itertools import combinations, product
 from handlers.patients.id_numbers import drop_filler_numbers
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.model import ComparisonResult, ValueFrequencies, compare_patients
-from handlers.patients.namesakes import NUMBER_EVIDENCE
+from handlers.patients.namesake_groups import NUMBER_EVIDENCE
 from handlers.patients.persons import LoadedPatient, load_patients
 from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Transaction

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from handlers.patients.blocking_keys import hash_blocking_keys, read_phone
@@ -20,36 +20,40 @@ _RARE_NAME_MAX: Final = 2
 
 
 async def keys_to_compare(tx: Transaction, own: Sequence[ParsedRecord], unread: Collection[Identity] = ()) -> list[str]:
-    """Return the patient keys of people who have the names in the ``own`` records, and whose records are worth loading.
+    """Return the keys of the people who have the names in the ``own`` records and another birth date, and may be that patient.
 
-    These are all who have the same ZIP code or a rare name. For the others, blocking keys show who has one of the patient's
-    numbers. ``unread`` holds people with these names in records that are not indexed yet. They have no blocking keys, so those
-    with neither the ZIP code nor a rare name come last.
+    ``unread`` holds such people from unprojected records. The caller loads only the first keys, so the order is:
+
+    1. People elsewhere who have one of the patient's phone or identity numbers.
+    2. People in the patient's ZIP code, or everyone if the name is rare and the patient has a number that could confirm it.
+    3. Unprojected people elsewhere, whose numbers are unknown until their records are loaded.
     """
-    # This keeps one record for each distinct set of patient details, as they were submitted.
-    distinct_entries = select_distinct_records(own)
-    entries_with_numbers = [entry for entry in distinct_entries if entry.traits.numbers or read_phone(entry)]
-    own_identities = {read_identity(entry.row, entry.key) for entry in distinct_entries}
-    same_name: set[Identity] = set()
-    for identity in own_identities:
-        # The index is searched by the phonetic codes of both names.
-        sounds = encode_name_sounds(identity.last_name, identity.first_name)
-        # This finds only people who were born on another day.
-        same_name.update(await identities.load_namesakes(tx, identity, sounds=sounds, limit=_SAME_NAME_MAX))
-    same_name.update(unread)
+    entries = select_distinct_records(own)
+    entries_with_numbers = [entry for entry in entries if entry.traits.numbers or read_phone(entry)]
+    own_identities = {read_identity(entry.row, entry.key) for entry in entries}
+    same_name = await _load_people_with_same_name(tx, own_identities) | set(unread)
 
     own_zips = {identity.zip for identity in own_identities}
-    # A rare name is worth loading without a matching ZIP code, but only if the patient has a number that could confirm it.
-    load_all = bool(entries_with_numbers) and len(same_name) <= _RARE_NAME_MAX
-    likely_keys = {identity.patient_key for identity in same_name if load_all or identity.zip in own_zips}
-    other_birth_dates = {
-        identity.patient_key: identity.born_on for identity in same_name if identity.patient_key not in likely_keys
-    }
-    holders = await _find_number_holders(tx, entries_with_numbers, set(other_birth_dates.values()))
-    confirmed_keys = holders & other_birth_dates.keys()
-    unindexed_keys = {identity.patient_key for identity in unread} if entries_with_numbers else set()
-    unchecked_keys = (unindexed_keys & other_birth_dates.keys()) - holders
-    return [*sorted(confirmed_keys), *sorted(likely_keys), *sorted(unchecked_keys)]
+    nearby_keys = {person.patient_key for person in same_name if person.zip in own_zips}
+    if not entries_with_numbers:
+        return sorted(nearby_keys)
+    if len(same_name) <= _RARE_NAME_MAX:
+        return sorted({person.patient_key for person in same_name})
+
+    elsewhere = {person.patient_key: person.born_on for person in same_name if person.patient_key not in nearby_keys}
+    number_holders = await _find_number_holders(tx, entries_with_numbers, set(elsewhere.values()))
+    confirmed_keys = number_holders & elsewhere.keys()
+    unchecked_keys = {person.patient_key for person in unread} - nearby_keys - confirmed_keys
+    return [*sorted(confirmed_keys), *sorted(nearby_keys), *sorted(unchecked_keys)]
+
+
+async def _load_people_with_same_name(tx: Transaction, own_identities: Iterable[Identity]) -> set[Identity]:
+    """Return the index entries that have the names of one of these, but another birth date."""
+    same_name: set[Identity] = set()
+    for identity in own_identities:
+        sounds = encode_name_sounds(identity.last_name, identity.first_name)
+        same_name.update(await identities.load_namesakes(tx, identity, sounds=sounds, limit=_SAME_NAME_MAX))
+    return same_name
 
 
 async def _find_number_holders(
@@ -62,6 +66,6 @@ async def _find_number_holders(
     return {blocking_key.holder for blocking_key in await blocking_keys.load_holders(tx, hashes)}
 
 
-def has_same_name(one: Identity, form: Identity) -> bool:
-    """Return whether the index lookup by name would find ``one`` for the patient's entry ``form``, once it is indexed."""
-    return identities.is_namesake_variant(one, form)
+def has_same_name(candidate: Identity, patient: Identity) -> bool:
+    """Return whether ``_load_people_with_same_name`` will find an unprojected candidate for a patient, once it is indexed."""
+    return identities.is_namesake_variant(candidate, patient)

@@ -1,11 +1,15 @@
 """Find one person's records under different names, and different people's records under one name (rules 82, 85, 117).
 
-A blocking key (``BlockingKey``) is a keyed hash of a birth date together with an identity number or a phone number. It
-is stored with its holder, which is the patient key of a record that had it. Two holders of one blocking key are worth
-comparing: for example, a woman who changed her last name but kept her phone number.
+A blocking key is a keyed hash of a birth date together with an identity number or a phone number. It is stored with its holder,
+which is the patient key of a record that had it. Two holders of one blocking key are worth comparing: for example, a woman who
+changed her last name but kept her phone number.
 
-The same table also detects namesakes. There the patient key serves as the blocking key, and its holders are the IDs made from
-each set of traits (middle name, suffix and identity numbers) under that key.
+The same table also lists the traits (middle name, suffix and identity numbers) under each patient key, to detect namesakes. So
+a ``BlockingKey`` row is one of two kinds::
+
+                    clue            holder
+    a number        blocking key    patient key
+    some traits     patient key     the patient ID made from that key and the traits
 """
 
 from __future__ import annotations
@@ -33,6 +37,7 @@ _PHONE_FIELD: Final = "PAT17"
 
 KeyAndZip = tuple[str, str]
 """A patient key and a ZIP code. Together they identify one person."""
+_RowsByClue = Mapping[str, list[BlockingKey]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +45,7 @@ class BlockingKeyScan:
     """The result of scanning some records for blocking keys."""
 
     clues: Set[BlockingKey] = frozenset()
-    """The blocking keys that are not stored yet."""
+    """The rows that are not stored yet."""
     pairs: Set[tuple[KeyAndZip, KeyAndZip]] = frozenset()
     """The pairs of people who share one of these new blocking keys."""
     namesakes: Iterable[tuple[str, Set[str]]] = ()
@@ -82,69 +87,77 @@ def _hash_with_birth_date(entry: ParsedRecord, born_on: str, *values: str) -> st
 
 
 async def scan_for_blocking_keys(tx: Transaction, span: Span) -> BlockingKeyScan:
-    """Compare the blocking keys of a range of records with all those that are stored."""
-    rows = await blocking_keys.load_span_records(tx, span)
-    # The name of the animal is None in a person's record.
-    human_entries = [entry for entry in parse_distinct_records(rows) if entry.traits.animal is None]
-    seen = _collect_blocking_keys(human_entries)
-    # The ``clue`` of a blocking key is its hash.
-    hashes = {blocking_key.clue for blocking_key in seen}
-    stored = set(await blocking_keys.load_holders(tx, hashes)) if hashes else set()
-    new = seen - stored
-    holders_by_hash = _group_by_hash(seen | stored)
+    """Compare the blocking keys of a range of records with all those that are stored. This writes nothing."""
+    records = await blocking_keys.load_span_records(tx, span)
+    human_entries = [entry for entry in parse_distinct_records(records) if entry.traits.animal is None]
+    scanned_rows = _build_rows(human_entries)
+    stored_rows = await _load_rows_with_same_clue(tx, scanned_rows)
+    new_rows = scanned_rows - stored_rows
+    rows_by_clue = _group_by_clue(scanned_rows | stored_rows)
 
-    keys_with_new_traits = {blocking_key.clue for blocking_key in new if _is_patient_key(blocking_key)}
-    shared_keys = {key for key in keys_with_new_traits if len(holders_by_hash[key]) > 1}
-    patients = await load_patients(tx, shared_keys)
+    namesakes = await _find_namesakes(tx, new_rows, rows_by_clue)
     new_holders = await find_new_holders(tx, human_entries)
+    uncounted = await find_uncounted_values(tx, (entry.form for entry in human_entries))
     return BlockingKeyScan(
-        clues=new | new_holders.blocking_keys,
-        number_holders=new_holders.earlier_keys,
-        pairs=_pair_holders(new, holders_by_hash),
-        # A patient has ``evidence`` if the records under its ``decided_id``, the ID by administrators' decisions alone, seem to
-        # be several people's.
-        namesakes=[(patient.decided_id, patient.evidence) for patient in patients if patient.evidence],
-        earlier_pairs=_pair_holders(seen - new, holders_by_hash),
-        uncounted=await find_uncounted_values(tx, (entry.form for entry in human_entries)),
+        clues=new_rows | new_holders.blocking_keys,
+        pairs=_pair_holders(new_rows, rows_by_clue),
+        namesakes=namesakes,
+        earlier_pairs=_pair_holders(scanned_rows - new_rows, rows_by_clue),
+        uncounted=uncounted,
         people={(entry.key, entry.zip) for entry in human_entries},
+        number_holders=new_holders.earlier_keys,
     )
 
 
-def _collect_blocking_keys(entries: Iterable[ParsedRecord]) -> set[BlockingKey]:
-    collected = set()
+def _build_rows(entries: Iterable[ParsedRecord]) -> set[BlockingKey]:
+    rows = set()
     no_traits = Traits()
     for entry in entries:
         for hashed in hash_blocking_keys(entry):
-            collected.add(BlockingKey(clue=hashed, holder=entry.key, zip=entry.zip))
+            rows.add(BlockingKey(clue=hashed, holder=entry.key, zip=entry.zip))
         if entry.traits != no_traits:
-            collected.add(BlockingKey(clue=entry.key, holder=entry.traits.build_patient_id(entry.key), zip=""))
-    return collected
+            rows.add(BlockingKey(clue=entry.key, holder=entry.traits.build_patient_id(entry.key), zip=""))
+    return rows
 
 
-def _is_patient_key(blocking_key: BlockingKey) -> bool:
-    """Return whether the hash is a patient key. Its holder is then a patient ID, which begins with that key."""
-    return blocking_key.holder.startswith(blocking_key.clue)
+def _is_traits_row(row: BlockingKey) -> bool:
+    """Return whether the clue is a patient key. The holder is then a patient ID, which begins with that key."""
+    return row.holder.startswith(row.clue)
 
 
-def _group_by_hash(all_keys: Iterable[BlockingKey]) -> Mapping[str, list[BlockingKey]]:
-    holders_by_hash = defaultdict(list)
-    for blocking_key in all_keys:
-        holders_by_hash[blocking_key.clue].append(blocking_key)
-    return holders_by_hash
+async def _load_rows_with_same_clue(tx: Transaction, rows: Set[BlockingKey]) -> set[BlockingKey]:
+    return set(await blocking_keys.load_holders(tx, {row.clue for row in rows})) if rows else set()
 
 
-def _pair_holders(
-    selected: Iterable[BlockingKey], holders_by_hash: Mapping[str, list[BlockingKey]]
-) -> set[tuple[KeyAndZip, KeyAndZip]]:
-    """Pair the holder of each selected blocking key with every other holder of the same hash."""
+def _group_by_clue(rows: Iterable[BlockingKey]) -> _RowsByClue:
+    rows_by_clue = defaultdict(list)
+    for row in rows:
+        rows_by_clue[row.clue].append(row)
+    return rows_by_clue
+
+
+async def _find_namesakes(
+    tx: Transaction, new_rows: Iterable[BlockingKey], rows_by_clue: _RowsByClue
+) -> list[tuple[str, Set[str]]]:
+    """Return each patient ID that has gained other traits and seems to cover several people, with the evidence."""
+    keys_with_new_traits = {row.clue for row in new_rows if _is_traits_row(row)}
+    keys_with_several_traits = {key for key in keys_with_new_traits if len(rows_by_clue[key]) > 1}
+    patients = await load_patients(tx, keys_with_several_traits)
+    return [(patient.decided_id, patient.evidence) for patient in patients if patient.evidence]
+
+
+def _pair_holders(rows: Iterable[BlockingKey], rows_by_clue: _RowsByClue) -> set[tuple[KeyAndZip, KeyAndZip]]:
+    """Pair the holder of each number in these rows with every other holder of the same number."""
     pairs = set()
-    for blocking_key in selected:
-        sharing = holders_by_hash[blocking_key.clue]
-        if len(sharing) == 1 or _is_patient_key(blocking_key):
-            continue
-        if len({other.holder for other in sharing}) > _HOLDERS_MAX:
+    for row in rows:
+        sharing = rows_by_clue[row.clue]
+        if len(sharing) == 1 or _is_traits_row(row) or _is_placeholder(sharing):
             continue
         for other in sharing:
-            if other.holder != blocking_key.holder:
-                pairs.add(((blocking_key.holder, blocking_key.zip), (other.holder, other.zip)))
+            if other.holder != row.holder:
+                pairs.add(((row.holder, row.zip), (other.holder, other.zip)))
     return pairs
+
+
+def _is_placeholder(rows_of_number: Iterable[BlockingKey]) -> bool:
+    return len({row.holder for row in rows_of_number}) > _HOLDERS_MAX

@@ -13,38 +13,20 @@ correction that is reversed leaves no trace. The search for duplicates calls thi
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence, Set
-from datetime import date
-from itertools import product
-from typing import Final, NamedTuple
+from collections.abc import Collection, Iterable, Sequence, Set
+from typing import NamedTuple
 
-from handlers.patients.keys import KEY_DIGITS, Person, is_animal, patient_key
-from handlers.patients.model import PROBABLE_BITS, ComparisonResult, NameVariant, ValueFrequencies, compare
-from handlers.patients.namesakes import ParsedRecord, collect_name_variants, find_connected_components, parse_record
+from handlers.patients._corrected_alerts import find_known_alerts
+from handlers.patients._key_changes import KeyChange, pair_versions, read_key, read_prescription
+from handlers.patients._misspellings import fits_corrected_spelling, is_same_person_throughout, load_frequencies
+from handlers.patients.keys import is_animal, split_patient_id
+from handlers.patients.namesakes import ParsedRecord, collect_name_variants
 from handlers.patients.persons import load_patients
-from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Row, Transaction
-from store.fill_rows import PATIENT_COLUMNS
 from store.patients import alerts, patients, proposals
 from store.reviews import corrections, treatments
 from store.reviews.corrections import Correction, Prescription
 from store.reviews.spans import Span
-
-_MISSPELLED_LEVELS: Final = frozenset({"equal", "word", "nickname", "slip"})
-"""First names that are only "similar", such as Brandon and Brendon, are more likely those of twins."""
-
-
-class _Move(NamedTuple):
-    """An earlier version of a record, and a current record of the same prescription under another key."""
-
-    before: ParsedRecord
-    after: ParsedRecord
-    via: tuple[ParsedRecord, ...] = ()
-    """The versions under other keys that came between the two, oldest first."""
-
-    @property
-    def prescription(self) -> Prescription:
-        return _read_prescription(self.after.row)
 
 
 class FormerKey(NamedTuple):
@@ -63,11 +45,14 @@ async def find_former_keys(tx: Transaction, span: Span, reported_keys: Set[str])
     changed = await corrections.find_changed_prescriptions(tx, span)
     versions, stored = await _load_related(tx, changed, reported_keys)
 
-    moves_by_key: dict[str, list[_Move]] = {correction.former_key: [] for correction in stored}
-    for move in await _find_moves(tx, versions):
-        moves_by_key.setdefault(move.before.key, []).append(move)
-    left_at_by_key = _find_last_changes(versions)
-    return [await _decide(tx, key, moves, left_at_by_key.get(key, "")) for key, moves in sorted(moves_by_key.items())]
+    changes_by_key: dict[str, list[KeyChange]] = {correction.former_key: [] for correction in stored}
+    for change in await _find_key_changes(tx, versions):
+        changes_by_key.setdefault(change.before.key, []).append(change)
+    left_at_by_key = _find_departure_times(versions)
+    return [
+        await _decide_former_key(tx, key, changes, left_at_by_key.get(key, ""))
+        for key, changes in sorted(changes_by_key.items())
+    ]
 
 
 async def store_former_keys(tx: Transaction, former_keys: Iterable[FormerKey]) -> None:
@@ -85,161 +70,92 @@ async def _load_related(
     versions = [*await corrections.load_versions(tx, prescriptions)]
     stored: list[Correction] = []
     loaded_keys: set[str] = set()
-    while new_keys := {*keys, *map(_read_key, versions)} - loaded_keys:
+    while new_keys := {*keys, *map(read_key, versions)} - loaded_keys:
         loaded_keys |= new_keys
         stored += await corrections.load_by_former_keys(tx, new_keys)
-        missing = {correction.prescription for correction in stored} - set(map(_read_prescription, versions))
+        missing = {correction.prescription for correction in stored} - set(map(read_prescription, versions))
         versions += await corrections.load_versions(tx, missing)
     return versions, stored
 
 
-def _read_key(row: Row) -> str:
-    return patient_key(Person(*row[PATIENT_COLUMNS]))
-
-
-def _read_prescription(row: Row) -> Prescription:
-    return row["dispenser"], row["prescription_number"]
-
-
-def _find_last_changes(versions: Iterable[Row]) -> dict[str, str]:
+def _find_departure_times(versions: Iterable[Row]) -> dict[str, str]:
     """Return for each key when the last of these records under it was revised or voided."""
     oldest_first = sorted(versions, key=lambda row: row["superseded_at"])
-    return {_read_key(row): row["superseded_at"] for row in oldest_first}
+    return {read_key(row): row["superseded_at"] for row in oldest_first}
 
 
-async def _find_moves(tx: Transaction, versions: Iterable[Row]) -> list[_Move]:
+async def _find_key_changes(tx: Transaction, versions: Iterable[Row]) -> list[KeyChange]:
     """Return the corrections that changed a record's key, but not its person."""
     rows_by_prescription: dict[Prescription, list[Row]] = defaultdict(list)
     for row in versions:
         if not is_animal(row["species"]):
-            rows_by_prescription[_read_prescription(row)].append(row)
-    moves = [move for rows in rows_by_prescription.values() for move in _pair_versions(rows)]
-    counts = await _load_counts(tx, [entry for move in moves for entry in (move.before, *move.via, move.after)])
-    return [move for move in moves if _keeps_person(move, counts) and not await _passes_other_patient(tx, move)]
+            rows_by_prescription[read_prescription(row)].append(row)
+    changes = [change for rows in rows_by_prescription.values() for change in pair_versions(rows)]
+    counts = await load_frequencies(
+        tx, [entry for change in changes for entry in (change.before, *change.via, change.after)]
+    )
+    return [
+        change
+        for change in changes
+        if is_same_person_throughout(change, counts) and not await _passes_other_patient(tx, change)
+    ]
 
 
-def _pair_versions(rows: Sequence[Row]) -> Iterator[_Move]:
-    """Pair each earlier version of one prescription number with each current record under another key."""
-    earlier = sorted((row for row in rows if row["superseded_at"]), key=lambda row: row["version_no"])
-    current = [row for row in rows if not row["superseded_at"]]
-    for (index, before), after in product(enumerate(earlier), current):
-        if _share_date(before, after) and _read_key(before) != _read_key(after):
-            later = [row for row in earlier[index + 1 :] if _is_same_fill(before, row)]
-            via = _drop_reversed([before, *later, after])[1:-1]
-            yield _Move(parse_record(before), parse_record(after), tuple(map(parse_record, via)))
-
-
-def _share_date(row: Row, other: Row) -> bool:
-    """Return whether two records of one number are of one prescription. A pharmacy may use the number again."""
-    return any(row[column] == other[column] for column in ("written_on", "filled_on"))
-
-
-def _is_same_fill(row: Row, other: Row) -> bool:
-    return _share_date(row, other) and any(row[column] == other[column] for column in ("fill_number", "filled_on"))
-
-
-def _drop_reversed(versions: Iterable[Row]) -> list[Row]:
-    """Leave out the changes that were taken back. For example, the keys A, B, C, B, D become A, B, D."""
-    kept: list[Row] = []
-    for row in versions:
-        keys = [*map(_read_key, kept)]
-        if _read_key(row) in keys:
-            del kept[keys.index(_read_key(row)) :]
-        kept.append(row)
-    return kept
-
-
-async def _load_counts(tx: Transaction, entries: Collection[ParsedRecord]) -> ValueFrequencies:
-    counts = ValueFrequencies()
-    if entries:
-        await load_value_frequencies(tx, collect_name_variants(entries), counts)
-    return counts
-
-
-def _keeps_person(move: _Move, counts: ValueFrequencies) -> bool:
-    """Return whether corrections of one person link all versions of a move, and do not add up to somebody else."""
-
-    def are_linked(variant: NameVariant, other: NameVariant) -> bool:
-        return _is_one_person(compare(variant, other, counts))
-
-    earlier = [version.form for version in (move.before, *move.via)]
-    people = find_connected_components([*earlier, move.after.form], are_linked)
-    return len(people) == 1 and all(_fits_result(variant, move, counts) for variant in earlier)
-
-
-def _fits_result(variant: NameVariant, move: _Move, counts: ValueFrequencies) -> bool:
-    """Return whether a spelling is close enough to the one at which a move ends. Several steps may change more than one."""
-    verdict = compare(variant, move.after.form, counts)
-    return _is_one_person(verdict) or (bool(move.via) and _may_be_one_person(verdict))
-
-
-def _is_one_person(verdict: ComparisonResult) -> bool:
-    """Return whether two records probably describe one person, and do not differ as those of twins do."""
-    last, first, birth, sex, _middle, _suffix, number = verdict.levels
-    if _has_other_details(verdict) or not verdict.is_probable:
-        return False
-    differences = [last != "equal", first != "equal", birth != "equal", sex == "other"]
-    return number == "equal" or (sum(differences) <= 1 and first in _MISSPELLED_LEVELS)
-
-
-def _may_be_one_person(verdict: ComparisonResult) -> bool:
-    """Return whether two records that differ in several fields are neither strangers, twins, nor parent and child."""
-    last, first, birth, sex, _middle, _suffix, _number = verdict.levels
-    has_other_name_and_birth = last not in _MISSPELLED_LEVELS and birth not in ("equal", "slip")
-    are_strangers = verdict.stranger < PROBABLE_BITS or has_other_name_and_birth
-    are_twins = first not in _MISSPELLED_LEVELS or (first != "equal" and sex == "other")
-    return not (are_strangers or are_twins or birth == "generation" or _has_other_details(verdict))
-
-
-def _has_other_details(verdict: ComparisonResult) -> bool:
-    _last, _first, _birth, _sex, middle, _suffix, _number = verdict.levels
-    return verdict.is_contradicted or middle == "slip" or "identity number" in verdict.differs
-
-
-async def _passes_other_patient(tx: Transaction, move: _Move) -> bool:
+async def _passes_other_patient(tx: Transaction, change: KeyChange) -> bool:
     """Return whether a key on the way may be somebody else's, such as that of a twin who has her own records."""
-    for index, version in enumerate(move.via):
-        if not await _have_one_successor(tx, move.before.key, [_Move(move.before, version)]):
+    for index, version in enumerate(change.via):
+        way_there = KeyChange(change.before, version)
+        if not await _have_one_successor(tx, change.before.key, [way_there]):
             return True
-        patient_ids = await patients.find_patient_ids(tx, {version.key, move.after.key})
-        is_merged = len(set(patient_ids.values())) == 1
-        rest = _Move(version, move.after, move.via[index + 1 :])
-        if not is_merged and not await _find_followed_until(tx, version.key, [rest], version.row["superseded_at"]):
+        if await _are_one_patient(tx, version.key, change.after.key):
+            continue
+        way_on = KeyChange(version, change.after, via=change.via[index + 1 :])
+        if await _find_followed_until(tx, version.key, [way_on], left_at=version.row["superseded_at"]) is None:
             return True
     return False
 
 
-async def _decide(tx: Transaction, key: str, moves: Sequence[_Move], left_at: str) -> FormerKey:
+async def _are_one_patient(tx: Transaction, key: str, other_key: str) -> bool:
+    patient_ids = await patients.find_patient_ids(tx, {key, other_key})
+    return len(set(patient_ids.values())) == 1
+
+
+async def _decide_former_key(tx: Transaction, key: str, changes: Sequence[KeyChange], left_at: str) -> FormerKey:
     """Decide whether what is stored under a former key follows its prescriptions. Its last record left at ``left_at``."""
     stored = await corrections.load_by_former_keys(tx, [key])
-    followed_before = {correction.patient_key for correction in stored if correction.followed_until}
-    followed_until = await _find_followed_until(tx, key, moves, left_at)
-    followed = {move.after.key for move in moves} if followed_until else set()
-    is_vacant = bool(followed) and not await _load_records(tx, key)
-    known_alerts = await _find_known_alerts(tx, key, moves) if is_vacant else []
-    return FormerKey(key, _build_corrections(moves, followed_until), followed_before | followed, known_alerts)
+    old_successors = {correction.patient_key for correction in stored if correction.followed_until}
+    followed_until = await _find_followed_until(tx, key, changes, left_at=left_at)
+    new_corrections = _build_corrections(changes, followed_until)
+    if followed_until is None:
+        return FormerKey(key, new_corrections, stale_keys=old_successors, known_alerts=[])
+    successors = {change.after.key for change in changes}
+    is_vacant = not await _load_records(tx, key)
+    known_alerts = await find_known_alerts(tx, key, changes) if is_vacant else []
+    return FormerKey(key, new_corrections, stale_keys=old_successors | successors, known_alerts=known_alerts)
 
 
-async def _find_followed_until(tx: Transaction, key: str, moves: Sequence[_Move], left_at: str) -> str:
-    """Return the time up to which whatever was stored under a key follows these moves, or "" if nothing does."""
-    if not await _have_one_successor(tx, key, moves):
-        return ""
+async def _find_followed_until(tx: Transaction, key: str, changes: Sequence[KeyChange], *, left_at: str) -> str | None:
+    """Return the time up to which whatever was stored under a key follows these changes, or None if nothing does."""
+    if not await _have_one_successor(tx, key, changes):
+        return None
     stored = await corrections.load_by_former_keys(tx, [key])
-    followed_until = max((correction.followed_until for correction in stored), default="")
-    current_records = await _load_records(tx, key)
-    if not current_records:
-        return max(followed_until, left_at)
+    stored_until = max((correction.followed_until for correction in stored), default="")
+    remaining_records = await _load_records(tx, key)
+    if not remaining_records:
+        return max(stored_until, left_at) or None
     # The same typo in a later fill changes nothing, but somebody else's record does.
-    return followed_until if followed_until and await _fit_successor(tx, current_records, moves) else ""
+    if stored_until and await _are_all_of_successor(tx, remaining_records, changes):
+        return stored_until
+    return None
 
 
 async def _load_records(tx: Transaction, key: str) -> list[ParsedRecord]:
     return [entry for patient in await load_patients(tx, [key]) for entry in patient.entries if entry.key == key]
 
 
-async def _have_one_successor(tx: Transaction, key: str, moves: Sequence[_Move]) -> bool:
+async def _have_one_successor(tx: Transaction, key: str, changes: Sequence[KeyChange]) -> bool:
     """Return whether a key's prescriptions all went to one patient, from whom no administrator has told it apart."""
-    patient_ids = set((await patients.find_patient_ids(tx, {move.after.key for move in moves})).values())
+    patient_ids = set((await patients.find_patient_ids(tx, {change.after.key for change in changes})).values())
     if len(patient_ids) != 1 or any((await patients.load_split_keys(tx, [key])).values()):
         return False
     (patient_id,) = patient_ids
@@ -247,58 +163,32 @@ async def _have_one_successor(tx: Transaction, key: str, moves: Sequence[_Move])
     return not any([await proposals.was_declined(tx, match) for match in matches])
 
 
-async def _fit_successor(tx: Transaction, records: Collection[ParsedRecord], moves: Sequence[_Move]) -> bool:
+async def _are_all_of_successor(
+    tx: Transaction, records: Collection[ParsedRecord], changes: Sequence[KeyChange]
+) -> bool:
     """Return whether each of these records describes the person to whom the prescriptions went."""
-    counts = await _load_counts(tx, [*records, *(move.after for move in moves)])
+    counts = await load_frequencies(tx, [*records, *(change.after for change in changes)])
     variants = collect_name_variants(records)
-    return all(any(_fits_result(variant, move, counts) for move in moves) for variant in variants)
+    return all(any(fits_corrected_spelling(variant, change, counts) for change in changes) for variant in variants)
 
 
-def _build_corrections(moves: Iterable[_Move], followed_until: str) -> list[Correction]:
-    former_parts: dict[tuple[str, Prescription, str], set[str]] = defaultdict(set)
-    for move in moves:
-        parts = {former_id[KEY_DIGITS:] for former_id in move.before.ids}
-        former_parts[move.before.key, move.prescription, move.after.id_by_home] |= parts
-    return [
-        Correction(
-            key, *prescription, new_id[:KEY_DIGITS], new_id[KEY_DIGITS:], " ".join(sorted(parts)), followed_until
+def _build_corrections(changes: Iterable[KeyChange], followed_until: str | None) -> list[Correction]:
+    """Return one correction for each prescription and patient, although a prescription may have many fills."""
+    former_ids: dict[tuple[str, Prescription, str], set[str]] = defaultdict(set)
+    for change in changes:
+        former_ids[change.before.key, change.prescription, change.after.id_by_home].update(change.before.ids)
+    built = []
+    for (former_key, (dispenser, prescription_number), new_id), ids in former_ids.items():
+        new_key, new_suffix = split_patient_id(new_id)
+        former_suffixes = {suffix for _key, suffix in map(split_patient_id, ids)}
+        correction = Correction(
+            former_key=former_key,
+            dispenser=dispenser,
+            prescription_number=prescription_number,
+            patient_key=new_key,
+            part=new_suffix,
+            former_parts=" ".join(sorted(former_suffixes)),
+            followed_until=followed_until or "",
         )
-        for (key, prescription, new_id), parts in former_parts.items()
-    ]
-
-
-async def _find_known_alerts(tx: Transaction, key: str, moves: Sequence[_Move]) -> list[alerts.Continuation]:
-    """Return the corrected patient's new alerts that the prescriber knew under the former key, with the same fills."""
-    corrected_records = {move.after.record for move in moves}
-    known_alerts = []
-    for patient in await load_patients(tx, {move.after.key for move in moves}):
-        if corrected_records.isdisjoint(entry.record for entry in patient.entries):
-            continue
-        continuations = await alerts.find_continuations(tx, [key], [patient.decided_id])
-        if continuations:
-            added = await _select_added_records(tx, patient.entries, moves)
-            known_alerts += [alert for alert in continuations if not any(_may_count(entry, alert) for entry in added)]
-    return known_alerts
-
-
-async def _select_added_records(
-    tx: Transaction, records: Iterable[ParsedRecord], moves: Collection[_Move]
-) -> list[ParsedRecord]:
-    """Return the corrected patient's records that the former key's alerts did not count. They did count "same" records."""
-    moved = {move.prescription for move in moves}
-    others = [entry for entry in records if _read_prescription(entry.row) not in moved]
-    earlier = [move.before for move in moves]
-    counts = await _load_counts(tx, [*others, *earlier])
-    variants = collect_name_variants(earlier)
-    return [
-        entry
-        for entry in others
-        if all(compare(entry.form, variant, counts).likeness != "same" for variant in variants)
-    ]
-
-
-def _may_count(entry: ParsedRecord, alert: alerts.Continuation) -> bool:
-    filled_on: str = entry.row["filled_on"]
-    days_supply: int = entry.row["days_supply"]
-    days_until_alert = (date.fromisoformat(alert.crossing.raised_on) - date.fromisoformat(filled_on)).days
-    return filled_on <= alert.current.last_on and days_until_alert < days_supply
+        built.append(correction)
+    return built

@@ -78,6 +78,11 @@ def split_patient_id(patient_id: str) -> tuple[str, str]:
     return patient_id[:KEY_DIGITS], patient_id[KEY_DIGITS:]
 
 
+def extract_keys(patient_ids: Iterable[str]) -> set[str]:
+    """Return the keys with which these IDs begin."""
+    return {patient_id[:KEY_DIGITS] for patient_id in patient_ids}
+
+
 class _Site:
     """Hold the secret of this site's store."""
 

@@ -1,9 +1,15 @@
 """Find the patient that a message names, and the patient of each record, according to administrators' decisions.
 
-Administrators merge the patient keys of one person (``patient.merged``), and can undo that (``patient.split``). They
-also separate people who share a key (``patient.told_apart``): by ZIP code, and within one ZIP code by middle name and
-identity number. The ID of each is then the key followed by a suffix, which is called its part. Someone who has moved
-then has two IDs, which an administrator should merge.
+Administrators merge the patient keys of one person (``patient.merged``), and can undo that (``patient.split``). They also
+separate people who share a key (``patient.told_apart``): by ZIP code, and within one ZIP code by middle name and identity number.
+
+So a record leads to its patient in two steps. For example, two John Smiths with the key K were separated, and the second one
+was then merged with Jon Smith, whose key is J::
+
+    key    unmerged ID     current ID
+    K      K + suffix 1    K + suffix 1
+    K      K + suffix 2    J
+    J      J               J
 """
 
 from __future__ import annotations
@@ -11,10 +17,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from handlers.outcomes import Refuse
-from handlers.patients.keys import KEY_DIGITS, Person, hash_id_suffix, patient_key, split_patient_id
-from handlers.patients.namesakes import ParsedRecord, evidence_of_namesakes, group_by_traits, parse_records
+from handlers.patients.keys import KEY_DIGITS, Person, extract_keys, hash_id_suffix, patient_key, split_patient_id
+from handlers.patients.namesake_groups import Group, evidence_of_namesakes, group_by_traits
+from handlers.patients.namesakes import ParsedRecord, parse_records
 from handlers.program.dates import earliest_days
 from messages.patient import IdentifyingFacts, NamedPatient
 from store.contract import Row, Transaction
@@ -78,12 +86,12 @@ class PatientLookup:
     patients: Collection[str]
     """The current IDs of the patients that this lookup covers."""
     _by_id: Mapping[str, str]
-    """The current patient ID for each ID from before any merge."""
+    """The current patient ID for each unmerged ID."""
     _sharers: Mapping[str, frozenset[str]]
     """The current patient IDs under each key whose people were separated."""
-    _within_zip: Mapping[RecordKey, str] = field(default_factory=dict)
+    _namesake_id_by_fill: Mapping[RecordKey, str] = field(default_factory=dict)
     """The patient ID of each record whose ZIP code has several of these people."""
-    _stands_for: Mapping[str, Set[str]] = field(default_factory=dict)
+    _successors_by_earlier_id: Mapping[str, Set[str]] = field(default_factory=dict)
     """For each ID that a separated person may have been given earlier, the IDs that replace it."""
     unclear: Set[str] = frozenset()
     """The patient IDs whose records fit several people in one ZIP code."""
@@ -91,7 +99,7 @@ class PatientLookup:
     @property
     def keys(self) -> set[str]:
         """Return the keys of the patients."""
-        return {unmerged_id[:KEY_DIGITS] for unmerged_id in self._by_id}
+        return extract_keys(self._by_id)
 
     @classmethod
     def for_undecided_keys(cls, keys: Collection[str]) -> PatientLookup:
@@ -120,7 +128,8 @@ class PatientLookup:
     def owner_of(self, record: PatientRecord) -> str | None:
         """Return the current patient ID of a record, or None if this lookup does not cover that patient."""
         key = record.patient_key
-        unmerged_id = self._find_separated_id(key, record.zip, record.key) if key in self._sharers else key
+        is_separated = key in self._sharers
+        unmerged_id = self._find_separated_id(key, record.zip, record.key) if is_separated else key
         return self._by_id.get(unmerged_id)
 
     def owner_of_entry(self, one: ParsedRecord) -> str | None:
@@ -129,10 +138,11 @@ class PatientLookup:
 
     def id_of_entry(self, one: ParsedRecord) -> str:
         """Return the ID that the patient of a parsed record had before any merge."""
-        return self._find_separated_id(one.key, one.zip, one.record) if one.key in self._sharers else one.key
+        is_separated = one.key in self._sharers
+        return self._find_separated_id(one.key, one.zip, one.record) if is_separated else one.key
 
     def _find_separated_id(self, key: str, zip_code: str, fill_key: RecordKey) -> str:
-        return self._within_zip.get(fill_key) or key + hash_id_suffix(key, zip_code)
+        return self._namesake_id_by_fill.get(fill_key) or key + hash_id_suffix(key, zip_code)
 
     def reviewed_patients(self, review: Review) -> Iterable[str]:
         """Return the patients of a review. If it named only a shared key or ZIP code, these are all the people who share it."""
@@ -142,7 +152,7 @@ class PatientLookup:
             if not review.part:
                 return sharers
             reviewed_id += review.part
-        possible_ids = (reviewed_id, *self._stands_for.get(reviewed_id, ()))
+        possible_ids = (reviewed_id, *self._successors_by_earlier_id.get(reviewed_id, ()))
         return {self._by_id[unmerged_id] for unmerged_id in possible_ids if unmerged_id in self._by_id}
 
 
@@ -151,36 +161,42 @@ async def load_patient_lookup(tx: Transaction, changed: Iterable[str], unread: S
 
     ``unread`` holds new records that are not indexed yet.
     """
-    # Add the ID of each person under a changed key that was separated, now or in the past.
-    affected_ids = set(changed)
-    # This has each key that was ever separated, with whether it still is.
-    separations = await patients.load_split_keys(tx, {patient_id[:KEY_DIGITS] for patient_id in affected_ids})
-    for key in separations:
-        affected_ids |= await patients.load_split_patient_ids(tx, key)
-    changed_separated_keys = _list_separated_keys(separations)
-    for key, zip_code in await treatments.load_zip_codes(tx, changed_separated_keys):
-        affected_ids.add(key + hash_id_suffix(key, zip_code))
+    changed_ids = set(changed)
+    separations = await patients.load_split_keys(tx, extract_keys(changed_ids))
+    separated_ids = await _load_separated_ids(tx, separations)
     people = _SeparatedPeople()
-    affected_ids |= await people.load(tx, changed_separated_keys, unread)
+    people.add(await _load_people(tx, _list_separated_keys(separations), unread))
 
-    # Follow the merges to the current patients, and from them to all their IDs. The affected IDs stay in the list too.
-    current_ids = sorted(await patients.with_current_patients(tx, affected_ids))
-    # For each current patient, this has all IDs from before the merges.
-    merged_ids = await patients.load_keys(tx, current_ids)
-    current_by_id = {unmerged_id: patient_id for patient_id, ids in merged_ids.items() for unmerged_id in ids}
+    patient_ids = sorted(await patients.with_current_patients(tx, changed_ids | separated_ids | people.ids))
+    current_by_unmerged_id = await _follow_merges(tx, patient_ids)
 
     # The merges may have led to additional keys that were separated.
-    all_keys = {unmerged_id[:KEY_DIGITS] for unmerged_id in current_by_id}
-    separated_keys = _list_separated_keys(await patients.load_split_keys(tx, all_keys))
-    await people.load(tx, set(separated_keys) - separations.keys(), unread)
+    separated_keys = _list_separated_keys(await patients.load_split_keys(tx, extract_keys(current_by_unmerged_id)))
+    people.add(await _load_people(tx, set(separated_keys) - separations.keys(), unread))
     return PatientLookup(
-        patients=current_ids,
-        _by_id=current_by_id,
-        _sharers=_group_patients_by_key(separated_keys, current_by_id),
-        _within_zip=people.within_zip,
-        _stands_for=people.stands_for,
+        patients=patient_ids,
+        _by_id=current_by_unmerged_id,
+        _sharers=_group_patients_by_key(separated_keys, current_by_unmerged_id),
+        _namesake_id_by_fill=people.namesake_id_by_fill,
+        _successors_by_earlier_id=people.successors_by_earlier_id,
         unclear=people.unclear,
     )
+
+
+async def _load_separated_ids(tx: Transaction, separations: Mapping[str, bool]) -> set[str]:
+    """Return the stored IDs under keys that were ever separated, and an ID for each ZIP code under those that still are."""
+    patient_ids: set[str] = set()
+    for key in separations:
+        patient_ids |= await patients.load_split_patient_ids(tx, key)
+    for key, zip_code in await treatments.load_zip_codes(tx, _list_separated_keys(separations)):
+        patient_ids.add(key + hash_id_suffix(key, zip_code))
+    return patient_ids
+
+
+async def _follow_merges(tx: Transaction, patient_ids: Iterable[str]) -> dict[str, str]:
+    """Map each ID that these patients had before any merge to their current ID."""
+    ids_by_patient = await patients.load_keys(tx, patient_ids)
+    return {unmerged_id: patient_id for patient_id, ids in ids_by_patient.items() for unmerged_id in ids}
 
 
 def _group_patients_by_key(keys: Iterable[str], current_by_id: Mapping[str, str]) -> dict[str, frozenset[str]]:
@@ -193,42 +209,58 @@ def _group_patients_by_key(keys: Iterable[str], current_by_id: Mapping[str, str]
     return {key: frozenset(patient_ids) for key, patient_ids in patients_by_key.items()}
 
 
+class _SeparatedPerson(NamedTuple):
+    """One of the people under a key that an administrator separated."""
+
+    unmerged_id: str
+    entries: Sequence[ParsedRecord]
+    shares_zip_code: bool = False
+    is_unclear: bool = False
+
+
 @dataclass(slots=True)
 class _SeparatedPeople:
-    """The people under keys that an administrator separated. ``PatientLookup`` describes the fields."""
+    """An index of separated people. ``PatientLookup`` describes the fields."""
 
-    within_zip: dict[RecordKey, str] = field(default_factory=dict)
-    stands_for: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    ids: set[str] = field(default_factory=set)
+    namesake_id_by_fill: dict[RecordKey, str] = field(default_factory=dict)
+    successors_by_earlier_id: dict[str, set[str]] = field(default_factory=dict)
     unclear: set[str] = field(default_factory=set)
 
-    async def load(self, tx: Transaction, keys: Collection[str], unprojected: Sequence[Row]) -> set[str]:
-        """Load the records under these keys, and return the IDs of their people."""
-        if not keys:
-            return set()
-        rows = (*await fills.load_all_by_patient_keys(tx, keys), *unprojected)
-        entries_by_zip_id: dict[str, list[ParsedRecord]] = defaultdict(list)
-        for entry in parse_records(rows):
-            if entry.key in keys:
-                entries_by_zip_id[entry.key + hash_id_suffix(entry.key, entry.zip)].append(entry)
-        patient_ids = set()
-        for zip_id, entries in entries_by_zip_id.items():
-            if await _has_namesakes(tx, zip_id, entries):
-                self._separate_namesakes(entries)
-            for entry in entries:
-                patient_id = self.within_zip.get(entry.record, zip_id)
-                patient_ids.add(patient_id)
-                # These are all IDs that the record's patient may have been given.
+    def add(self, people: Iterable[_SeparatedPerson]) -> None:
+        for person in people:
+            self.ids.add(person.unmerged_id)
+            if person.shares_zip_code:
+                self.namesake_id_by_fill |= {entry.record: person.unmerged_id for entry in person.entries}
+            if person.is_unclear:
+                self.unclear.add(person.unmerged_id)
+            for entry in person.entries:
                 for earlier_id in entry.ids:
-                    self.stands_for[earlier_id].add(patient_id)
-        return patient_ids
+                    self.successors_by_earlier_id.setdefault(earlier_id, set()).add(person.unmerged_id)
 
-    def _separate_namesakes(self, entries: Sequence[ParsedRecord]) -> None:
-        for group in group_by_traits(entries):
-            oldest = group.entries[0]
-            patient_id = oldest.traits.build_patient_id(oldest.key, oldest.zip)
-            self.within_zip |= {entry.record: patient_id for entry in group.entries}
-            if group.is_unclear:
-                self.unclear.add(patient_id)
+
+async def _load_people(tx: Transaction, keys: Collection[str], unprojected: Sequence[Row]) -> list[_SeparatedPerson]:
+    """Return the people under separated keys: one for each ZIP code, or several if their traits differ."""
+    if not keys:
+        return []
+    rows = (*await fills.load_all_by_patient_keys(tx, keys), *unprojected)
+    entries_by_zip_id: dict[str, list[ParsedRecord]] = defaultdict(list)
+    for entry in parse_records(rows):
+        if entry.key in keys:
+            entries_by_zip_id[entry.key + hash_id_suffix(entry.key, entry.zip)].append(entry)
+    people: list[_SeparatedPerson] = []
+    for zip_id, entries in entries_by_zip_id.items():
+        if await _has_namesakes(tx, zip_id, entries):
+            people += map(_build_namesake, group_by_traits(entries))
+        else:
+            people.append(_SeparatedPerson(zip_id, entries))
+    return people
+
+
+def _build_namesake(group: Group) -> _SeparatedPerson:
+    oldest = group.entries[0]
+    unmerged_id = oldest.traits.build_patient_id(oldest.key, oldest.zip)
+    return _SeparatedPerson(unmerged_id, group.entries, shares_zip_code=True, is_unclear=group.is_unclear)
 
 
 async def _has_namesakes(tx: Transaction, zip_id: str, entries: Sequence[ParsedRecord]) -> bool:

@@ -3,6 +3,9 @@
 A merge is flagged for a recheck whenever its patient is recounted, and whenever another patient gets one of its ID numbers.
 Each patient who was merged is judged against those who were there before, oldest merge first. So one wrong spelling can leave,
 while the others stay.
+
+For example, the system merged Jon Smith and then Jonh Smith into John Smith, only because of a shared driver's license. If a
+pharmacy revises that number out of Jonh's records, he becomes a patient of his own again, and Jon stays merged.
 """
 
 from __future__ import annotations
@@ -13,7 +16,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from handlers.patients.duplicates import describe_evidence
-from handlers.patients.keys import KEY_DIGITS
+from handlers.patients.keys import KEY_DIGITS, extract_keys
 from handlers.patients.match_evidence import is_supported
 from handlers.patients.merge_rule import MergeEvidence, load_merge_evidence
 from handlers.patients.model import compare_patients
@@ -22,7 +25,7 @@ from store.contract import Transaction
 from store.operations import audit
 from store.operations.audit import AuditEntry, AuditKeys
 from store.operations.recording import Recording
-from store.patients import alerts, patients, proposals
+from store.patients import alerts, merge_checks, patients, proposals
 from store.patients.patients import SYSTEM, Decision, Move
 from store.patients.proposals import Proposal
 from store.reviews import treatments
@@ -45,11 +48,16 @@ class _Doubt(NamedTuple):
     """A step that the records no longer support."""
 
     step: _Step
-    obstacle: str
-    parted_matches: Sequence[Proposal]
+    reason_not_to_merge: str
+    dependent_matches: Sequence[Proposal]
     """The matches whose patients would be separate without the step."""
     evidence: Set[str]
     """What the two patients still have in common."""
+
+    @property
+    def can_be_undone(self) -> bool:
+        """Return whether undoing the step would overrule no administrator."""
+        return all(match.decided_by == SYSTEM for match in self.dependent_matches)
 
 
 class Recheck(NamedTuple):
@@ -60,12 +68,13 @@ class Recheck(NamedTuple):
     matches: Sequence[Proposal]
     """All of the patient's merged matches."""
     rare_homes: Set[str]
+    """The hashes of the addresses and phone numbers that are rare enough to support a merge."""
     doubts: Sequence[_Doubt]
 
 
 async def recheck_next_merge(tx: Transaction) -> Recheck | None:
     """Check the oldest flagged merge, or return None if there is none. This writes nothing."""
-    match = await proposals.find_unchecked_merge(tx)
+    match = await merge_checks.find_unchecked_merge(tx)
     return None if match is None else await _recheck(tx, match)
 
 
@@ -76,12 +85,13 @@ async def apply_recheck(tx: Transaction, recheck: Recheck, *, audit_keys: AuditK
         recheck = await _recheck(tx, recheck.match)  # An administrator may have decided meanwhile.
     for doubt in recheck.doubts:
         if doubt.step.has_later_decision:  # That decision may have rested on the doubtful records.
-            await proposals.propose_match(tx, recheck.patient_id, "", [_MIX_UP_EVIDENCE], now=now)
-        if all(match.decided_by == SYSTEM for match in doubt.parted_matches):
+            await proposals.propose_mix_up(tx, recheck.patient_id, [_MIX_UP_EVIDENCE], now=now)
+        if doubt.can_be_undone:
             await _undo(tx, recheck.patient_id, doubt, audit_keys, now)
             return  # The recount flags the remaining merges again.
-    for number in sorted({match.no for match in (recheck.match, *recheck.matches) if match.has_automatic_merge}):
-        await proposals.mark_merge_checked(tx, number, recheck.rare_homes)
+    checked_numbers = {match.no for match in (recheck.match, *recheck.matches) if match.has_automatic_merge}
+    for number in sorted(checked_numbers):
+        await merge_checks.mark_merge_checked(tx, number, recheck.rare_homes)
 
 
 async def _recheck(tx: Transaction, match: Proposal) -> Recheck:
@@ -89,15 +99,29 @@ async def _recheck(tx: Transaction, match: Proposal) -> Recheck:
     unmerged_ids = (await patients.load_keys(tx, [patient_id]))[patient_id]
     matches = await proposals.load_matches(tx, [patient_id], "merged")
     evidence = await _load_evidence(tx, patient_id, matches)
-    doubts = []
-    for step in _list_automatic_steps(unmerged_ids, await patients.load_current_moves(tx, unmerged_ids)):
-        moved_keys, earlier_keys = _extract_keys(step.moved_ids), _extract_keys(step.earlier_ids)
-        obstacle = evidence.find_obstacle(moved_keys, earlier_keys)
-        parted = [one for one in matches if (one.patient_id in step.moved_ids) != (one.other_id in step.moved_ids)]
-        is_confirmed = any(one.has_automatic_merge and one.decided_by != SYSTEM for one in parted)
-        if obstacle and not is_confirmed:
-            doubts.append(_Doubt(step, obstacle, parted, _describe_likeness(evidence, moved_keys, earlier_keys)))
+    moves = await patients.load_current_moves(tx, unmerged_ids)
+    steps = _list_automatic_steps(unmerged_ids, moves)
+    doubts = [doubt for step in steps if (doubt := _find_doubt(step, evidence, matches))]
     return Recheck(match, patient_id, matches, evidence.list_rare_homes(), doubts)
+
+
+def _find_doubt(step: _Step, evidence: MergeEvidence, matches: Sequence[Proposal]) -> _Doubt | None:
+    """Return None if a step still satisfies the merge rule, or if an administrator has confirmed it."""
+    moved_keys, earlier_keys = extract_keys(step.moved_ids), extract_keys(step.earlier_ids)
+    reason_not_to_merge = evidence.find_obstacle(moved_keys, earlier_keys)
+    dependent_matches = [match for match in matches if _depends_on(match, step)]
+    if not reason_not_to_merge or any(map(_is_confirmed_by_administrator, dependent_matches)):
+        return None
+    return _Doubt(step, reason_not_to_merge, dependent_matches, _describe_likeness(evidence, moved_keys, earlier_keys))
+
+
+def _depends_on(match: Proposal, step: _Step) -> bool:
+    """Return whether a step moved exactly one of a match's two patients."""
+    return (match.patient_id in step.moved_ids) != (match.other_id in step.moved_ids)
+
+
+def _is_confirmed_by_administrator(match: Proposal) -> bool:
+    return match.has_automatic_merge and match.decided_by != SYSTEM
 
 
 async def _load_evidence(tx: Transaction, patient_id: str, matches: Sequence[Proposal]) -> MergeEvidence:
@@ -105,7 +129,7 @@ async def _load_evidence(tx: Transaction, patient_id: str, matches: Sequence[Pro
     loaded = await load_patients(tx, [patient_id[:KEY_DIGITS]])
     people = [person for person in loaded if person.decided_id == patient_id and not person.is_animal]
     evidence = await load_merge_evidence(tx, [entry for person in people for entry in person.entries])
-    rare_homes = await proposals.load_rare_homes(tx, [match.no for match in matches])
+    rare_homes = await merge_checks.load_rare_homes(tx, [match.no for match in matches])
     if rare_homes is None:  # Release 0.7.0 stored none. Without a shared ID number, it merged only on a rare one.
         had_number = any("same identity number" in match.evidence for match in matches)
         rare_homes = set() if had_number else set(evidence.list_homes())
@@ -119,18 +143,14 @@ def _list_automatic_steps(unmerged_ids: Sequence[str], moves: Sequence[Move]) ->
     for move in moves:
         moves_by_source[move.from_patient_id].append(move)
     owners = {unmerged_id: unmerged_id for unmerged_id in unmerged_ids}
-    for own_moves in moves_by_source.values():
-        move = own_moves[0]
-        moved_ids = {own_move.patient_key for own_move in own_moves}
+    for merge in moves_by_source.values():  # A merge has one move for each ID of the patient who was merged.
+        move = merge[0]
+        moved_ids = {key_move.patient_key for key_move in merge}
         if move.is_automatic:
             earlier_ids = {unmerged_id for unmerged_id, owner in owners.items() if owner == move.to_patient_id}
             has_later_decision = any(later.no > move.no and not later.is_automatic for later in moves)
             yield _Step(move, moved_ids, earlier_ids, has_later_decision)
         owners |= dict.fromkeys(moved_ids, move.to_patient_id)
-
-
-def _extract_keys(patient_ids: Set[str]) -> set[str]:
-    return {patient_id[:KEY_DIGITS] for patient_id in patient_ids}
 
 
 def _describe_likeness(evidence: MergeEvidence, keys: Set[str], other_keys: Set[str]) -> set[str]:
@@ -141,15 +161,15 @@ def _describe_likeness(evidence: MergeEvidence, keys: Set[str], other_keys: Set[
 async def _undo(tx: Transaction, patient_id: str, doubt: _Doubt, audit_keys: AuditKeys, now: datetime) -> None:
     """Take a patient out of a merge. The match is pending again if the records still suggest it (rule 60)."""
     source_id = doubt.step.move.from_patient_id
-    explanation = f"automatic merge undone because {doubt.obstacle}"
+    explanation = f"automatic merge undone because {doubt.reason_not_to_merge}"
     decision = Decision(by=SYSTEM, reason=f"{explanation.capitalize()}.", now=now, seq=doubt.step.move.seq)
     recording_tx = Recording(tx, audit_keys.first)
     affected_ids = await patients.undo_merges(recording_tx, "undone", decision, patient=source_id)
-    for match in doubt.parted_matches:
+    for match in doubt.dependent_matches:
         await proposals.end_merge(recording_tx, match, {*doubt.evidence, explanation}, decision)
         if await is_supported(tx, match):
             await proposals.reopen_ended(recording_tx, match.no, now=now)
-    await _move_mix_up(recording_tx, patient_id, source_id, decision)
+    await _reassign_mix_ups(recording_tx, patient_id, source_id, decision)
     # The recount keeps each patient's own alerts, and finds that their prescribers were notified already.
     await alerts.copy_crossings(tx, patient_id, source_id)
     await treatments.mark_for_recount(tx, affected_ids)
@@ -163,15 +183,18 @@ async def _undo(tx: Transaction, patient_id: str, doubt: _Doubt, audit_keys: Aud
     await audit.append(tx, [entry], now=now, keys=audit_keys)
 
 
-async def _move_mix_up(tx: Transaction, patient_id: str, source_id: str, decision: Decision) -> None:
-    """Let a mix-up that the model found during the merge follow the patient whose records contradict each other."""
+async def _reassign_mix_ups(tx: Transaction, patient_id: str, source_id: str, decision: Decision) -> None:
+    """Correct the proposals that say that one patient may be two people (mix-ups), after ``source_id`` has left a merge.
+
+    The patient who left gets one if their records contradict each other. The one who stays loses the model's if theirs do not.
+    """
     evidence_by_id = {
         person.decided_id: person.evidence
-        for person in await load_patients(tx, _extract_keys({patient_id, source_id}))
+        for person in await load_patients(tx, extract_keys({patient_id, source_id}))
         if person.evidence
     }
     if source_id in evidence_by_id:
-        await proposals.propose_match(tx, source_id, "", evidence_by_id[source_id], now=decision.now)
-    for mix_up in await proposals.load_by_key_pairs(tx, [patient_id], [""]):
+        await proposals.propose_mix_up(tx, source_id, evidence_by_id[source_id], now=decision.now)
+    for mix_up in await proposals.load_mix_ups(tx, patient_id):
         if mix_up.state == "open" and mix_up.is_models_mix_up and patient_id not in evidence_by_id:
             await proposals.withdraw_mix_up(tx, mix_up.no, decision)

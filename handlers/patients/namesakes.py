@@ -1,27 +1,21 @@
-"""Separate the patients who share a patient key: namesakes, and the animals of one owner (rule 82).
+"""Read from stored records the details that tell namesakes apart: different people with the same patient key (rule 82).
 
-Namesakes are different people with the same patient key. Traits are the details that can separate them: middle name,
-suffix, identity numbers and an animal's name. A name variant holds everything that the matching model compares.
+These traits are the middle name, the suffix, identity numbers and an animal's name. They are only in the text of a record as it
+was submitted, where fields have ASAP codes such as PAT09. That text is parsed on demand, so storing a record costs nothing extra.
 
-Traits are only in the text of a record as it was submitted, where fields have ASAP codes such as PAT09. That text is parsed on
-demand, so storing a record costs nothing extra.
-
-For example, three records of John Smith share a key. One has the middle name Paul, one has Peter, and one has the initial P.
-If nothing else links them, Paul and Peter are two people. The third record fits both, so it joins neither and is "unclear".
+For example, the record of John Paul Smith Jr. gives ``Traits(middle=("paul",), generation=2)``. ``namesake_groups.py`` decides
+from the traits which records belong to one person.
 """
 
 from __future__ import annotations
 
 import re
-from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from functools import cache, lru_cache
-from itertools import combinations
+from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from handlers.patients.keys import Person, hash_id_suffix, is_animal, patient_key, short_zip
-from handlers.patients.model import ComparisonResult, NameVariant, ValueFrequencies, compare
+from handlers.patients.model import NameVariant
 from handlers.patients.name_variants import normalize_phone, normalize_street
 from handlers.patients.names import all_words, name_words, parse_generation, repair_encoding, surname
 from handlers.patients.originals import Original, patient_text, read_original
@@ -48,15 +42,6 @@ _PLACEHOLDER_NUMBER: Final = re.compile(r"\D*|(.)\1*|1234567890?")
 _ADULT_YEARS: Final = 18
 _UNNAMED_NEWBORN: Final = re.compile(r"\b(baby|twin|triplet|infant|newborn|bb|bg)\b|(boy|girl)\b")
 """Hospitals call a newborn "Babyboy", "BG Jane" or "Janesgirl", and add a letter or a digit for each twin."""
-NUMBER_EVIDENCE: Final = "different identity numbers"
-_EVIDENCE: Final = {
-    "middle name": "different middle names",
-    "suffix": "different suffixes",
-    "identity number": NUMBER_EVIDENCE,
-}
-"""The evidence for separating people, by field. Declined proposals have stored these words, so they cannot change."""
-
-_PairTest = Callable[[NameVariant, NameVariant], bool]
 
 
 class Number(NamedTuple):
@@ -118,7 +103,7 @@ class ParsedRecord(NamedTuple):
 
     @property
     def form(self) -> NameVariant:
-        """Return this record's name variant."""
+        """Return this record's name variant, which holds everything that the matching model compares."""
         born_on = self.row["patient_born_on"]
         adult_on = f"{int(born_on[:4]) + _ADULT_YEARS}{born_on[4:]}"  # Dates are YYYY-MM-DD.
         is_child = self.row["filled_on"] < adult_on
@@ -146,31 +131,26 @@ def _build_variant(
     )
 
 
-@dataclass(frozen=True, slots=True)
-class Group:
-    """The records of one patient, oldest first. If ``is_unclear`` is set, they fit several namesakes."""
-
-    entries: Sequence[ParsedRecord]
-    is_unclear: bool = False
-
-
 def parse_record(row: Row) -> ParsedRecord:
     """Parse what a record says about its patient. The row has a fill's columns, and its submitted text in "original"."""
     original = read_original(row["original"])
     person = Person(*row[PATIENT_COLUMNS])
+    traits = _read_traits(row["dispenser"], person, original)
+    return ParsedRecord(row, patient_key(person), short_zip(person.zip), traits, original)
+
+
+def _read_traits(dispenser: str, person: Person, original: Original) -> Traits:
     animal_name = read_animal_name(person.species, original)
     if animal_name is not None:
-        traits = Traits(animal=" ".join(middle_words(animal_name)))
-    else:
-        # PAT01 to PAT03 are the issuer, type and value of an identity number. PAT04 to PAT06 are those of a second one.
-        numbers = _parse_number(row["dispenser"], original("PAT01"), original("PAT02"), original("PAT03"))
-        if second_value := original("PAT06"):
-            second_numbers = _parse_number(row["dispenser"], original("PAT04"), original("PAT05"), second_value)
-            numbers = tuple(sorted({*numbers, *second_numbers}))
-        generation = parse_generation(f"{person.last_name} {original(_NAME_SUFFIX)}")
-        middle = middle_words(original(_MIDDLE_NAME)) or read_twin_label(person.last_name, person.first_name)
-        traits = Traits(middle, numbers, animal=None, generation=generation)
-    return ParsedRecord(row, patient_key(person), short_zip(person.zip), traits, original)
+        return Traits(animal=" ".join(middle_words(animal_name)))
+    # PAT01 to PAT03 are the issuer, type and value of an identity number. PAT04 to PAT06 are those of a second one.
+    numbers = _parse_number(dispenser, original("PAT01"), original("PAT02"), original("PAT03"))
+    if second_value := original("PAT06"):
+        second_numbers = _parse_number(dispenser, original("PAT04"), original("PAT05"), second_value)
+        numbers = tuple(sorted({*numbers, *second_numbers}))
+    generation = parse_generation(f"{person.last_name} {original(_NAME_SUFFIX)}")
+    middle = middle_words(original(_MIDDLE_NAME)) or read_twin_label(person.last_name, person.first_name)
+    return Traits(middle, numbers, animal=None, generation=generation)
 
 
 def read_twin_label(last_name: str, first_name: str) -> tuple[str, ...]:
@@ -206,7 +186,7 @@ def _extract_patient_fields(row: Row) -> tuple[object, ...]:
 
 
 def select_distinct_records(entries: Iterable[ParsedRecord]) -> Iterable[ParsedRecord]:
-    """Return one record for each distinct description of a patient."""
+    """Return one of these records for each distinct description of a patient. Equal descriptions share their ``original``."""
     return {entry.original: entry for entry in entries}.values()
 
 
@@ -255,150 +235,3 @@ def _parse_number(dispenser: str, issuer: str, kind: str, text: str) -> tuple[Nu
         return ()
     issuer = dispenser if kind == PHARMACY_NUMBER_TYPE else issuer.upper()
     return (Number(kind, issuer, text),)
-
-
-def evidence_of_namesakes(entries: Collection[ParsedRecord]) -> set[str]:
-    """Return the evidence that these records belong to several people, such as "different suffixes: 2 persons".
-
-    The text contains no personal data, and it changes when another person appears.
-    """
-    variants = {_build_traits_variant(entry.traits) for entry in entries if entry.traits.animal is None}
-    differing_fields: set[str] = set()
-    for variant, other in combinations(variants, 2):
-        differing_fields.update(compare(variant, other, ValueFrequencies()).differs)
-    reasons = [reason for field_name, reason in _EVIDENCE.items() if field_name in differing_fields]
-    if not reasons:
-        return set()
-    people, _unclear = _cluster_variants(variants, _have_different_traits)
-    return {f"{reason}: {len(people)} persons" for reason in reasons}
-
-
-def group_by_traits(entries: Sequence[ParsedRecord]) -> list[Group]:
-    """Group records by person after an administrator has separated a key. Even a typo in a trait then separates them."""
-    variants = [_build_traits_variant(entry.traits) for entry in entries]
-    people, unclear = _cluster_variants(set(variants), _have_different_traits)
-    return _group_entries(entries, variants, people, unclear)
-
-
-def group_by_person(entries: Sequence[ParsedRecord], counts: ValueFrequencies, *, by_home: bool) -> list[Group]:
-    """Group records by person according to the model. Records that fit several people stay separate from all of them.
-
-    With ``by_home``, a common name at another address is another person, unless an identity number or phone links the two.
-    ``counts`` says how common the names and addresses are.
-    """
-
-    @cache
-    def compare_cached(variant: NameVariant, other: NameVariant) -> ComparisonResult:
-        return compare(variant, other, counts)
-
-    def are_different_people(variant: NameVariant, other: NameVariant) -> bool:
-        if (variant.middle, variant.numbers, variant.generation) == (other.middle, other.numbers, other.generation):
-            return False
-        verdict = compare_cached(variant, other)
-        # A comparison is contradicted if the middle names, suffixes or identity numbers are completely different.
-        return verdict.is_contradicted and verdict.likeness != "same"
-
-    def are_linked(variant: NameVariant, other: NameVariant) -> bool:
-        verdict = compare_cached(variant, other)
-        # A confirming detail is an identity number, address or phone that confirms the names and birth date.
-        if verdict.likeness == "same" or verdict.has_confirming_detail:
-            return True
-        return {"street", "ZIP code"}.isdisjoint(verdict.differs)
-
-    variant_by_original = {entry.original: entry.form for entry in select_distinct_records(entries)}
-    people, unclear = _cluster_variants(set(variant_by_original.values()), are_different_people)
-    if by_home:
-        people = [component for person in people for component in find_connected_components(person, are_linked)]
-    variants = [variant_by_original[entry.original] for entry in entries]
-    return _group_entries(entries, variants, people, unclear)
-
-
-def _build_traits_variant(traits: Traits) -> NameVariant:
-    return NameVariant(traits.middle, traits.numbers, traits.generation)
-
-
-def _have_different_traits(variant: NameVariant, other: NameVariant) -> bool:
-    differing_fields = compare(variant, other, ValueFrequencies()).differs
-    return not _EVIDENCE.keys().isdisjoint(differing_fields)
-
-
-def _group_entries(
-    entries: Sequence[ParsedRecord],
-    variants: Sequence[NameVariant],
-    people: Iterable[Collection[NameVariant]],
-    unclear: Collection[NameVariant],
-) -> list[Group]:
-    """Return a group for each person, and then the unclear records by traits and ZIP code. Each entry has one variant."""
-    pairs = [*zip(entries, variants, strict=True)]
-    groups = [Group([entry for entry, variant in pairs if variant in person]) for person in people]
-    unclear_entries: dict[tuple[Traits, str], list[ParsedRecord]] = defaultdict(list)
-    for entry, variant in pairs:
-        if variant in unclear:
-            unclear_entries[entry.traits, entry.zip].append(entry)
-    return groups + [Group(members, is_unclear=True) for members in unclear_entries.values()]
-
-
-def _cluster_variants(
-    variants: Iterable[NameVariant], are_different: _PairTest
-) -> tuple[list[list[NameVariant]], set[NameVariant]]:
-    """Return the name variants of each person, and the variants that fit several people.
-
-    The first pass starts a new person for each variant that conflicts with everyone so far, taking the most complete variants
-    first. The second pass assigns the remaining variants, so that each is compared with all of these people.
-    """
-    people: list[list[NameVariant]] = []
-
-    def find_compatible_people(variant: NameVariant) -> list[list[NameVariant]]:
-        return [person for person in people if not any(are_different(variant, other) for other in person)]
-
-    remaining = []
-    for variant in sorted(variants, key=_rank_by_completeness):
-        if find_compatible_people(variant):
-            remaining.append(variant)
-        else:
-            people.append([variant])
-
-    unclear = set()
-    for variant in remaining:
-        compatible = find_compatible_people(variant)
-        if len(compatible) > 1:
-            with_shared_number = [person for person in compatible if _shares_identity_number(variant, person)]
-            compatible = with_shared_number or compatible
-        if len(compatible) > 1:
-            unclear.add(variant)
-        elif compatible:
-            compatible[0].append(variant)
-        else:
-            people.append([variant])
-    return people, unclear
-
-
-def _rank_by_completeness(variant: NameVariant) -> tuple[int, int, int, NameVariant]:
-    return -len(variant.numbers), -len("".join(variant.middle)), -variant.generation, variant
-
-
-def _shares_identity_number(variant: NameVariant, others: Iterable[NameVariant]) -> bool:
-    return any(number in variant.numbers for other in others for number in other.numbers)
-
-
-def find_connected_components(variants: Iterable[NameVariant], are_linked: _PairTest) -> list[list[NameVariant]]:
-    """Split the variants into groups, so that no variant is linked to a variant in another group."""
-    components: list[list[NameVariant]] = []
-    for variant in variants:
-        merged = [variant]
-        unlinked = []
-        for component in components:
-            if any(are_linked(variant, other) for other in component):
-                merged += component
-            else:
-                unlinked.append(component)
-        components = [*unlinked, merged]
-    return components
-
-
-def group_by_animal(entries: Iterable[ParsedRecord]) -> Mapping[str | None, Sequence[ParsedRecord]]:
-    """Group records by the animal's name. The records of people are under None."""
-    entries_by_name: dict[str | None, list[ParsedRecord]] = defaultdict(list)
-    for entry in entries:
-        entries_by_name[entry.traits.animal].append(entry)
-    return entries_by_name

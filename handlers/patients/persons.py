@@ -5,8 +5,8 @@ same patient if they have the same key, with these exceptions:
 
 1. Administrators can merge different keys into one patient, or separate the people who share a key. Their decisions come first.
 2. Until they decide, records under one key are kept separate if their middle names, suffixes or identity numbers conflict, or
-   if their addresses differ and nothing else links them (``namesakes.py``). These people are
-   namesakes, and the ID of each is the key followed by a hash of their traits (middle name, suffix and identity numbers).
+   if their addresses differ and nothing else links them (``namesake_groups.py``). These people are namesakes, and the ID of
+   each is the key followed by a hash of their traits (middle name, suffix and identity numbers).
 3. Each animal is a separate patient.
 """
 
@@ -17,18 +17,15 @@ from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from handlers.patients.keys import KEY_DIGITS
+from handlers.patients.keys import KEY_DIGITS, extract_keys
 from handlers.patients.lookup import PatientLookup, load_patient_lookup
 from handlers.patients.model import NameVariant, ValueFrequencies
 from handlers.patients.name_variants import normalize_street
+from handlers.patients.namesake_groups import Group, evidence_of_namesakes, group_by_animal, group_by_person
 from handlers.patients.namesakes import (
-    Group,
     ParsedRecord,
     Traits,
     collect_name_variants,
-    evidence_of_namesakes,
-    group_by_animal,
-    group_by_person,
     parse_records,
     select_distinct_records,
 )
@@ -80,9 +77,7 @@ async def load_patients_with_unprojected(unread: UnprojectedRecords, keys: Colle
     Those records can only be found by birth date. Loading may reveal merged keys with other birth dates, so it is repeated
     until no additional records appear.
     """
-    # ``note`` remembers the birth dates of keys, and ``read_noted`` reads the records of those that are already known.
-    # ``read_keys`` also looks up the unknown ones.
-    await unread.read_noted(keys)
+    await unread.read_keys_with_known_birth_date(keys)
     while True:
         loaded = await _load_patients(unread.tx, keys, unread.rows)
         unread.note(loaded.birth_date_by_key)
@@ -105,7 +100,6 @@ async def _load_patients(tx: Transaction, keys: Collection[str], unprojected: Se
     if merged_or_separated:
         lookup = await load_patient_lookup(tx, merged_or_separated, unprojected)
     else:
-        # No decision affects these keys, so the lookup is empty.
         lookup = PatientLookup.for_undecided_keys(())
     decided_keys = lookup.keys
     all_keys = {*keys, *decided_keys}
@@ -131,46 +125,65 @@ async def _separate_patients(
     tx: Transaction, decided_id: str, entries: Sequence[ParsedRecord], lookup: PatientLookup, counts: ValueFrequencies
 ) -> list[LoadedPatient]:
     """Split the records under one ID into animals and namesakes. Most IDs have a single patient."""
-    single_patient = LoadedPatient(decided_id, decided_id, entries, is_unclear=decided_id in lookup.unclear)
+    undivided = LoadedPatient(decided_id, decided_id, entries, is_unclear=decided_id in lookup.unclear)
+    if _is_plainly_one_patient(entries):
+        return [undivided]
+    entries_by_animal = dict(group_by_animal(entries))
+    human_entries = entries_by_animal.pop(None, ())
+    animals = [_build_animal(decided_id, animal_entries) for animal_entries in entries_by_animal.values()]
+
+    await load_value_frequencies(tx, collect_name_variants(human_entries), counts)
+    by_home = await _do_addresses_separate(tx, decided_id, entries, lookup)
+    evidence = _collect_namesake_evidence(human_entries, lookup, counts, by_home=by_home)
+    if evidence and not await _is_declared_one_person(tx, decided_id, evidence):
+        groups = group_by_person(human_entries, counts, by_home=by_home)
+        return animals + _build_namesakes(decided_id, groups, evidence)
+    if animals and human_entries:
+        return [*animals, _build_owner(decided_id, human_entries)]
+    return animals or [undivided]
+
+
+def _is_plainly_one_patient(entries: Sequence[ParsedRecord]) -> bool:
+    """Return whether nothing could separate these records. A named animal never counts, because it needs an ID of its own."""
     descriptions = {
         (entry.traits, entry.zip, normalize_street(entry.original(_ADDRESS_FIELD)))
         for entry in select_distinct_records(entries)
     }
-    if len(descriptions) == 1 and not entries[0].traits.animal:
-        return [single_patient]
-    entries_by_animal = group_by_animal(entries)  # People are under None, and an animal without a name is under "".
-    # All records are for an unnamed animal, so nothing can separate them.
-    if [*entries_by_animal] == [""]:
-        return [single_patient]
+    if len(descriptions) == 1:
+        return not entries[0].traits.animal
+    return all(entry.traits.animal == "" for entry in entries)  # Animals without a name cannot be told apart.
 
-    key = decided_id[:KEY_DIGITS]
-    animals = [
-        LoadedPatient(animal_entries[0].traits.build_patient_id(key), decided_id, animal_entries)
-        for name, animal_entries in entries_by_animal.items()
-        if name is not None
+
+def _build_animal(decided_id: str, entries: Sequence[ParsedRecord]) -> LoadedPatient:
+    return LoadedPatient(entries[0].traits.build_patient_id(decided_id[:KEY_DIGITS]), decided_id, entries)
+
+
+def _build_owner(decided_id: str, entries: Sequence[ParsedRecord]) -> LoadedPatient:
+    """Return a person whose key animals share, which they do only until an upgraded database has moved their records.
+
+    The person gets a suffix from empty traits, so that the ID does not also cover the animals.
+    """
+    return LoadedPatient(Traits().build_patient_id(decided_id[:KEY_DIGITS]), decided_id, entries)
+
+
+def _build_namesakes(decided_id: str, groups: Sequence[Group], evidence: Set[str]) -> list[LoadedPatient]:
+    patient_ids = _assign_namesake_ids(groups, decided_id[:KEY_DIGITS])
+    return [
+        LoadedPatient(patient_id, decided_id, group.entries, group.is_unclear, evidence)
+        for group, patient_id in zip(groups, patient_ids, strict=True)
     ]
-    human_entries = entries_by_animal.get(None, ())
-    # This loads into ``counts`` how common these names and addresses are, which the matching model needs.
-    await load_value_frequencies(tx, collect_name_variants(human_entries), counts)
-    # Addresses separate people only until an administrator has decided. The lookup covers only patients with such a decision.
-    by_home = decided_id not in lookup.patients or await _has_only_automatic_merges(tx, entries)
-    evidence = _collect_namesake_evidence(human_entries, lookup, counts, by_home=by_home)
 
-    people = []
-    if evidence and not await _is_declared_one_person(tx, decided_id, evidence):
-        groups = group_by_person(human_entries, counts, by_home=by_home)
-        for group, patient_id in zip(groups, _assign_namesake_ids(groups, key), strict=True):
-            people.append(LoadedPatient(patient_id, decided_id, group.entries, group.is_unclear, evidence))
-    elif not animals:
-        people.append(single_patient)
-    elif human_entries:  # Animals share a person's key only until an upgraded database has moved their records.
-        # The person then gets a suffix from empty traits, so that the ID does not also cover the animals.
-        people.append(LoadedPatient(Traits().build_patient_id(key), decided_id, human_entries))
-    return animals + people
+
+async def _do_addresses_separate(
+    tx: Transaction, decided_id: str, entries: Iterable[ParsedRecord], lookup: PatientLookup
+) -> bool:
+    """Return whether different addresses suggest different people. They do until an administrator has seen them."""
+    has_decision = decided_id in lookup.patients
+    return not has_decision or await _has_only_automatic_merges(tx, entries)
 
 
 async def _has_only_automatic_merges(tx: Transaction, entries: Iterable[ParsedRecord]) -> bool:
-    """Return whether these records are together only because the system merged them, so that nobody has seen the addresses."""
+    """Return whether these records are together only because the system merged them."""
     keys = {entry.key for entry in entries}
     decisions = await patients.load_decisions(tx, keys)
     # One key is the target of the merges. Every other one must have a decision of its own.
@@ -215,16 +228,19 @@ async def _is_declared_one_person(tx: Transaction, patient_id: str, evidence: Se
 
     Every such decision showed the addresses, even if they were not part of its evidence.
     """
-    is_only_addresses = all(reason.startswith(_ADDRESS_EVIDENCE) for reason in evidence)
-    # A proposal to separate has no second ID.
-    for proposal in await proposals.load_by_key_pairs(tx, [patient_id], [""]):
-        if proposal.state not in ("declined", "told_apart"):
-            continue
-        if evidence <= set(proposal.evidence):
-            return True
-        if is_only_addresses and not any(reason.startswith(_ADDRESS_EVIDENCE) for reason in proposal.evidence):
-            return True
-    return False
+    mix_ups = await proposals.load_mix_ups(tx, patient_id)
+    decided = [mix_up for mix_up in mix_ups if mix_up.state in ("declined", "told_apart")]
+    return any(_covers_evidence(mix_up.evidence, evidence) for mix_up in decided)
+
+
+def _covers_evidence(seen: Collection[str], evidence: Set[str]) -> bool:
+    is_only_addresses = all(map(_is_address_evidence, evidence))
+    has_seen_address_count = any(map(_is_address_evidence, seen))
+    return evidence <= set(seen) or (is_only_addresses and not has_seen_address_count)
+
+
+def _is_address_evidence(reason: str) -> bool:
+    return reason.startswith(_ADDRESS_EVIDENCE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -250,7 +266,7 @@ async def load_record_set(
 
     To include records that await projection, pass one of the patients' birth dates, or the request's ``unread`` cache.
     """
-    keys = {patient_id[:KEY_DIGITS] for patient_id in people}
+    keys = extract_keys(people)
     are_plain_keys = keys.issuperset(people)
     if are_plain_keys and not await patients.select_merged_or_split(tx, keys):  # This is the usual case.
         return PatientRecordSet(keys, keys)

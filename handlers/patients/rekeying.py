@@ -40,7 +40,7 @@ class Moves:
     upto: int
     """The sequence number of the last message that the batch covers."""
     records: Sequence[tuple[Row, Person]]
-    """Each record, with its patient as they should be stored."""
+    """Each record, with its patient as they should be stored. Only the species can differ from the record's."""
     end: Position | None = None
     """Where the next batch starts. If this is None, it starts at the message after ``upto``."""
 
@@ -53,19 +53,25 @@ async def next_moves(tx: Transaction, *, upto: int) -> Moves:
 
 
 async def _moves_in(tx: Transaction, span: Span) -> Moves:
-    records = []
     has_former_names = await rekeying.has_former_names(tx)  # These are names that release 0.1.0 stored.
+    records = []
     for row in await rekeying.load_rekeying_records(tx, span):
         stored = Person(*row[PATIENT_COLUMNS])
-        is_current_version = row["is_present"]  # This is false for a voided record or an earlier version.
-        if is_current_version and stored.species != _HUMAN and _is_for_animal(row) != is_animal(stored.species):
-            species = _HUMAN if is_animal(stored.species) else ANIMAL
-            records.append((row, stored._replace(species=species)))
-        elif has_former_names:
-            repaired_names = (surname(stored.last_name), repair_encoding(stored.first_name))
-            if repaired_names != (stored.last_name, stored.first_name):
-                records.append((row, stored))
+        if _has_wrong_species(row, stored):
+            records.append((row, stored._replace(species=_HUMAN if is_animal(stored.species) else ANIMAL)))
+        elif has_former_names and _has_garbled_name(stored):
+            records.append((row, stored))
     return Moves(span.upto, records, span.end)
+
+
+def _has_wrong_species(row: Row, stored: Person) -> bool:
+    """Return whether an active record was stored with the wrong species. Voided and earlier versions stay as they are."""
+    is_active = bool(row["is_present"])
+    return is_active and stored.species != _HUMAN and _is_for_animal(row) != is_animal(stored.species)
+
+
+def _has_garbled_name(person: Person) -> bool:
+    return surname(person.last_name) != person.last_name or repair_encoding(person.first_name) != person.first_name
 
 
 def _is_for_animal(row: Row) -> bool:
@@ -78,34 +84,22 @@ async def write_moves(tx: Transaction, moves: Moves, *, is_last: bool, now: date
     """Move the records, and flag their patients for a recount."""
     for row, person in moves.records:
         stored = Person._make(read_fill_patient(row))
-        # This is the key that release 0.1.0 made.
-        old_key = former_key(stored)
-        new_key = patient_key(person)
-        # ``_moves_in`` changes only the species. If the person is unchanged, the record was selected for its name.
         if person != stored:
-            await _change_species(tx, row, person)
-        elif old_key != new_key:
-            await rekeying.move(tx, row, was=old_key, becomes=new_key, is_animal=is_animal(person.species))
-            await treatments.mark_for_recount(tx, {old_key, new_key})
-            decision = Decision(by=_DECIDED_BY, reason=_REASON, now=now, seq=row["seq"])
-            await _merge_keys(tx, old_key, new_key, person, decision)
-        identity = build_identity(person, new_key)  # This is the patient's entry in the search index.
+            await _change_species(tx, row, stored, person)
+        elif former_key(person) != patient_key(person):
+            await _replace_former_key(tx, row, person, now)
+        identity = build_identity(person, patient_key(person))
         await identities.add_identities(tx, [(*identity, encode_name_sounds(identity.last_name, identity.first_name))])
     await spans.save_position(tx, "patient_keys", moves.end or Position(moves.upto + 1))
     if is_last:
         await rekeying.save_progress(tx, moves.upto, is_last=True)
 
 
-async def _change_species(tx: Transaction, row: Row, person: Person) -> None:
+async def _change_species(tx: Transaction, row: Row, stored: Person, person: Person) -> None:
     """Store the species of a record, and move it to its patient. Earlier versions stay as they were (rule 60)."""
-    flags = row["marks"]
-    if not is_animal(person.species):  # Some drugs are exempt from reporting, but only for an animal.
-        # ``RETURNED`` flags a person's record that was stored as an animal's.
-        kept_flags = [flag for flag in flags.split() if flag != "not_reportable"]
-        flags = " ".join((*kept_flags, RETURNED))
+    flags = row["marks"] if is_animal(person.species) else _convert_flags_to_human(row["marks"])
     if not await rekeying.update_species(tx, row, species=person.species, marks=flags):
         return  # The record was revised meanwhile, and will be processed again with that message.
-    stored = Person._make(read_fill_patient(row))
     new_key = patient_key(person)
     requires_review = treatments.compute_duty(flags, is_animal=is_animal(person.species))
     for old_key in sorted({former_key(stored), patient_key(stored)}):
@@ -113,23 +107,43 @@ async def _change_species(tx: Transaction, row: Row, person: Person) -> None:
         await treatments.mark_for_recount(tx, {old_key, new_key})
 
 
-async def _merge_keys(tx: Transaction, old_key: str, new_key: str, person: Person, decision: Decision) -> None:
-    """Make both keys refer to one patient. If the people under one key were separated, so are those under the other."""
+def _convert_flags_to_human(flags: str) -> str:
+    """Flag a record as one that was taken for an animal's, and drop the exemption that some drugs have only for animals."""
+    kept_flags = [flag for flag in flags.split() if flag != "not_reportable"]
+    return " ".join((*kept_flags, RETURNED))
+
+
+async def _replace_former_key(tx: Transaction, row: Row, person: Person, now: datetime) -> None:
+    """Move a record from the key that release 0.1.0 made to the current one, and make both keys refer to one patient."""
+    old_key, new_key = former_key(person), patient_key(person)
+    await rekeying.move(tx, row, was=old_key, becomes=new_key, is_animal=is_animal(person.species))
+    await treatments.mark_for_recount(tx, {old_key, new_key})
+
+    decision = Decision(by=_DECIDED_BY, reason=_REASON, now=now, seq=row["seq"])
     await patients.lock_decisions(tx)
-    # This has each key that was ever separated, with whether it still is.
-    is_separated = await patients.load_split_keys(tx, [old_key, new_key])
-    if any(is_separated.values()):
-        for key in (old_key, new_key):
-            if not await patients.merged_keys(tx, key):
-                await patients.split_key(tx, key, decision)
+    await _share_separation(tx, [old_key, new_key], decision)
     _, old_id = await patients.resolve(tx, old_key, hash_id_suffix(old_key, person.zip))
     _, new_id = await patients.resolve(tx, new_key, hash_id_suffix(new_key, person.zip))
     if old_id == new_id:
         return
-    # Users may have written down an ID, so keep the one that was in use. ``identities`` is the patient search index.
-    is_new_key_in_use = await identities.is_indexed(tx, new_key, born_on=person.born_on)
-    target_id = new_id if is_new_key_in_use else old_id
-    source_id = old_id if is_new_key_in_use else new_id
+    # Users may have written down an ID, so the one that searches already find survives.
+    if await identities.is_indexed(tx, new_key, born_on=person.born_on):
+        await _merge(tx, decision, source_id=old_id, target_id=new_id)
+    else:
+        await _merge(tx, decision, source_id=new_id, target_id=old_id)
+
+
+async def _share_separation(tx: Transaction, keys: Sequence[str], decision: Decision) -> None:
+    """Separate the people under all these keys, if those under one are separated. A key that is part of a merge is left alone."""
+    is_separated_by_key = await patients.load_split_keys(tx, keys)
+    if not any(is_separated_by_key.values()):
+        return
+    for key in keys:
+        if not await patients.merged_keys(tx, key):
+            await patients.split_key(tx, key, decision)
+
+
+async def _merge(tx: Transaction, decision: Decision, *, source_id: str, target_id: str) -> None:
     keys_by_patient = await patients.load_keys(tx, [source_id])
     keys = keys_by_patient[source_id]
     for key in keys:

@@ -94,7 +94,7 @@ class Search:
         scored = await self._score_index_entries(criteria, query, query_variant)
 
         bits_min = LISTED_BITS - _MIDDLE_NAME_BITS if query_variant.middle else LISTED_BITS
-        await self._candidates.read(
+        await self._candidates.load_patients(
             identity.patient_key for exact, score, identity in best_first(scored) if exact or score >= bits_min
         )
 
@@ -107,7 +107,7 @@ class Search:
     ) -> list[_ScoredIdentity]:
         """Look up the candidates in the search index, and score each against the query."""
         counts = self._candidates.counts
-        identities = await self._candidates.around(criteria.last_name, criteria.first_name, query.born_on, query.zip)
+        identities = await self._candidates.find(criteria.last_name, criteria.first_name, query.born_on, query.zip)
         if not all(is_exact_match(query, identity) for identity in identities):
             await load_value_frequencies(self.tx, [query_variant], counts)
         scored = []
@@ -187,17 +187,9 @@ class Search:
         for first_name in first_names:
             for born_on in birth_dates:
                 queries.append(PatientQuery(Names.written(owner.last_name, first_name), born_on))
-                identities |= await self._candidates.around(owner.last_name, first_name, born_on, animals=True)
+                identities |= await self._candidates.find(owner.last_name, first_name, born_on, animals=True)
 
-        scored: list[_ScoredIdentity] = []
-        for identity in identities:
-            best_score = max(score_animal(query, identity) for query in queries)
-            scored.append((False, best_score, identity))  # False means that it is not an exact match.
-        # This loads the records of the promising keys, and adds their patients to ``known``. Animals are scored in points
-        # instead of bits, and ``POINTS_MIN`` is the lowest score that is listed.
-        await self._candidates.read(
-            identity.patient_key for _, score, identity in best_first(scored) if score >= POINTS_MIN
-        )
+        await self._candidates.load_matching_animals(identities, queries)
 
         matches = []
         for patient in self.known.values():
@@ -207,7 +199,7 @@ class Search:
 
     async def beside(self, people: Collection[str], born_on: Iterable[str] = ()) -> list[Match]:
         """Return the patients who may be one of ``people`` under another patient ID."""
-        return await Hints(self._candidates).beside(people, born_on)
+        return await Hints(self._candidates).find_similar_patients(people, born_on)
 
     async def with_differences(self, listed: Sequence[Match]) -> list[Match]:
         """Return the matches with each person compared with the most similar other person in the list."""

@@ -1,8 +1,8 @@
-"""Load, for one request, the records of some patients that still await projection (rule 90).
+"""Load, for one request, the records of some patients that the projection has not indexed yet (rule 90).
 
-Records that the projection has not reached are called unread, and can only be found by birth date. A key has one birth
-date, but does not reveal it. No index leads from a key to its birth date: every new patient would pay for it, and only
-the search for a merged key without fills would use it.
+Such unprojected records can be found only by birth date. A patient key has one birth date, but does not reveal it, so the request
+remembers the birth date of each key that it meets. No index leads from a key to its birth date: every new patient would pay for
+it, and only the search for a merged key without fills would use it.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime
+from itertools import product
 
 from handlers.patients.keys import Person, patient_key
 from store.contract import Row, Transaction
@@ -20,82 +21,86 @@ from store.patients import identities
 
 @dataclass(slots=True)
 class UnprojectedRecords:
-    """The unread records of the birth dates that a request has needed so far.
+    """The unprojected records of the birth dates that a request has needed so far.
 
-    Call ``read`` before you read the projection's tables. It notes which messages are unread, so that on PostgreSQL no record is
-    lost if the projection moves on meanwhile.
+    Call ``read`` before you query the projection's tables. Its first call fixes which messages count as unprojected, so that on
+    PostgreSQL no record is lost if the projection moves on meanwhile.
     """
 
     tx: Transaction
     complete_to: datetime | None = None
-    """If it is set, records that came after it may be missing."""
-    _searched: fills.UnprojectedScope | None = None
-    """The unread messages that this request searches."""
-    _by_day: dict[str, Sequence[Row]] = field(default_factory=dict)
-    """The loaded records, by birth date."""
-    _born_on: dict[str, str] = field(default_factory=dict)
-    """The birth date of each key that was met."""
-    _sought: set[str] = field(default_factory=set)
-    """The keys whose birth date was looked for."""
+    """Records that arrived after this time may be missing. It is None if none is missing."""
+    _scope: fills.UnprojectedScope | None = None
+    _rows_by_birth_date: dict[str, Sequence[Row]] = field(default_factory=dict)
+    _birth_date_by_key: dict[str, str] = field(default_factory=dict)
+    _looked_up_keys: set[str] = field(default_factory=set)
+    """The keys whose birth date was looked up, even in vain."""
 
     @property
     def rows(self) -> list[Row]:
         """Return all records that were read."""
-        return [row for rows in self._by_day.values() for row in rows]
+        return [row for rows in self._rows_by_birth_date.values() for row in rows]
 
-    def of_day(self, born_on: str) -> Sequence[Row]:
+    def get_by_birth_date(self, born_on: str) -> Sequence[Row]:
         """Return the records of a birth date that was read."""
-        return self._by_day[born_on]
+        return self._rows_by_birth_date[born_on]
 
     def note(self, born_on: Mapping[str, str]) -> None:
-        """Remember the birth dates of some keys."""
-        self._born_on |= born_on
+        """Remember the birth dates of some patient keys, so that their records can be read by key."""
+        self._birth_date_by_key |= born_on
 
     async def read(self, days: Iterable[str] = ()) -> bool:
         """Read the records of these birth dates. Return whether that added any."""
-        searched = await self._load_unread_messages()
-        new_days = sorted(set(days) - self._by_day.keys())
+        scope = await self._load_scope()
+        new_days = sorted(set(days) - self._rows_by_birth_date.keys())
         for day in new_days:
-            self._by_day[day] = await fills.load_by_birth_date(self.tx, searched, day, from_on=date.min, to_on=date.max)
-        return any(self._by_day[day] for day in new_days)
+            rows = await fills.load_by_birth_date(self.tx, scope, day, from_on=date.min, to_on=date.max)
+            self._rows_by_birth_date[day] = rows
+        return any(self._rows_by_birth_date[day] for day in new_days)
 
-    async def read_noted(self, keys: Iterable[str]) -> bool:
-        """Read the records of those keys whose birth date is known. Return whether that added any."""
-        return await self.read(self._born_on[key] for key in keys if key in self._born_on)
+    async def read_keys_with_known_birth_date(self, keys: Iterable[str]) -> bool:
+        """Read the records of those keys that were passed to ``note``. Return whether that added any."""
+        return await self.read(self._birth_date_by_key[key] for key in keys if key in self._birth_date_by_key)
 
     async def read_keys(self, keys: Collection[str]) -> bool:
-        """Read the records of these keys, or set ``complete_to``. Return whether that added any."""
-        if undated := set(keys) - self._born_on.keys() - self._sought:
-            self._sought |= undated
-            await self._find_birth_dates(undated)
-        return await self.read_noted(keys)
+        """Read the records of these keys, after looking up their birth dates if necessary. Return whether that added any."""
+        if undated_keys := set(keys) - self._birth_date_by_key.keys() - self._looked_up_keys:
+            self._looked_up_keys |= undated_keys
+            await self._look_up_birth_dates(undated_keys)
+        return await self.read_keys_with_known_birth_date(keys)
 
-    async def of_sound(self, sound: int) -> Sequence[ReportedPatientValues]:
-        """Return all patients whose names have this sound, and maybe others."""
-        return await fills.load_patients_by_sound(self.tx, await self._load_unread_messages(), sound)
+    async def load_patients_by_sound(self, sound: int) -> Sequence[ReportedPatientValues]:
+        """Return all unprojected patients whose names have this phonetic number, and maybe others."""
+        return await fills.load_patients_by_sound(self.tx, await self._load_scope(), sound)
 
-    async def _load_unread_messages(self) -> fills.UnprojectedScope:
-        if self._searched is None:
-            self._searched = await fills.find_unprojected_scope(self.tx)
-            # ``missing`` is the first message that the search leaves out, or None if it covers everything.
-            self.complete_to = await fills.received_at(self.tx, self._searched.missing)
-        return self._searched
+    async def _load_scope(self) -> fills.UnprojectedScope:
+        if self._scope is None:
+            self._scope = await fills.find_unprojected_scope(self.tx)
+            await self._mark_incomplete(from_seq=self._scope.missing)
+        return self._scope
 
-    async def _find_birth_dates(self, keys: Collection[str]) -> None:
-        """Look for keys that have no fill in the projection: among the birth dates at hand, then among all unread patients."""
-        searched = await self._load_unread_messages()
-        if not searched.spans:  # No message is unread.
+    async def _mark_incomplete(self, *, from_seq: int | None) -> None:
+        """Remember that the records of this message and of later ones may be missing. None means that nothing is."""
+        self.complete_to = await fills.received_at(self.tx, from_seq)
+
+    async def _look_up_birth_dates(self, keys: Collection[str]) -> None:
+        """Find the birth dates of keys that have no projected fill, by the cheaper way first."""
+        scope = await self._load_scope()
+        if not scope.spans:  # The projection is up to date.
             return
-        for key in keys:
-            for day in self._by_day:
-                # The patient search index can confirm a key under a given birth date, but cannot be searched by key alone.
-                if await identities.is_indexed(self.tx, key, born_on=day):
-                    self._born_on[key] = day
-        if all(key in self._born_on for key in keys):
-            return
-        unread_patients = await fills.load_all_patients(self.tx, searched)
-        if unread_patients is None:  # They could not all be listed, so the result may be incomplete.
-            # ``first`` is the oldest unread message.
-            self.complete_to = await fills.received_at(self.tx, searched.first)
+        await self._try_read_birth_dates(keys)
+        if any(key not in self._birth_date_by_key for key in keys):
+            await self._note_all_patients(scope)
+
+    async def _try_read_birth_dates(self, keys: Iterable[str]) -> None:
+        """Ask the search index for each key under each birth date at hand. It cannot be searched by key alone."""
+        for key, born_on in product(keys, self._rows_by_birth_date):
+            if await identities.is_indexed(self.tx, key, born_on=born_on):
+                self._birth_date_by_key[key] = born_on
+
+    async def _note_all_patients(self, scope: fills.UnprojectedScope) -> None:
+        patients = await fills.load_all_patients(self.tx, scope)
+        if patients is None:  # They could not all be listed.
+            await self._mark_incomplete(from_seq=scope.first)
         else:
-            self.note({patient_key(person): person.born_on for person in map(Person._make, unread_patients)})
+            self.note({patient_key(person): person.born_on for person in map(Person._make, patients)})

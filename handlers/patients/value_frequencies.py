@@ -15,33 +15,47 @@ from store.contract import Transaction
 from store.patients import value_counts
 from store.patients.value_counts import Uncounted
 
-_EVERYBODY: Final = ""
+_ALL_PATIENTS: Final = ""
 """The stand-in for a hash under which the total number of patient keys is stored."""
+_NAMES_MARKER: Final = ""
+"""The stand-in for a hash which records that a patient key has been counted, together with its two names."""
 _HASH_DIGITS: Final = 16
 """Two values with one hash would only share their count."""
 
 
 async def load_value_frequencies(tx: Transaction, forms: Iterable[NameVariant], counts: ValueFrequencies) -> None:
     """Load into ``counts`` the frequencies that it lacks for these variants."""
-    if missing := {value for form in forms for value in form.values} - counts.keys_with.keys():
+    if missing := {value for variant in forms for value in variant.values} - counts.keys_with.keys():
         hashes = {value: _hash(value) for value in missing}
-        stored = await value_counts.load_counts(tx, [_EVERYBODY, *hashes.values()])
-        counts.patients = stored.get(_EVERYBODY, 0)
+        stored = await value_counts.load_counts(tx, [_ALL_PATIENTS, *hashes.values()])
+        counts.patients = stored.get(_ALL_PATIENTS, 0)
         counts.keys_with |= {value: stored.get(hashed, 0) for value, hashed in hashes.items()}
 
 
 async def find_uncounted_values(tx: Transaction, forms: Iterable[NameVariant]) -> Uncounted:
-    """Return the values of these forms that were not counted for their keys yet."""
+    """Return the counts that these variants raise, each under the marker that keeps a patient key from counting twice.
+
+    A key has one name, but may have many homes. For example, a new patient with a phone number gives::
+
+        {(key, _NAMES_MARKER): [_ALL_PATIENTS, last_name_hash, first_name_hash], (key, phone_hash): [phone_hash]}
+    """
     variants = list(forms)
-    counted_rows = await value_counts.load_counted_values(tx, {form.key for form in variants}) if variants else set()
-    hashes_by_row: dict[tuple[str, str], list[str]] = {}
-    for form in variants:
-        last, first, *homes = form.values
-        if (form.key, _EVERYBODY) not in counted_rows:  # Most records are of a counted patient, and hashing is slow.
-            hashes_by_row.setdefault((form.key, _EVERYBODY), [_EVERYBODY, _hash(last), _hash(first)])
-        hashes_by_row |= {(form.key, home): [home] for home in map(_hash, homes)}
-    return {row: hashes for row, hashes in hashes_by_row.items() if row not in counted_rows}
+    if not variants:
+        return {}
+    stored_markers = await value_counts.load_counted_values(tx, {variant.key for variant in variants})
+    hashes_by_marker: dict[tuple[str, str], list[str]] = {}
+    for variant in variants:
+        last_name, first_name, *homes = variant.values
+        names_marker = (variant.key, _NAMES_MARKER)
+        if names_marker not in stored_markers:  # Most records are of a counted patient, and hashing is slow.
+            hashes_by_marker.setdefault(names_marker, [_ALL_PATIENTS, _hash(last_name), _hash(first_name)])
+        for home_hash in map(_hash, homes):
+            home_marker = (variant.key, home_hash)
+            if home_marker not in stored_markers:
+                hashes_by_marker[home_marker] = [home_hash]
+    return hashes_by_marker
 
 
 def _hash(value: tuple[str, str]) -> str:
+    """Return the hash of a field's name and value, such as ``("last", "garcia")``."""
     return keyed_hash("count", *value)[:_HASH_DIGITS]
