@@ -59,7 +59,7 @@ from store.operations.waiting import find_last_reading, waiting_since
 from store.paging import SortColumn, paged
 from store.patients.blocking_keys import load_span_records
 from store.patients.identities import Identity
-from store.patients.proposals import Proposal, _read_proposal, load_shared_prescriptions
+from store.patients.proposals import Proposal, load_shared_prescriptions, read_proposal
 from store.patients.rekeying import _record
 from store.patients.rekeying import load_rekeying_records as rekeying_records_in
 from store.recovery.changes import Table, parse_lines
@@ -619,7 +619,7 @@ def parse_written_row(table: Table, line: str) -> dict[str, Any] | None:
 
 async def load_unchecked(tx: Transaction, *, limit: int) -> Sequence[Proposal]:
     """Return the oldest pending matches that must still be checked for an automatic merge."""
-    return [_read_proposal(row) for row in await tx.rows("proposals.unchecked", most=limit)]
+    return [read_proposal(row) for row in await tx.rows("proposals.unchecked", most=limit)]
 
 
 TYPED = frozenset({"typed", "overruled"})
