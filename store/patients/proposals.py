@@ -331,6 +331,3 @@ def _build_decision_columns(decision: Decision) -> dict[str, str]:
 def read_proposal(row: Row) -> Proposal:
     """Return the proposal in a row of its table."""
     return build_from_row(Proposal, row, evidence=tuple(json.loads(row["evidence"])))
-
-
-_read_proposal = read_proposal  # ``store/_legacy.py`` uses this name.
