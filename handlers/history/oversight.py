@@ -17,7 +17,7 @@ from messages.history_report import Access, PostedAlert
 from store.contract import Row, Transaction, parse_timestamp
 from store.history import releases, views
 from store.history.cases import Case
-from store.patients import alerts
+from store.patients.posted_alerts import load_by_patient_keys as load_posted_alerts
 
 _ACCESS_MAX: Final = 2000
 
@@ -119,7 +119,7 @@ async def posted_alerts(tx: Transaction, people: Collection[str], policy: Policy
             concern=row["concern"],
             text=row["text"],
         )
-        for row in await alerts.load_by_patient_keys(tx, ids.stored_keys)
+        for row in await load_posted_alerts(tx, ids.stored_keys)
         # The column "part" is the ID's suffix.
         if ids.covers(row["patient_key"] + row["part"], row["posted_at"])
     )

@@ -17,7 +17,8 @@ from handlers.history.supplies import Dispensed, load_patient_fills
 from handlers.outcomes import Refuse
 from handlers.patients.keys import hash_id_suffix
 from handlers.patients.model import ValueFrequencies, compare, compare_patients
-from handlers.patients.namesakes import collect_name_variants, group_by_traits, parse_records
+from handlers.patients.namesake_groups import group_by_traits
+from handlers.patients.namesakes import collect_name_variants, parse_records
 from handlers.patients.value_frequencies import load_value_frequencies
 from handlers.program.policy import Policy
 from messages.history_report import Proposal, ProposedPerson
