@@ -13,6 +13,8 @@ from messages.errors import Misconfigured
 from messages.message import Message
 from store.messaging.decisions import Subject
 
+NO_WITHDRAWAL: Final = 0
+"""The severity of a decision that takes no access away."""
 WITHDRAWAL: Final = 1
 """The severity of a withdrawal of access that has no degrees."""
 
@@ -22,8 +24,8 @@ class Decision:
     """What a message says about one value or link."""
 
     subject: Subject
-    severity: int = 0
-    """How much access it takes away. A withdrawal gives way only to a more severe one, or to a decision that is none."""
+    severity: int = NO_WITHDRAWAL
+    """How much access it takes away. A withdrawal gives way only to a more severe one, or to a ``NO_WITHDRAWAL``."""
     leave_out: Callable[[Any], Message] | None = field(default=None, kw_only=True)
     """Returns the message without this decision. If a superseded decision has no such function, the message is rejected."""
     row: int | None = field(default=None, kw_only=True)
@@ -39,6 +41,16 @@ class Decision:
     """Whether it counts against earlier messages."""
     can_be_superseded: bool = field(default=True, kw_only=True)
     """Whether later messages count against it."""
+
+    @classmethod
+    def precondition(cls, subject: Subject) -> Decision:
+        """Declare a subject on which the message only relies. A later decision stops the message, which itself stops none."""
+        return cls(subject, can_supersede=False)
+
+    @classmethod
+    def unconditional(cls, subject: Subject, *, severity: int = NO_WITHDRAWAL, despite: str = "") -> Decision:
+        """Declare a decision that applies however late it runs, and that stops earlier messages."""
+        return cls(subject, severity, despite=despite, can_be_superseded=False)
 
     @property
     def is_withdrawal(self) -> bool:

@@ -1,14 +1,20 @@
-"""Declare what messages and commands decide about dispensers and their submitters."""
+"""Declare what each message or command decides about a dispenser, so that a replay does not undo a later one (rule 20).
+
+For example, a pharmacy's registration with the submitters A and B fails, and an administrator then stops B. That withdrawal
+supersedes the registration's decision on B. A replay calls that decision's ``leave_out``, and so registers the pharmacy with A
+alone. Without ``leave_out``, the whole message would be rejected. ``declarations.py`` has all options.
+"""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Iterator
 from datetime import datetime
 from functools import partial
+from typing import Final
 
 from handlers.context import HandlerContext
 from handlers.dispensing.entry_numbers import list_numbers
-from handlers.replays.declarations import WITHDRAWAL, Decision, decides, replacing, without
+from handlers.replays.declarations import NO_WITHDRAWAL, WITHDRAWAL, Decision, decides, replacing, without
 from messages.dispenser import (
     DispenserChanged,
     DispenserClosed,
@@ -26,9 +32,12 @@ from store.messaging import decisions
 from store.messaging.decisions import Subject
 from store.switching import imports
 
+_ALL_OTHER_SENDERS: Final = ""
+"""A stored subject without an item concerns every item."""
+
 
 @decides(DispenserRegistered)
-async def _registered(context: HandlerContext[DispenserRegistered]) -> AsyncIterator[Decision]:
+async def _declare_registered(context: HandlerContext[DispenserRegistered]) -> AsyncIterator[Decision]:
     message = context.message
     numbers = list_numbers(message)
     for number in numbers:
@@ -49,9 +58,10 @@ def _iter_submitters(message: DispenserRegistered, existing: Dispenser) -> Itera
     for sender in message.submitters:
         is_new = sender not in existing.submitters
         yield Decision(_name_submitter(key, sender), leave_out=without("submitters", sender), can_be_superseded=is_new)
-    for sender in sorted({*existing.submitters} - {*message.submitters}):
+    dropped_senders = set(existing.submitters) - set(message.submitters)
+    for sender in sorted(dropped_senders):
         yield Decision(_name_submitter(key, sender), WITHDRAWAL, leave_out=partial(_keep_submitter, sender))
-    yield Decision(_name_submitter(key, ""), WITHDRAWAL, can_be_superseded=False)
+    yield Decision.unconditional(_name_submitter(key, _ALL_OTHER_SENDERS), severity=WITHDRAWAL)
 
 
 def _keep_submitter(sender: str, message: DispenserRegistered) -> DispenserRegistered:
@@ -59,7 +69,7 @@ def _keep_submitter(sender: str, message: DispenserRegistered) -> DispenserRegis
 
 
 @decides(DispenserChanged)
-async def _changed(context: HandlerContext[DispenserChanged]) -> AsyncIterator[Decision]:
+async def _declare_changed(context: HandlerContext[DispenserChanged]) -> AsyncIterator[Decision]:
     message = context.message
     existing = await dispensers.get(context.tx, message.dispenser)
     if existing is None:
@@ -73,36 +83,46 @@ async def _changed(context: HandlerContext[DispenserChanged]) -> AsyncIterator[D
 async def _iter_details(
     tx: Transaction, message: DispenserRegistered | DispenserChanged, existing: Dispenser
 ) -> AsyncIterator[Decision]:
-    """Yield one decision on the values that every such message replaces, and one on each optional one that it has."""
-    key = existing.dispenser
-    current_values: dict[str, object] = {
+    """Yield one decision on the values that every such message replaces, and one on each optional one that it has.
+
+    A required field cannot be left out, so a superseded message repeats the stored value instead.
+    """
+    name_detail = partial(Subject, "dispenser details", existing.dispenser)
+    stored_entry = await _load_entry_fields(tx, existing)
+    # Repeating the stored facility must not end the protection of a treatment program's patients.
+    stored_facility = {"facility": existing.facility or None, "keeps_protection": True}
+    if message.facility is None:
+        stored_entry |= stored_facility
+    else:  # It may begin that protection, so a later message that omits the facility is not enough to stop it.
+        yield Decision(name_detail("facility"), leave_out=replacing(stored_facility))
+    yield Decision(name_detail("entry"), leave_out=replacing(stored_entry))
+    for name in ("further_contacts", "closed_weekdays"):
+        if getattr(message, name) is not None:
+            yield Decision(name_detail(name), leave_out=replacing({name: None}))
+
+
+async def _load_entry_fields(tx: Transaction, existing: Dispenser) -> dict[str, object]:
+    """Return the stored entry as the fields of a message that would change nothing."""
+    details = await imports.dispenser_details(tx, existing.dispenser)
+    return {
         "name": existing.name,
         "dispenser_kind": existing.kind,
         "dea": existing.dea or None,
         "npi": existing.npi or None,
         "ncpdp": existing.ncpdp or None,
         "contact_email": existing.contact_email,
-        "contact_phone": (await imports.dispenser_details(tx, key)).contact_phone or None,
+        "contact_phone": details.contact_phone or None,
     }
-    current_facility = {"facility": existing.facility or None, "keeps_protection": True}
-    if message.facility is None:
-        current_values |= current_facility
-    else:  # It may protect a treatment program's patients, so a later message that omits it is not enough to stop it.
-        yield Decision(Subject("dispenser details", key, "facility"), leave_out=replacing(current_facility))
-    yield Decision(Subject("dispenser details", key, "entry"), leave_out=replacing(current_values))
-    for name in ("further_contacts", "closed_weekdays"):
-        if getattr(message, name) is not None:
-            yield Decision(Subject("dispenser details", key, name), leave_out=replacing({name: None}))
 
 
 @decides(DispenserClosed)
-async def _closed(context: HandlerContext[DispenserClosed]) -> AsyncIterator[Decision]:
+async def _declare_closed(context: HandlerContext[DispenserClosed]) -> AsyncIterator[Decision]:
     if existing := await dispensers.get(context.tx, context.message.dispenser):
         yield Decision(Subject("closing", existing.dispenser))
 
 
 @decides(DispenserExemptionDeclared, DispenserExemptionEnded)
-async def _exemption(
+async def _declare_exemption(
     context: HandlerContext[DispenserExemptionDeclared | DispenserExemptionEnded],
 ) -> AsyncIterator[Decision]:
     # A start and an end undo each other, but two starts or two ends have the same result in either order.
@@ -112,33 +132,34 @@ async def _exemption(
     start = Subject("exemption start", existing.dispenser)
     end = Subject("exemption end", existing.dispenser)
     own, opposite = (end, start) if isinstance(context.message, DispenserExemptionEnded) else (start, end)
-    yield Decision(own, can_be_superseded=False, despite="no_exemption")
-    yield Decision(opposite, can_supersede=False)
+    yield Decision.unconditional(own, despite="no_exemption")
+    yield Decision.precondition(opposite)
 
 
 @decides(DispenserSenderDecided)
-async def _submitter(context: HandlerContext[DispenserSenderDecided]) -> AsyncIterator[Decision]:
+async def _declare_submitter(context: HandlerContext[DispenserSenderDecided]) -> AsyncIterator[Decision]:
     message = context.message
     if existing := await dispensers.get(context.tx, message.dispenser):
-        yield Decision(_name_submitter(existing.dispenser, message.sender), 0 if message.is_allowed else WITHDRAWAL)
+        severity = NO_WITHDRAWAL if message.is_allowed else WITHDRAWAL
+        yield Decision(_name_submitter(existing.dispenser, message.sender), severity)
 
 
 async def record_submitter_command(
     tx: Transaction, sender: str, keys: Iterable[str], *, is_allowed: bool, now: datetime
 ) -> None:
     """Store that an operator has allowed or stopped a sender's reports for these dispensers."""
-    severity = 0 if is_allowed else WITHDRAWAL
+    severity = NO_WITHDRAWAL if is_allowed else WITHDRAWAL
     command = "pmp publishers add" if is_allowed else "pmp publishers remove"
     await decisions.put_command(tx, {_name_submitter(key, sender): severity for key in keys}, command, now=now)
 
 
 @decides(DispenserSenderContactSet)
-async def _sender_contact(context: HandlerContext[DispenserSenderContactSet]) -> AsyncIterator[Decision]:
+async def _declare_sender_contact(context: HandlerContext[DispenserSenderContactSet]) -> AsyncIterator[Decision]:
     yield Decision(Subject("sender contact", context.message.sender))
 
 
 @decides(ImportDispensers)
-async def _imported(context: HandlerContext[ImportDispensers]) -> AsyncIterator[Decision]:
+async def _declare_imported(context: HandlerContext[ImportDispensers]) -> AsyncIterator[Decision]:
     # A row gives way to that of a later extract. The import itself keeps what was changed here (rule 130).
     for position, row in enumerate(context.message.rows):
         for number in list_numbers(row):
