@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import date, timedelta
 from typing import Final
 
-from handlers.accounts.precedence import is_lapse
+from handlers.accounts._status_merge import is_lapse
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, end_suspension, record_account_change
 from handlers.accounts.validity import compute_day_after
 from handlers.context import HandlerContext
