@@ -2,6 +2,10 @@
 
 A dentist and a pharmacist can both have the license number 012345. So a status that names an account is that person's alone,
 and a status that names only the number is every holder's.
+
+The *scope* of a stored status says whose it is: one person's, or else ``SHARED_SCOPE``. An account has the shared status until
+one is reported for its user. For example, the dentist's license is revoked by account ID, and a later message calls 012345
+active. That message may mean the pharmacist, so it reaches the shared status, and the dentist's revocation remains.
 """
 
 from __future__ import annotations
@@ -13,7 +17,7 @@ from messages.credential import SANCTIONS
 from store.accounts import credentials, license_scopes
 from store.accounts.accounts import OPEN_STATES
 from store.accounts.credentials import CredentialStatus
-from store.accounts.license_scopes import LicenseHolder, build_scope, get_owner_id
+from store.accounts.license_scopes import SHARED_SCOPE, LicenseHolder, build_scope, get_owner_id
 from store.accounts.numbers import PersonDetails
 from store.registration import registrations
 from store.registration.registrations import Registration
@@ -23,8 +27,8 @@ from store.registration.registrations import Registration
 class Reach:
     """The stored statuses that a message concerns."""
 
-    scopes: tuple[str, ...] = ("",)
-    """The scopes of those that are in force for someone."""
+    scopes: tuple[str, ...] = (SHARED_SCOPE,)
+    """The scopes in which the message's status is stored and judged."""
     keeps_sanction: bool = False
     """Whether a sanction was left out, because the message may be about another person."""
     account_ids: tuple[str, ...] = ()
@@ -38,21 +42,32 @@ async def find_reach(context: Context, status: CredentialStatus, account_id: str
     await credentials.lock_all(context.tx, "license", [status.key])  # Messages about one number take turns.
     if account_id is not None:
         return await find_persons_reach(context, status.key, account_id)
+    return await _find_numbers_reach(context, status)
+
+
+async def _find_numbers_reach(context: Context, status: CredentialStatus) -> Reach:
+    """Return the reach of a message that names only a number: every status of it, except a sanction that it must not end."""
     holders = await license_scopes.list_holders(context.tx, status.key)
-    own_statuses = await license_scopes.load_statuses(context.tx, status.key)
+    status_by_scope = await license_scopes.load_statuses(context.tx, status.key)
     scopes = []
-    for scope, own_status in own_statuses.items():
-        would_end_sanction = status.status == "active" and own_status in SANCTIONS
-        if not would_end_sanction or not await _has_other_holder(context, scope, holders):
+    keeps_sanction = False
+    for scope, personal_status in status_by_scope.items():
+        would_end_sanction = status.status == "active" and personal_status in SANCTIONS
+        if would_end_sanction and await _has_other_holder(context, scope, holders):
+            keeps_sanction = True
+        else:
             scopes.append(scope)
-    keeps_sanction = len(scopes) < len(own_statuses)
-    if not scopes or any(holder.scope == "" for holder in holders):
-        scopes.append("")
+    is_shared_status_in_use = any(holder.scope == SHARED_SCOPE for holder in holders)
+    if is_shared_status_in_use or not scopes:  # A status must be stored somewhere, even if nobody has it yet.
+        scopes.append(SHARED_SCOPE)
     return Reach(tuple(scopes), keeps_sanction)
 
 
 async def find_persons_reach(context: Context, key: str, account_id: str) -> Reach:
-    """Include the person's other accounts, because the licensing system may not know that someone has registered again."""
+    """Return the reach of a message that names an account.
+
+    It includes the person's other accounts, because the licensing system may not know that someone has registered again.
+    """
     holders = await license_scopes.list_holders(context.tx, key)
     named = [holder for holder in holders if holder.account_id == account_id]
     is_named_open = any(map(_is_open, named))
@@ -66,15 +81,15 @@ async def find_persons_reach(context: Context, key: str, account_id: str) -> Rea
                 second_accounts.append(holder)
         elif await _is_same_licensee(context, holder.account_id, account_id):
             own_accounts.append(holder)
-    # A newer status of a second account must not keep this one from the named account.
-    scopes = _list_scopes(own_accounts) or [build_scope(account_id)]
-    scopes += _list_scopes(second_accounts)
+    # The named account takes the first scope, which must not be that of a second account with a newer status.
+    scopes = _list_personal_scopes(own_accounts) or [build_scope(account_id)]
+    scopes += _list_personal_scopes(second_accounts)
     account_ids = {account_id, *(holder.account_id for holder in (*own_accounts, *second_accounts))}
     return Reach(tuple(dict.fromkeys(scopes)), account_ids=tuple(sorted(account_ids)))
 
 
-def _list_scopes(holders: list[LicenseHolder]) -> list[str]:
-    return [holder.scope for holder in holders if holder.scope]
+def _list_personal_scopes(holders: list[LicenseHolder]) -> list[str]:
+    return [holder.scope for holder in holders if holder.scope != SHARED_SCOPE]
 
 
 async def share_license_status(context: Context, reach: Reach) -> None:
@@ -108,8 +123,9 @@ def _is_open(holder: LicenseHolder) -> bool:
     return holder.state in OPEN_STATES
 
 
-async def _is_same_licensee(context: Context, registration_id: str, other_id: str) -> bool:
-    registration = await registrations.get(context.tx, registration_id)
+async def _is_same_licensee(context: Context, account_id: str, other_id: str) -> bool:
+    """Compare two accounts or applicants by their registrations. An account has the ID of its registration."""
+    registration = await registrations.get(context.tx, account_id)
     other = await registrations.get(context.tx, other_id)
     if registration is None or other is None:
         return False

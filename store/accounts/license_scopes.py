@@ -7,9 +7,12 @@ registration has a colon and that ID as its scope. A ``key`` is the ``credential
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
 
 from store.contract import Transaction
 from store.fields import build_from_row
+
+SHARED_SCOPE: Final = ""
 
 
 @dataclass(frozen=True, slots=True)
