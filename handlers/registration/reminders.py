@@ -10,7 +10,7 @@ from handlers.registration.change_requests import describe_missing_items, load_m
 from handlers.registration.states import PENDING_STATES, list_applicant_tasks
 from handlers.registration.transitions import load_progress
 from handlers.reminders import DAY, NO_LONGER_TRUE, QueuedEmail, Variables, Withhold, exempt_from_check, reminder
-from store.accounts import accounts, change_requests, credentials, delegates, license_holds
+from store.accounts import accounts, change_requests, credentials, csp_invitations, delegates, license_holds
 from store.contract import Transaction
 from store.registration import registrations
 
@@ -59,7 +59,7 @@ async def _check_invitation(email: QueuedEmail) -> Variables | Withhold:
     holder = await credentials.csp_status(email.tx, email.owner)
     if holder is None or await license_holds.list_open_accounts(email.tx, holder.key):
         return NO_LONGER_TRUE
-    if credentials.match_key("csp", email.owner) in await credentials.list_applied_for(email.tx):
+    if credentials.match_key("csp", email.owner) in await csp_invitations.list_applied_for(email.tx):
         return NO_LONGER_TRUE
     return email.keep_if(not await registrations.address_in_use(email.tx, email.mail.destination))
 

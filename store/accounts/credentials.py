@@ -14,6 +14,7 @@ from messages.message import normalize_address
 from messages.registration import Applicant
 from messages.values.typed import normalize_identifier
 from store.accounts import license_scopes
+from store.accounts.license_scopes import SHARED_SCOPE
 from store.accounts.suspensions import Suspension
 from store.contract import (
     Row,
@@ -70,7 +71,7 @@ class CredentialStatus:
     It is earlier if the list's row had no status, and later if a newer row had no expiration date. It is ``UNDATED`` if
     a recorded renewal has replaced a lapse.
     """
-    scope: str = ""
+    scope: str = SHARED_SCOPE
     """Whose status this is, as ``license_scopes`` explains."""
 
     @property
@@ -87,7 +88,7 @@ class CredentialStatus:
     @property
     def stored_kind(self) -> str:
         """Return the value of the column ``credential``."""
-        return self.kind + self.scope
+        return build_stored_kind(self.kind, self.scope)
 
     @property
     def key(self) -> str:
@@ -150,16 +151,16 @@ class CredentialHolder:
 
 
 @dataclass(frozen=True, slots=True)
-class UnregisteredHolder:
-    """A holder of a CSP registration without an account (rule 5)."""
+class Holding:
+    """An account that has a credential."""
 
-    number: str
-    name: str
-    email: str
-    npi: str
-    invited_on: date | None
-    """When the holder was last reminded to register, or None."""
-    invitation_count: int = 0
+    account_id: str
+    state: str
+    role: str
+    as_of: datetime | None
+    """The time of the credential's stored status, if it has one."""
+    scope: str = SHARED_SCOPE
+    """Whose status it has, as ``license_scopes`` explains."""
 
 
 def match_key(kind: Kind, number: str) -> str:
@@ -171,34 +172,50 @@ def match_key(kind: Kind, number: str) -> str:
     return key.replace("CSP", "").lstrip("0") if kind == "csp" else key
 
 
+def build_stored_kind(kind: Kind, scope: str) -> str:
+    """Return the value of the column ``credential``, such as ``dea``, or ``license:A17`` for the status of one account."""
+    return kind + scope
+
+
 async def store_all(tx: Transaction, statuses: Sequence[CredentialStatus], seq: int) -> int:
     """Store the statuses that one message reports, and return how many were new.
 
     A status that is older than the stored one is ignored. If the message repeats a number, its last status counts. A number
     that is already stored keeps its stored spelling.
     """
-    latest = {(status.stored_kind, status.key): status for status in statuses}
-    match_keys = [key for _kind, key in latest]
-    # The column ``credential`` is the ``stored_kind``, which includes a license's scope. ``number_key`` is the normalized number.
-    for row in await tx.rows("credentials.stored_forms", match_keys=json.dumps(match_keys)):
-        kind_and_key = (row["credential"], row["match_key"])
-        if kind_and_key in latest:
-            stored_spelling = row["number_key"]
-            latest[kind_and_key] = replace(latest[kind_and_key], number=stored_spelling)
-    message_rows = [status.as_row(seq) for status in latest.values() if status.source == "message"]
-    list_rows = [
-        (*status.as_row(seq), status.listed_on.isoformat() if status.listed_on else "")
-        for status in latest.values()
-        if status.source == "list"
-    ]
-    stored_count = 0
-    for statement, rows in (("credentials.put", message_rows), ("credentials.put_listed", list_rows)):
-        if rows:
-            stored_count += await tx.insert_all(statement, rows)
-    for status in latest.values():
-        if status.scope:
+    latest = await _keep_stored_spellings(tx, statuses)
+    stored_count = await _put_by_source(tx, latest, seq)
+    for status in latest:
+        if status.scope != SHARED_SCOPE:  # From now on, its owner has this status instead of the shared one.
             await license_scopes.follow(tx, license_scopes.get_owner_id(status.scope), status.scope)
     return stored_count
+
+
+async def _keep_stored_spellings(tx: Transaction, statuses: Sequence[CredentialStatus]) -> list[CredentialStatus]:
+    """Return the last status of each number, spelled as it is stored."""
+    latest = {(status.stored_kind, status.key): status for status in statuses}
+    match_keys = [key for _stored_kind, key in latest]
+    for row in await tx.rows("credentials.stored_forms", match_keys=json.dumps(match_keys)):
+        identity = (row["credential"], row["match_key"])
+        if identity in latest:
+            latest[identity] = replace(latest[identity], number=row["number_key"])
+    return list(latest.values())
+
+
+async def _put_by_source(tx: Transaction, statuses: Sequence[CredentialStatus], seq: int) -> int:
+    """Write the statuses of messages and of lists, and count them. Those of administrators go through ``record_renewal``."""
+    message_rows = [status.as_row(seq) for status in statuses if status.source == "message"]
+    list_rows = [(*status.as_row(seq), _format_day(status.listed_on)) for status in statuses if status.source == "list"]
+    stored_count = 0
+    if message_rows:
+        stored_count += await tx.insert_all("credentials.put", message_rows)
+    if list_rows:
+        stored_count += await tx.insert_all("credentials.put_listed", list_rows)
+    return stored_count
+
+
+def _format_day(day: date | None) -> str:
+    return day.isoformat() if day else ""
 
 
 async def store_details(tx: Transaction, statuses: Sequence[CredentialStatus], seq: int) -> None:
@@ -208,7 +225,7 @@ async def store_details(tx: Transaction, statuses: Sequence[CredentialStatus], s
     """
     rows = [
         (
-            status.term_ends_on.isoformat() if status.term_ends_on else "",
+            _format_day(status.term_ends_on),
             format_optional_timestamp(status.active_as_of) or "",
             status.stored_kind,
             status.key,
@@ -224,7 +241,7 @@ async def note_listed(tx: Transaction, statuses: Sequence[CredentialStatus]) -> 
     """Store that a list has these CSP registrations as active, and who holds them, without replacing their stored statuses."""
     rows = [
         (
-            status.listed_on.isoformat() if status.listed_on else "",
+            _format_day(status.listed_on),
             "" if status.is_status_omitted else format_db_timestamp(status.as_of),
             status.holder_name,
             status.holder_email,
@@ -238,15 +255,17 @@ async def note_listed(tx: Transaction, statuses: Sequence[CredentialStatus]) -> 
         await tx.insert_all("credentials.note_listed", rows)
 
 
-async def lock_all(tx: Transaction, kind: Kind, keys: Sequence[str], scope: str = "") -> dict[str, StoredStatus]:
+async def lock_all(
+    tx: Transaction, kind: Kind, keys: Sequence[str], scope: str = SHARED_SCOPE
+) -> dict[str, StoredStatus]:
     """Return the stored statuses by their ``match_key``, and lock them until the transaction ends."""
-    rows = await tx.rows("credentials.lock", credential=kind + scope, match_keys=json.dumps(keys))
+    rows = await tx.rows("credentials.lock", credential=build_stored_kind(kind, scope), match_keys=json.dumps(keys))
     return {row["match_key"]: _read_stored_status(kind, scope, row) for row in rows}
 
 
 async def load_stored(tx: Transaction, kind: Kind, key: str, scope: str) -> StoredStatus | None:
     """Return the stored status with this ``match_key``, without locking it."""
-    row = await tx.row("credentials.stored", credential=kind + scope, match_key=key)
+    row = await tx.row("credentials.stored", credential=build_stored_kind(kind, scope), match_key=key)
     return None if row is None else _read_stored_status(kind, scope, row)
 
 
@@ -254,9 +273,14 @@ def _read_stored_status(kind: Kind, scope: str, row: Row) -> StoredStatus:
     is_on_hold = row["hold"] != ""
     status = build_from_row(CredentialStatus, row, kind=kind, scope=scope, number=row["number_key"])
     if is_on_hold and row["ended_sanction"]:
-        lapses_on = status.listed_on or status.as_of.date()
-        status = replace(status, status=row["ended_sanction"], lapses_on=lapses_on, term_ends_on=status.expiration)
+        status = _restore_sanction(status, row["ended_sanction"])
     return StoredStatus(status, is_on_hold, parse_optional_timestamp(row["message_as_of"] or None), row["seq"])
+
+
+def _restore_sanction(on_hold: CredentialStatus, sanction: str) -> CredentialStatus:
+    """Return the sanction that a list's row has overwritten. It stays in force while that row is on hold."""
+    lapses_on = on_hold.listed_on or on_hold.as_of.date()
+    return replace(on_hold, status=sanction, lapses_on=lapses_on, term_ends_on=on_hold.expiration)
 
 
 async def overrule(tx: Transaction, sanction: CredentialStatus, seq: int) -> None:
@@ -280,9 +304,9 @@ async def record_renewal(tx: Transaction, number: str, *, lapses_on: date, today
 async def csp_status(tx: Transaction, number: str) -> CredentialStatus | None:
     """Return what is known about a CSP registration, with its number as it is stored, or None."""
     row = await tx.row("credentials.csp", match_key=match_key("csp", number))
-    return (
-        None if row is None else build_from_row(CredentialStatus, row, kind="csp", scope="", number=row["number_key"])
-    )
+    if row is None:
+        return None
+    return build_from_row(CredentialStatus, row, kind="csp", scope=SHARED_SCOPE, number=row["number_key"])
 
 
 async def set_number(tx: Transaction, account_id: str, kind: Kind, number: str) -> None:
@@ -349,34 +373,6 @@ async def iter_holders_lapsing(
         yield [build_from_row(CredentialHolder, row, kind=row["credential"], name=full_name(row)) for row in rows]
 
 
-async def unregistered_holders(
-    tx: Transaction, today: date, *, page: int = 500
-) -> AsyncIterator[Sequence[UnregisteredHolder]]:
-    """Yield holders of a valid CSP registration who have no account and no open registration (rule 5)."""
-    # The license list often lacks the email address, or has another one than the applicant uses.
-    applied_for = await list_applied_for(tx)
-    after = {"after_number": SortColumn("number_key", starts_after="")}
-    async for rows in paged(tx, "credentials.unregistered", page=page, after=after, today=today.isoformat()):
-        yield [
-            build_from_row(
-                UnregisteredHolder, row, number=row["number_key"], name=row["holder_name"], email=row["holder_email"]
-            )
-            for row in rows
-            if match_key("csp", row["number_key"]) not in applied_for
-        ]
-
-
-async def list_applied_for(tx: Transaction) -> set[str]:
-    """Return the match keys of the CSP numbers on open registrations."""
-    return {match_key("csp", row["number"]) for row in await tx.rows("credentials.applied_for") if row["number"]}
-
-
-async def record_invitations(tx: Transaction, numbers: Sequence[str], today: date) -> None:
-    """Store that these holders got a reminder today."""
-    for number in numbers:
-        await tx.run("credentials.invited", number_key=number, invited_on=today.isoformat())
-
-
 async def iter_recent_suspensions(
     tx: Transaction, since: datetime, *, page: int = 500
 ) -> AsyncIterator[Sequence[Suspension]]:
@@ -396,19 +392,6 @@ async def count_recent_suspensions(tx: Transaction, since: datetime) -> int:
 
 def _read_held_credential(account_id: str, row: Row) -> HeldCredential:
     return build_from_row(HeldCredential, row, account_id=account_id, kind=row["credential"])
-
-
-@dataclass(frozen=True, slots=True)
-class Holding:
-    """An account that has a credential."""
-
-    account_id: str
-    state: str
-    role: str
-    as_of: datetime | None
-    """The time of the credential's stored status, if it has one."""
-    scope: str = ""
-    """Whose status it has, as ``license_scopes`` explains."""
 
 
 async def list_holdings(tx: Transaction, kind: Kind, account_id: str | None, number: str | None) -> list[Holding]:
