@@ -2,18 +2,21 @@
 
 A status is stored by credential number, whether or not an account has that number. An account has one main number for
 each kind of credential, on which its access depends. A prescriber may also have additional DEA numbers.
+
+A message that names an account and a number therefore does two things, each of which may be outdated by itself. For example,
+an active CSP number that is new to the account is stored as active, and becomes the main number unless the present one was
+confirmed more recently. ``precedence.py`` judges the status, and ``_judge_assignment`` the number.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import date
 from typing import Final, Literal, get_args
 
 from pydantic import JsonValue
 
-from handlers.accounts.holds import apply_list
 from handlers.accounts.license_scopes import Reach, find_reach, share_license_status
 from handlers.accounts.main_numbers import get_reported_at, is_assignment_outdated
 from handlers.accounts.numbers import (
@@ -30,17 +33,18 @@ from handlers.accounts.suspensions import (
     record_account_change,
     update_credential_suspensions,
 )
-from handlers.accounts.validity import add_expiration, build_listed_status
+from handlers.accounts.validity import add_expiration
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
 from handlers.rights.users import ACCOUNT_UNKNOWN
-from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder, PartlyReadHolder
+from messages.credential import CredentialChanged
 from messages.values.identifiers import dea_is_valid
-from messages.values.typed import normalize_identifier, read_npi, split_dea
-from store.accounts import accounts, credentials, known_numbers, license_lists, main_numbers
+from messages.values.typed import normalize_identifier, split_dea
+from store.accounts import accounts, credentials, known_numbers, main_numbers
 from store.accounts.accounts import Account
-from store.accounts.credentials import UNDATED, CredentialStatus
+from store.accounts.credentials import CredentialStatus
+from store.accounts.license_scopes import SHARED_SCOPE
 from store.registration import registrations
 from store.reviews import additional_dea_numbers
 
@@ -60,8 +64,11 @@ _SANCTION_KEPT_TEXT: Final = (
     "To end it, send the message with that person's account_id."
 )
 
-_Assignment = Literal["confirmed", "new", "outdated", "sanctioned"]
-"""A message confirms the account's main number or gives it a new one, or else why the account keeps its number."""
+_Assignment = Literal["none", "confirmed", "new", "outdated", "sanctioned"]
+"""What a message says about an account's main number: nothing, that it still holds, or that there is a new one.
+
+The last two values say why the account does not get the new number. ``_NUMBER_KEPT_TEXTS`` explains them.
+"""
 
 
 @handles(CredentialChanged)
@@ -70,19 +77,16 @@ async def change_credential(context: HandlerContext[CredentialChanged]) -> Done:
     message = context.message
     account = await accounts.get_for_update(context.tx, message.account_id) if message.account_id else None
     status = await _read_status(context, account)
-    assignment = await _judge_assignment(context, account.account_id, status) if account else None
+    assignment = await _judge_assignment(context, account.account_id, status) if account else "none"
     reach = await find_reach(context, status, message.account_id)
     reports = await _store_status(context, status, reach)
     await _refuse_if_superseded(context, reports, assignment)
-    if account and assignment:
+    if account and assignment != "none":
         await _assign_number(context, account.account_id, status, assignment)
     await share_license_status(context, reach)
     changed_count = await _update_accounts(context, account)
     context.publish("credential.changed", {"credential": message.credential, "account_id": message.account_id})
-    reply = _reply({"accounts_changed": changed_count}, _list_warnings(reports, reach))
-    if text := _NUMBER_KEPT_TEXTS.get(assignment or ""):
-        return replace(reply, status="partly_accepted", code="superseded", text=text)
-    return reply
+    return _build_reply(changed_count, _list_warnings(reports, reach), assignment)
 
 
 async def _store_status(
@@ -91,7 +95,7 @@ async def _store_status(
     """Store the status for everyone whom it concerns, and return a report for each scope."""
     reports = [(await store_reports(context, [replace(status, scope=scope)]))[0] for scope in reach.scopes]
     is_accepted = any(report.is_accepted for report in reports)
-    if is_accepted and context.message.account_id is None and "" not in reach.scopes:
+    if is_accepted and context.message.account_id is None and SHARED_SCOPE not in reach.scopes:
         await store_reports(context, [status])  # The next holder of the number starts from this status.
     return reports
 
@@ -103,14 +107,21 @@ def _list_warnings(reports: Sequence[Report], reach: Reach) -> list[str]:
     return warnings
 
 
-def _reply(result: dict[str, JsonValue], warnings: Sequence[str]) -> Done:
-    return Done(result | {"warnings": list(warnings)} if warnings else result)
+def _build_reply(changed_count: int, warnings: Sequence[str], assignment: _Assignment) -> Done:
+    result: dict[str, JsonValue] = {"accounts_changed": changed_count}
+    if warnings:
+        result["warnings"] = list(warnings)
+    if text := _NUMBER_KEPT_TEXTS.get(assignment):
+        return Done(result, status="partly_accepted", code="superseded", text=text)
+    return Done(result)
 
 
 async def _read_status(context: HandlerContext[CredentialChanged], account: Account | None) -> CredentialStatus:
     message = context.message
-    is_for_applicant = message.account_id is not None and account is None
-    number = await (_find_applicants_number(context) if is_for_applicant else _resolve_number(context))
+    if message.account_id is not None and account is None:
+        number = await _find_applicants_number(context, message.account_id)
+    else:
+        number = await _resolve_number(context)
     as_of = get_reported_at(context)
     lapses_on = compute_lapse_date(message.status, message.expires_on, context.policy.local_date(as_of))
     status = CredentialStatus(message.credential, number, message.status, lapses_on, as_of)
@@ -122,7 +133,7 @@ def _erases_expiration(report: Report) -> bool:
     return report.is_accepted and had_date and report.status.status == "active" and report.status.expiration is None
 
 
-async def _find_applicants_number(context: HandlerContext[CredentialChanged]) -> str:
+async def _find_applicants_number(context: HandlerContext[CredentialChanged], registration_id: str) -> str:
     """Return the number on a pending registration that the message is about, because approval can take weeks (rule 11).
 
     Raises:
@@ -130,35 +141,41 @@ async def _find_applicants_number(context: HandlerContext[CredentialChanged]) ->
             the number on the form is not another person's.
     """
     message = context.message
-    registration = await registrations.get(context.tx, message.account_id or "")
+    registration = await registrations.get(context.tx, registration_id)
     if registration is None or registration.state in get_args(registrations.Closed):
         raise ACCOUNT_UNKNOWN
     number: str | None = getattr(registration.applicant, f"{message.credential}_number")
-    if not number or (message.number is None and message.status == "active"):
+    is_renewal_without_number = message.number is None and message.status == "active"
+    if not number or is_renewal_without_number:
         raise ACCOUNT_UNKNOWN
-    keys = {credentials.match_key(message.credential, spelling) for spelling in (number, message.number or number)}
-    if len(keys) > 1:
+    reported_number = message.number or number
+    if credentials.match_key(message.credential, reported_number) != credentials.match_key(message.credential, number):
         raise ACCOUNT_UNKNOWN
-    return message.number or number
+    return reported_number
 
 
 async def _judge_assignment(
     context: HandlerContext[CredentialChanged], account_id: str, status: CredentialStatus
-) -> _Assignment | None:
-    """Return what the message says about the account's main number, if anything. Refuse another account's DEA number."""
+) -> _Assignment:
+    """Return what the message says about the account's main number. Refuse another account's DEA number."""
     if await _is_main_number(context, account_id, status):
         # The end of a number does not confirm it, because the message with its successor may still be on its way.
-        return "confirmed" if context.message.number is not None and status.status == "active" else None
+        return "confirmed" if context.message.number is not None and status.status == "active" else "none"
     if status.kind == "dea":
         await check_numbers_unused(context.tx, account_id, [status.number], field="number")
     is_additional = status.kind == "dea" and await is_additional_dea_number(context.tx, account_id, status.number)
-    if is_additional and not (status.lapses_on > context.today and await has_lapsed_dea(context, account_id)):
-        return None  # It takes over only if it is valid, and the main number is not.
+    if is_additional and not await _can_take_over(context, account_id, status):
+        return "none"
     if not await is_assignment_outdated(context, account_id, status):
         return "new"
     if status.kind not in await credentials.list_sanctioned_kinds(context.tx, account_id):
         return "outdated"
-    return None if is_additional else "sanctioned"
+    return "none" if is_additional else "sanctioned"
+
+
+async def _can_take_over(context: AnyContext, account_id: str, additional: CredentialStatus) -> bool:
+    """Return whether an additional DEA number is valid, while the main one is not."""
+    return additional.lapses_on > context.today and await has_lapsed_dea(context, account_id)
 
 
 async def _is_main_number(context: AnyContext, account_id: str, status: CredentialStatus) -> bool:
@@ -167,15 +184,23 @@ async def _is_main_number(context: AnyContext, account_id: str, status: Credenti
 
 
 async def _refuse_if_superseded(
-    context: HandlerContext[CredentialChanged], reports: Sequence[Report], assignment: _Assignment | None
+    context: HandlerContext[CredentialChanged], reports: Sequence[Report], assignment: _Assignment
 ) -> None:
     """Refuse a message with an old status, unless it assigns a number, which may be the one that the account has."""
     if assignment == "new" or any(report.is_accepted for report in reports):
         return
-    message, report = context.message, reports[0]
-    is_assignment = message.account_id and message.number and report.overtaken_by is None
-    if not (is_assignment and await _is_main_number(context, message.account_id or "", report.status)):
+    report = reports[0]
+    is_overtaken = report.overtaken_by is not None
+    if is_overtaken or not await _repeats_main_number(context, report.status):
         raise Refuse("superseded", _SUPERSEDED_TEXT, field="as_of", superseded_by=report.overtaken_by)
+
+
+async def _repeats_main_number(context: HandlerContext[CredentialChanged], status: CredentialStatus) -> bool:
+    """Return whether the message names both an account and its main number."""
+    message = context.message
+    if not message.account_id or not message.number:
+        return False
+    return await _is_main_number(context, message.account_id, status)
 
 
 async def _assign_number(
@@ -227,13 +252,7 @@ async def _resolve_number(context: HandlerContext[CredentialChanged]) -> str:
     message = context.message
     if message.number is not None:
         if message.credential == "dea":
-            base_number, _suffix = split_dea(message.number)
-            if not dea_is_valid(base_number):
-                raise Refuse(
-                    "not_a_dea_number",
-                    "This is not a valid DEA number because its check digit is incorrect.",
-                    field="number",
-                )
+            _check_dea_number(message.number)
         return message.number
     assert message.account_id is not None  # the model asks for one of the two
     main_number = await credentials.get_number(context.tx, message.account_id, message.credential)
@@ -246,58 +265,8 @@ async def _resolve_number(context: HandlerContext[CredentialChanged]) -> str:
     return main_number
 
 
-@handles(CredentialRosterReceived)
-async def store_roster(context: HandlerContext[CredentialRosterReceived]) -> Done:
-    """Store the statuses of many CSP registrations, and apply them to the accounts that need them (rules 5, 21).
-
-    The reply lists the cells that cannot be read. Only those cells are skipped, not their rows, so that no revocation
-    is lost. An unknown status may be a revocation too, so it becomes a task.
-    """
-    as_of = min(context.message.as_of, context.received_at)
-    statuses = list[CredentialStatus]()
-    unknown_status_by_key = dict[str, str]()
-    unreadable_paths = list[JsonValue]()
-    for row_index, holder in enumerate(context.message.holders):
-        status, unreadable_cells = _parse_roster_row(context, holder)
-        if "status" in unreadable_cells:
-            unknown_status_by_key[status.key] = holder.status
-        else:
-            statuses.append(status)
-        unreadable_paths += [f"holders.{row_index}.{name}" for name in unreadable_cells]
-    reports = await store_reports(context, statuses) if statuses else []
-    warnings = list(_describe_omissions(reports))
-    if unknown_status_by_key:
-        await license_lists.record_rejections(context.tx, unknown_status_by_key, context.seq)
-        warnings.append(f"Holders with an unknown status, who were skipped: {len(unknown_status_by_key):,}.")
-    new_count = len({report.status.key for report in reports if report.is_accepted})
-    changed_count = sum(effect in ("suspended", "reinstated") for _, effect in await apply_list(context, reports))
-    context.publish("credential.roster_received", {"holders": len(statuses), "as_of": as_of.isoformat()})
-    result: dict[str, JsonValue] = {"news": new_count, "accounts_changed": changed_count, "wrong": unreadable_paths}
-    return replace(_reply(result, warnings), status="partly_accepted" if unknown_status_by_key else "accepted")
-
-
-def _describe_omissions(reports: Sequence[Report]) -> Iterator[str]:
-    """Yield how many rows of a roster did not count, because they lack a value."""
-    if count := sum(report.verdict == "no_expiration" for report in reports):
-        yield f"Holders without expires_on, who keep the expiration date on file: {count:,}."
-    if count := sum(report.verdict == "sanctioned" and report.status.is_status_omitted for report in reports):
-        yield f"Holders without a status, who remain under a sanction: {count:,}."
-
-
-def _parse_roster_row(
-    context: HandlerContext[CredentialRosterReceived], holder: CspHolder
-) -> tuple[CredentialStatus, list[str]]:
-    """Return the status to store for one row of the roster, and the names of its unreadable cells."""
-    # A ``PartlyReadHolder`` is a row with invalid cells, and ``left_out`` has their names.
-    unreadable_cells = list(holder.left_out) if isinstance(holder, PartlyReadHolder) else []
-    npi = ""
-    try:
-        npi = read_npi(holder.npi) if holder.npi else ""
-    except ValueError:
-        unreadable_cells.append("npi")
-    status = build_listed_status(
-        context, holder.csp_number, holder.status, expires_on=holder.expires_on, as_of=context.message.as_of
-    )
-    if "status" not in holder.model_fields_set:
-        status = replace(status, active_as_of=UNDATED)
-    return replace(status, holder_name=holder.name, holder_email=holder.email or "", npi=npi), unreadable_cells
+def _check_dea_number(number: str) -> None:
+    base_number, _suffix = split_dea(number)
+    if not dea_is_valid(base_number):
+        text = "This is not a valid DEA number because its check digit is incorrect."
+        raise Refuse("not_a_dea_number", text, field="number")
