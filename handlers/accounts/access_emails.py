@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from itertools import takewhile
 from typing import Final, Literal
 
 from handlers.accounts.access_notices import STILL_SUSPENDED
@@ -22,22 +21,33 @@ _REINSTATEMENTS: Final = frozenset({"account.reinstated", "delegate.access_resum
 PAIRED_TEMPLATES: Final = _SUSPENSIONS | _REINSTATEMENTS
 DISCARD_REASON: Final = "the suspension ended before its email was sent"
 _DELEGATE_KEY: Final = re.compile(r"delegate\.\w+:(?P<supervisor>.+):[\d-]+:[^:]+")
+"""The deduplication key of an email to a delegate: ``<template>:<supervisor's ID>:<message number or day>:<recipient>``."""
+
+_Action = Literal["send", "discard", "wait"]
 
 
-async def choose_action(tx: Transaction, mail: LeasedMessage, leased_by: str) -> Literal["send", "discard", "wait"]:
+async def choose_action(tx: Transaction, mail: LeasedMessage, leased_by: str) -> _Action:
     """Decide about a suspension or reinstatement email. It waits while another relay may be sending its counterpart."""
     supervisor = _parse_supervisor(mail.key)
     all_emails = await access_emails.list_for_address(tx, mail.destination)
-    emails = [email for email in all_emails if _parse_supervisor(email.key) == supervisor]
+    related = [email for email in all_emails if _parse_supervisor(email.key) == supervisor]
     if mail.name in _SUSPENSIONS:
-        has_ended = any(email.no > mail.no and email.name in _REINSTATEMENTS for email in emails)
-        return "discard" if has_ended else "send"
-    losses = _list_losses_before(mail, emails)
-    # The list is newest first. If its oldest email only says what remains, the suspension began without an email.
-    began_without_email = not losses or f":{STILL_SUSPENDED}:" in (losses[-1].key or "")
-    if began_without_email or not all(map(_is_unsent_suspension, losses)):
+        return _choose_for_suspension(mail, related)
+    return _choose_for_reinstatement(mail, related, leased_by)
+
+
+def _choose_for_suspension(mail: LeasedMessage, related: Sequence[AccessEmail]) -> _Action:
+    has_ended = any(email.no > mail.no and email.name in _REINSTATEMENTS for email in related)
+    return "discard" if has_ended else "send"
+
+
+def _choose_for_reinstatement(mail: LeasedMessage, related: Sequence[AccessEmail], leased_by: str) -> _Action:
+    losses = _list_losses_before(mail, related)
+    began_without_email = not losses or _is_update(losses[0])
+    if began_without_email or any(map(_may_have_told_user, losses)):
         return "send"
-    return "wait" if any(email.leased_by not in (None, leased_by) for email in losses) else "discard"
+    is_with_other_relay = any(email.leased_by not in (None, leased_by) for email in losses)
+    return "wait" if is_with_other_relay else "discard"
 
 
 def _parse_supervisor(key: str | None) -> str | None:
@@ -47,12 +57,28 @@ def _parse_supervisor(key: str | None) -> str | None:
 
 
 def _list_losses_before(reinstatement: LeasedMessage, emails: Sequence[AccessEmail]) -> list[AccessEmail]:
-    """Return the emails between this reinstatement and the previous one."""
-    earlier = [email for email in reversed(emails) if email.no < reinstatement.no]
-    return list(takewhile(lambda email: email.name not in _REINSTATEMENTS, earlier))
+    """Return the emails about the loss of access that this reinstatement ends, oldest first."""
+    losses = list[AccessEmail]()
+    for email in emails:
+        if email.no >= reinstatement.no:
+            break
+        if email.name in _REINSTATEMENTS:
+            losses.clear()
+        else:
+            losses.append(email)
+    return losses
 
 
-def _is_unsent_suspension(email: AccessEmail) -> bool:
-    was_overtaken = email.state == "discarded" and (email.reply or "").endswith(DISCARD_REASON)
+def _is_update(email: AccessEmail) -> bool:
+    """Return whether an email only says that one cause of a suspension has ended, and another remains."""
+    return f":{STILL_SUSPENDED}:" in (email.key or "")
+
+
+def _may_have_told_user(email: AccessEmail) -> bool:
+    """Return True unless this is a suspension email that is still queued, or that this module has discarded."""
+    had_attempt_without_result = email.unknowns > 0
+    if email.name not in _SUSPENSIONS or had_attempt_without_result:
+        return True
     is_queued = email.state in ("due", "claimed")
-    return email.name in _SUSPENSIONS and email.unknowns == 0 and (is_queued or was_overtaken)
+    was_discarded_here = email.state == "discarded" and (email.reply or "").endswith(DISCARD_REASON)
+    return not (is_queued or was_discarded_here)
