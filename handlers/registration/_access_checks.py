@@ -2,6 +2,8 @@
 
 Each complete check stores its rows, and which bans it saw. A scheduled job repeats the check within a minute of any change.
 Until then, the Dashboard itself examines the few accounts that the change concerns.
+
+A row's ``reference`` is the account to verify, and its ``by`` is the same person's other account, if the ban is on that one.
 """
 
 from __future__ import annotations
@@ -39,6 +41,21 @@ class _Check(NamedTuple):
     checked_at: datetime
     bans: ban_keys.BanKeys
 
+    def to_json(self) -> str:
+        return json.dumps([self.checked_at.isoformat(), [sorted(keys) for keys in self.bans]])
+
+    @classmethod
+    def from_json(cls, content: str) -> _Check:
+        checked_at, key_lists = json.loads(content)
+        return cls(datetime.fromisoformat(checked_at), ban_keys.BanKeys(*map(frozenset, key_lists)))
+
+
+class _NewBans(NamedTuple):
+    """The accounts that were barred since the last check, as far as the Dashboard has time to find them."""
+
+    account_ids: set[str]
+    is_incomplete: bool
+
 
 async def check_all_accounts(context: DigestContext) -> SectionRows:
     """Return the open tasks of all accounts."""
@@ -68,19 +85,27 @@ async def recheck_changed_accounts(context: DigestContext, entries: Sequence[Dig
     """Update the stored rows for the accounts that have changed, and the people who were barred, since the last check."""
     last = await _load_check(context)
     stale_ids = await _select_stale_accounts(context, entries, last)
-    bans_now = await ban_keys.load(context.tx)
-    decided_ids, sanction_nos = bans_now.list_new_decisions(last.bans), bans_now.list_new_sanctions(last.bans)
-    barred_ids = set(decided_ids[:_EXAMINED_BANS_MAX])
-    if 0 < len(sanction_nos) <= _EXAMINED_BANS_MAX:
-        barred_ids |= await ban_keys.list_holders(context.tx, sanction_nos)
-    if stale_ids or barred_ids:
+    new_bans = await _find_new_bans(context, last)
+    if stale_ids or new_bans.account_ids:
         finder = await ConflictFinder.load(context)
-        stale_ids |= barred_ids | await finder.list_accounts_of_same_people(barred_ids)
-        unchanged = [entry for entry in entries if entry.reference not in stale_ids]
-        entries = [*_keep_ages(await finder.list_conflicts(stale_ids), entries), *unchanged]
+        same_people_ids = await finder.list_accounts_of_same_people(new_bans.account_ids)
+        ids_to_recheck = stale_ids | new_bans.account_ids | same_people_ids
+        rechecked = _keep_ages(await finder.list_conflicts(ids_to_recheck), entries)
+        unchanged = [entry for entry in entries if entry.reference not in ids_to_recheck]
+        entries = [*rechecked, *unchanged]
     rows = await filter_open_tasks(context, ACCESS_TO_VERIFY, entries, stays_done=True)
+    return replace(rows, is_incomplete=new_bans.is_incomplete)
+
+
+async def _find_new_bans(context: Context, last: _Check) -> _NewBans:
+    bans_now = await ban_keys.load(context.tx)
+    decided_ids = bans_now.list_new_decisions(last.bans)
+    sanction_nos = bans_now.list_new_sanctions(last.bans)
+    account_ids = set(decided_ids[:_EXAMINED_BANS_MAX])
+    if 0 < len(sanction_nos) <= _EXAMINED_BANS_MAX:  # The many sanctions of a list are all left to the next check.
+        account_ids |= await ban_keys.list_holders(context.tx, sanction_nos)
     # Only a complete check traces a sanction to a former or misspelled number.
-    return replace(rows, is_incomplete=bool(sanction_nos) or len(decided_ids) > _EXAMINED_BANS_MAX)
+    return _NewBans(account_ids, is_incomplete=bool(sanction_nos) or len(decided_ids) > _EXAMINED_BANS_MAX)
 
 
 async def _select_stale_accounts(context: Context, entries: Sequence[DigestEntry], last: _Check) -> set[str]:
@@ -102,7 +127,10 @@ def _keep_ages(conflicts: Sequence[DigestEntry], last_listed: Sequence[DigestEnt
 
 
 async def _load_entries(context: Context) -> Sequence[DigestEntry]:
-    _, rows = await load_section_rows(context, sections_by_key()[ACCESS_TO_VERIFY]) or (None, SectionRows())
+    stored = await load_section_rows(context, sections_by_key()[ACCESS_TO_VERIFY])
+    if stored is None:
+        return ()
+    _stored_on, rows = stored
     return rows.entries
 
 
@@ -111,10 +139,9 @@ async def _load_check(context: Context) -> _Check:
     stored = await digest_sections.load(context.tx, digest_sections.ACCESS_CHECK_POSITION)
     if stored is None:
         return _Check(UNDATED, ban_keys.BanKeys())
-    checked_at, keys = json.loads(stored[1])
-    return _Check(datetime.fromisoformat(checked_at), ban_keys.BanKeys(*map(frozenset, keys)))
+    _stored_on, content = stored
+    return _Check.from_json(content)
 
 
 async def _store_check(context: Context, check: _Check) -> None:
-    content = json.dumps([check.checked_at.isoformat(), [sorted(keys) for keys in check.bans]])
-    await digest_sections.save(context.tx, digest_sections.ACCESS_CHECK_POSITION, context.today, content)
+    await digest_sections.save(context.tx, digest_sections.ACCESS_CHECK_POSITION, context.today, check.to_json())
