@@ -6,8 +6,8 @@ role, ends with that application instead, whose reminders also tell the applican
 
 from __future__ import annotations
 
-from datetime import date
-from functools import partial
+from dataclasses import dataclass, replace
+from datetime import date, datetime
 from typing import Final
 
 from handlers.accounts.delegates import can_respond
@@ -22,6 +22,45 @@ from store.registration import registrations, waits
 from store.registration.registrations import Registration
 
 _EXPIRED_REASON: Final = "The request expired without a response."
+
+
+@dataclass(frozen=True, slots=True)
+class _PendingLink:
+    """A request with its two people, and what its wait can do about it."""
+
+    request: LinkRequest
+    delegate: Account | Registration
+    supervisor: Account
+    since: datetime
+
+    async def remind_supervisor(self, context: Context, reminder: Reminder) -> None:
+        template_vars = {
+            "name": self.supervisor.name,
+            "delegate_name": self.delegate.name,
+            "expires_on": reminder.expires_on.isoformat(),
+        }
+        address, key = self.supervisor.email, _build_daily_key(context, self.request)
+        if isinstance(self.delegate, Registration):
+            template_vars["reference"] = self.delegate.registration_id
+            context.notify("registration.supervisor_asked", address, template_vars, occasion=key, is_per_address=False)
+        else:
+            context.notify("delegate.link_asked", address, template_vars, occasion=key, is_per_address=False)
+
+    async def tell_delegate(self, context: Context, reminder: Reminder) -> None:
+        """Say that the supervisor cannot respond, but not why (rule 20)."""
+        template_vars = {
+            "name": self.delegate.name,
+            "supervisor_name": self.supervisor.name,
+            "expires_on": reminder.expires_on.isoformat(),
+        }
+        key = _build_daily_key(context, self.request)
+        context.notify("delegate.link_pending", self.delegate.email, template_vars, occasion=key, is_per_address=False)
+
+    async def expire(self, context: Context) -> None:
+        if await _end_request(context, self.request, reason=_EXPIRED_REASON):
+            template_vars = {"name": self.delegate.name, "supervisor_name": self.supervisor.name, "decision": "expired"}
+            key = _build_daily_key(context, self.request)
+            context.notify("delegate.link_decided", self.delegate.email, template_vars, occasion=key)
 
 
 async def has_delegate_left(context: Context, request: LinkRequest) -> bool:
@@ -56,34 +95,49 @@ async def load_link_wait(context: Context, delegate_id: str, supervisor_id: str)
     supervisor = await accounts.get(context.tx, supervisor_id)
     if request is None or registration is None or supervisor is None:
         return None
-    is_stranded = not can_respond(context, supervisor)
-    record = await waits.get(context.tx, _name_wait(request))
-    start_times = (request.asked_at, registration.verified_at, record.since if record else None)
-    build_wait = partial(
-        Wait,
-        key=_name_wait(request),
-        since=max(filter(None, start_times)),
-        requester_id=delegate_id,
-        requester_email=registration.email,
-        reminder_days=list_reminder_days(context.policy),
-        is_stranded=is_stranded,
-        is_for_supervisor=not is_stranded,
-    )
-    delegate = await accounts.get(context.tx, delegate_id)
-    if delegate is not None and delegate.state != "active":  # A suspended delegate could neither search nor ask again.
+    since = await _load_start(context, request, registration)
+    account = await accounts.get(context.tx, delegate_id)
+    if account is not None and account.state != "active":  # A suspended delegate could neither search nor ask again.
         return None
-    if delegate is not None and context.programme.roles.named(delegate.role).is_delegate:
-        remind = _tell_delegate if is_stranded else _remind_supervisor
-        return build_wait(
-            requester_email=delegate.email,
-            remind=partial(remind, request, delegate, supervisor),
-            expire=partial(_expire, request, delegate, supervisor),
-        )
-    expires_on = await _load_application_expiry(context, registration, delegate)
+    link = _PendingLink(request, delegate=account or registration, supervisor=supervisor, since=since)
+    if account is not None and context.programme.roles.named(account.role).is_delegate:
+        return _build_delegates_wait(context, link)
+    expires_on = await _load_application_expiry(context, registration, account)
     if expires_on is None:
         return None
-    remind_of_application = partial(_remind_of_application, request, delegate or registration, supervisor, expires_on)
-    return build_wait(remind=remind_of_application, expire=None)
+    return _build_applicants_wait(context, link, registration, expires_on)
+
+
+async def _load_start(context: Context, request: LinkRequest, registration: Registration) -> datetime:
+    """Return when the request was made, the applicant's address was verified or the wait was restarted, whichever is last."""
+    record = await waits.get(context.tx, _name_wait(request))
+    restarted_at = record.since if record else None
+    return max(filter(None, (request.asked_at, registration.verified_at, restarted_at)))
+
+
+def _build_delegates_wait(context: Context, link: _PendingLink) -> Wait:
+    is_supervisor_available = can_respond(context, link.supervisor)
+    return Wait(
+        key=_name_wait(link.request),
+        since=link.since,
+        requester_id=link.request.delegate_id,
+        requester_email=link.delegate.email,
+        reminder_days=list_reminder_days(context.policy),
+        is_stranded=not is_supervisor_available,
+        is_for_supervisor=is_supervisor_available,
+        remind=link.remind_supervisor if is_supervisor_available else link.tell_delegate,
+        expire=link.expire,
+    )
+
+
+def _build_applicants_wait(context: Context, link: _PendingLink, registration: Registration, expires_on: date) -> Wait:
+    """Return a delegate's wait that reminds only the supervisor, gives the application's date, and never expires by itself."""
+
+    async def remind(writing: Context, reminder: Reminder) -> None:
+        if can_respond(writing, link.supervisor):
+            await link.remind_supervisor(writing, replace(reminder, expires_on=expires_on))
+
+    return replace(_build_delegates_wait(context, link), requester_email=registration.email, remind=remind, expire=None)
 
 
 async def _load_application_expiry(
@@ -112,59 +166,6 @@ def _name_wait(request: LinkRequest) -> str:
 
 def _build_daily_key(context: Context, request: LinkRequest) -> str:
     return f"{_name_link(request)}:{context.today.isoformat()}"
-
-
-async def _remind_of_application(
-    request: LinkRequest,
-    applicant: Account | Registration,
-    supervisor: Account,
-    expires_on: date,
-    context: Context,
-    _reminder: Reminder,
-) -> None:
-    if can_respond(context, supervisor):
-        _ask_again(context, request, applicant, supervisor, expires_on)
-
-
-async def _remind_supervisor(
-    request: LinkRequest, delegate: Account, supervisor: Account, context: Context, reminder: Reminder
-) -> None:
-    _ask_again(context, request, delegate, supervisor, reminder.expires_on)
-
-
-def _ask_again(
-    context: Context, request: LinkRequest, delegate: Account | Registration, supervisor: Account, expires_on: date
-) -> None:
-    template_vars = {"name": supervisor.name, "delegate_name": delegate.name, "expires_on": expires_on.isoformat()}
-    key = _build_daily_key(context, request)
-    if isinstance(delegate, Registration):
-        template_vars["reference"] = delegate.registration_id
-        context.notify(
-            "registration.supervisor_asked", supervisor.email, template_vars, occasion=key, is_per_address=False
-        )
-    else:
-        context.notify("delegate.link_asked", supervisor.email, template_vars, occasion=key, is_per_address=False)
-
-
-async def _tell_delegate(
-    request: LinkRequest, delegate: Account, supervisor: Account, context: Context, reminder: Reminder
-) -> None:
-    """Say that the supervisor cannot respond, but not why (rule 20)."""
-    context.notify(
-        "delegate.link_pending",
-        delegate.email,
-        {"name": delegate.name, "supervisor_name": supervisor.name, "expires_on": reminder.expires_on.isoformat()},
-        occasion=_build_daily_key(context, request),
-        is_per_address=False,
-    )
-
-
-async def _expire(request: LinkRequest, delegate: Account, supervisor: Account, context: Context) -> None:
-    if await _end_request(context, request, reason=_EXPIRED_REASON):
-        template_vars = {"name": delegate.name, "supervisor_name": supervisor.name, "decision": "expired"}
-        context.notify(
-            "delegate.link_decided", delegate.email, template_vars, occasion=_build_daily_key(context, request)
-        )
 
 
 async def _end_request(context: Context, request: LinkRequest, *, reason: str | None) -> bool:

@@ -58,6 +58,27 @@ class _Expiration:
     expires_on: date
 
 
+@dataclass(frozen=True, slots=True)
+class _Timeline:
+    """Where today stands between the beginning of a wait and its expiration."""
+
+    began_on: date
+    today: date
+    expires_on: date
+
+    @property
+    def days_waiting(self) -> int:
+        return (self.today - self.began_on).days
+
+    @property
+    def expiry_with_notice(self) -> date:
+        """Return the date that an email of today can give to someone who does not expect it."""
+        return max(self.expires_on, self.today + _NOTICE)
+
+    def build_unscheduled_reminder(self) -> Reminder:
+        return Reminder(self.days_waiting, self.expiry_with_notice)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wait:
     """Something that waits for a user now."""
@@ -130,7 +151,8 @@ class DailyReview:
         action = _choose_action(wait, stored, self.context.today, self.context.policy)
         if action is None:
             return
-        if stored is None and isinstance(action, Reminder) and not action.is_punctual:
+        is_catch_up = stored is None and isinstance(action, Reminder) and not action.is_punctual
+        if is_catch_up:
             self._catch_up_count += 1
             if self._catch_up_count > _CATCH_UPS_PER_DAY:
                 return
@@ -159,6 +181,7 @@ async def follow_up(context: Context, load: LoadWait, held: HeldMessages, gate: 
 
 
 def _get_present_record(wait: Wait, stored: WaitRecord | None) -> WaitRecord:
+    """Return the stored record, or a blank one if there is none, or the wait has begun anew."""
     return stored if stored and stored.since == wait.since else WaitRecord(wait.since)
 
 
@@ -176,21 +199,29 @@ def _choose_action(
     if today < policy.first_day:  # No reminder is sent before the site goes live, so that time does not count.
         return None
     record = _get_present_record(wait, stored)
-    began_on = compute_wait_start(wait.since, policy)
-    days_waiting = (today - began_on).days
+    # The date that an email has given holds even if the wait has begun anew since, so it comes from ``stored``.
     expires_on = _compute_expiry(wait.since, stored, policy)
-    unscheduled = Reminder(days_waiting, max(expires_on, today + _NOTICE))
-    if wait.is_stranded != record.is_stranded:
-        return unscheduled if _should_email_change(wait, record) else _Extension(unscheduled.expires_on)
+    timeline = _Timeline(compute_wait_start(wait.since, policy), today, expires_on)
+    has_supervisor_left_or_returned = wait.is_stranded != record.is_stranded
+    if has_supervisor_left_or_returned:
+        if _should_email_change(wait, record):
+            return timeline.build_unscheduled_reminder()
+        return _Extension(timeline.expiry_with_notice)
     if wait.expire and today >= expires_on:
-        return _Expiration(expires_on) if record.is_announced else unscheduled
+        return _Expiration(expires_on) if record.is_announced else timeline.build_unscheduled_reminder()
+    return _choose_scheduled_reminder(wait, record, timeline)
 
-    number = _find_unsent_reminder(wait, began_on, record.reminded_on, today)
-    if number is None or not _has_scheduled_reminder_left(wait, record):
+
+def _choose_scheduled_reminder(wait: Wait, record: WaitRecord, timeline: _Timeline) -> Reminder | None:
+    """Return the reminder that the schedule calls for. If it is late and the first to give a date, it may move that date."""
+    day = _find_unsent_day(wait, record, timeline)
+    if day is None or not _has_scheduled_reminder_left(wait, record):
         return None
-    is_punctual = number == days_waiting
-    has_enough_notice = is_punctual or record.is_announced or unscheduled.expires_on == expires_on
-    return Reminder(number, expires_on, is_punctual) if has_enough_notice else unscheduled
+    is_punctual = day == timeline.days_waiting
+    leaves_enough_notice = timeline.expires_on >= timeline.today + _NOTICE
+    if is_punctual or record.is_announced or leaves_enough_notice:
+        return Reminder(day, timeline.expires_on, is_punctual)
+    return timeline.build_unscheduled_reminder()
 
 
 def _should_email_change(wait: Wait, record: WaitRecord) -> bool:
@@ -198,24 +229,27 @@ def _should_email_change(wait: Wait, record: WaitRecord) -> bool:
     if wait.is_for_supervisor:
         return record.supervisor_count < _REMINDERS_MAX
     # A site's longer schedule must not use up the one email that asks for another supervisor.
-    return wait.is_stranded and record.requester_count < max(_REMINDERS_MAX, len(wait.reminder_days) + 1)
+    limit = max(_REMINDERS_MAX, len(wait.reminder_days) + 1)
+    return wait.is_stranded and record.requester_count < limit
 
 
 def _has_scheduled_reminder_left(wait: Wait, record: WaitRecord) -> bool:
     """Return whether the reader may be reminded again. While a supervisor can respond, one email is kept for a change."""
     count = record.supervisor_count if wait.is_for_supervisor else record.requester_count
-    return count < len(wait.reminder_days) or (wait.is_stranded and count < _REMINDERS_MAX)
+    scheduled_count = len(wait.reminder_days)
+    limit = max(scheduled_count, _REMINDERS_MAX) if wait.is_stranded else scheduled_count
+    return count < limit
 
 
-def _find_unsent_reminder(wait: Wait, began_on: date, reminded_on: date | None, today: date) -> int | None:
+def _find_unsent_day(wait: Wait, record: WaitRecord, timeline: _Timeline) -> int | None:
     """Return the latest day of the schedule that has come, unless a reminder was sent shortly before that day or since."""
-    days_waiting = (today - began_on).days
-    number = max((day for day in wait.reminder_days if day <= days_waiting), default=None)
-    if number is None or reminded_on is None:
-        return number
-    reminded_day = (reminded_on - began_on).days
-    is_replaced = reminded_day >= number - _EARLY_DAYS_MAX and reminded_day not in wait.reminder_days
-    return None if reminded_day >= number or is_replaced else number
+    day = max((day for day in wait.reminder_days if day <= timeline.days_waiting), default=None)
+    if day is None or record.reminded_on is None:
+        return day
+    reminded_day = (record.reminded_on - timeline.began_on).days
+    was_unscheduled = reminded_day not in wait.reminder_days
+    is_replaced = was_unscheduled and reminded_day >= day - _EARLY_DAYS_MAX
+    return None if reminded_day >= day or is_replaced else day
 
 
 def _is_postponed(context: Context, wait: Wait, expires_on: date, held: HeldMessages, gate: PenaltyGate) -> bool:
