@@ -1,8 +1,7 @@
 """Store the lists of authorized staff that agencies send, and completed trainings (rules 8 and 9).
 
-Some roles, such as law enforcement, require the person to be on their agency's current list. An administrator reviews
-the account of a person who is on no current list under any of their addresses, if a list has dropped them or if their
-agency's list has always omitted them. The second reason applies only to the ``listed_roles``, which require the list.
+Some roles, such as law enforcement, require the person to be on their agency's current list. These are the ``listed_roles``.
+``_agency_listings.py`` decides from a person's entries on the lists whether an administrator must review the account.
 """
 
 from __future__ import annotations
@@ -11,13 +10,20 @@ import json
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
-from operator import itemgetter
 
 from messages.approval import ApprovalAgencyListReceived
 from messages.message import normalize_address
 from store.contract import Row, Transaction
 from store.fields import run_with_attribute_parameters
 from store.paging import SortColumn, paged
+from store.registration._agency_listings import (
+    AgencyUser,
+    CurrentList,
+    ListEntry,
+    find_unreviewed_drop,
+    is_omitted,
+    list_former_agencies,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,19 +34,6 @@ class DelistedAccount:
     agency: str
     dropped_on: date
     is_active: bool = True
-
-
-@dataclass(frozen=True, slots=True)
-class _AgencyUser:
-    """The holder of an open account whose form names an agency."""
-
-    account_id: str
-    name: str
-    agency_key: str
-    needs_listing: bool
-    is_active: bool
-    entries: Sequence[Row]
-    """The person's entries on all agencies' lists, current or not."""
 
 
 def normalise_agency(name: str) -> str:
@@ -101,7 +94,8 @@ async def delisted_accounts(
     async for rows in paged(tx, "agencies.unlisted", page=page, after={"after_no": SortColumn("no", starts_after=0)}):
         delisted: list[DelistedAccount] = []
         for row in rows:
-            entries = await _load_entries(tx, row["account_id"]) if row["trace"] else ()
+            may_have_entries = bool(row["trace"])
+            entries = await _load_entries(tx, row["account_id"]) if may_have_entries else ()
             user = _build_user(row, row["agency_name"], entries, listed_roles)
             if account := _find_delisting(user, lists):
                 delisted.append(account)
@@ -122,8 +116,8 @@ async def keep_account_open(tx: Transaction, email: str, today: date, *, listed_
     lists = await _load_current_lists(tx)
     if user is None or _find_delisting(user, lists) is None:
         return False
-    if _is_omitted(user, lists):
-        sent_on = lists[user.agency_key]["sent_on"]
+    if is_omitted(user, lists):  # Only an entry can be marked as kept, so the person gets one that is already dropped.
+        sent_on = lists[user.agency_key].sent_on
         await tx.run(
             "agencies.add_omitted",
             agency_key=user.agency_key,
@@ -143,7 +137,7 @@ async def has_moved_since(tx: Transaction, account_id: str, request_id: str, *, 
     A user who is on the list of the agency on the form has not moved, so correcting a wrong list restores the access.
     """
     entries = await _load_entries(tx, account_id)
-    for agency_key, dropped_on in _list_former_agencies(entries, normalise_agency(own_agency)).items():
+    for agency_key, dropped_on in list_former_agencies(entries, normalise_agency(own_agency)).items():
         if await tx.row(
             "agencies.list_after_request", request_id=request_id, agency_key=agency_key, sent_on=dropped_on
         ):
@@ -153,26 +147,15 @@ async def has_moved_since(tx: Transaction, account_id: str, request_id: str, *, 
 
 async def load_listing_keys(tx: Transaction, account_id: str) -> set[str]:
     """Return the keys of the agencies that list a user, or once did."""
-    return {entry["agency_key"] for entry in await _load_entries(tx, account_id)}
+    return {entry.agency_key for entry in await _load_entries(tx, account_id)}
 
 
-def _list_former_agencies(entries: Sequence[Row], own_key: str) -> dict[str, str]:
-    """Return the date on which each agency dropped a person who went to another one."""
-    present_keys = {entry["agency_key"] for entry in entries if entry["dropped_on"] is None}
-    if own_key in present_keys:
-        return {}
-    drops = [entry for entry in entries if entry["agency_key"] not in present_keys]
-    last_drops = {entry["agency_key"]: entry["dropped_on"] for entry in sorted(drops, key=itemgetter("dropped_on"))}
-    if last_drops and not present_keys:  # An administrator decides about a person who is on no list (rule 8).
-        del last_drops[max(last_drops, key=last_drops.__getitem__)]
-    return last_drops
+async def _load_current_lists(tx: Transaction) -> dict[str, CurrentList]:
+    rows = await tx.rows("agencies.current_lists")
+    return {row["agency_key"]: CurrentList(agency=row["agency"], sent_on=row["sent_on"]) for row in rows}
 
 
-async def _load_current_lists(tx: Transaction) -> dict[str, Row]:
-    return {row["agency_key"]: row for row in await tx.rows("agencies.current_lists")}
-
-
-async def _find_user(tx: Transaction, email: str, listed_roles: Collection[str]) -> _AgencyUser | None:
+async def _find_user(tx: Transaction, email: str, listed_roles: Collection[str]) -> AgencyUser | None:
     row = await tx.row("agencies.user_by_address", email_key=normalize_address(email))
     if row is None:
         return None
@@ -182,8 +165,8 @@ async def _find_user(tx: Transaction, email: str, listed_roles: Collection[str])
     return _build_user(row, agency_name, await _load_entries(tx, row["account_id"]), listed_roles)
 
 
-def _build_user(row: Row, agency_name: str, entries: Sequence[Row], listed_roles: Collection[str]) -> _AgencyUser:
-    return _AgencyUser(
+def _build_user(row: Row, agency_name: str, entries: Sequence[ListEntry], listed_roles: Collection[str]) -> AgencyUser:
+    return AgencyUser(
         account_id=row["account_id"],
         name=f"{row['first_name']} {row['last_name']}",
         agency_key=normalise_agency(agency_name),
@@ -197,40 +180,21 @@ async def _list_addresses(tx: Transaction, account_id: str) -> list[str]:
     return [row["email_key"] for row in await tx.rows("agencies.addresses_of", account_id=account_id)]
 
 
-async def _load_entries(tx: Transaction, account_id: str) -> list[Row]:
-    entries: list[Row] = []
+async def _load_entries(tx: Transaction, account_id: str) -> list[ListEntry]:
+    """Return a person's entries on all agencies' lists, under the present address and the former ones."""
+    entries = []
     for address in await _list_addresses(tx, account_id):
-        entries += await tx.rows("agencies.entries", account_id=account_id, email_key=address)
+        for row in await tx.rows("agencies.entries", account_id=account_id, email_key=address):
+            entries.append(ListEntry(row["agency_key"], row["dropped_on"], is_reviewed=row["kept_on"] is not None))
     return entries
 
 
-def _find_delisting(user: _AgencyUser, lists: Mapping[str, Row]) -> DelistedAccount | None:
-    """Return the list that puts an account's eligibility in question, or None."""
-    if any(entry["dropped_on"] is None for entry in user.entries):
+def _find_delisting(user: AgencyUser, lists: Mapping[str, CurrentList]) -> DelistedAccount | None:
+    drop = find_unreviewed_drop(user, lists)
+    if drop is None:
         return None
-    if drops := _list_unreviewed_drops(user.entries):
-        dropped_on, agency_key = max(drops)
-    elif _is_omitted(user, lists):
-        dropped_on, agency_key = lists[user.agency_key]["sent_on"], user.agency_key
-    else:
-        return None
-    return DelistedAccount(user.account_id, lists[agency_key]["agency"], date.fromisoformat(dropped_on), user.is_active)
-
-
-def _list_unreviewed_drops(entries: Sequence[Row]) -> list[tuple[str, str]]:
-    """Return the date and agency of each agency's last drop, unless the account was kept after it.
-
-    An earlier drop does not count, because a list that replaces a person's address drops the former one.
-    """
-    last_drops = {entry["agency_key"]: entry["dropped_on"] for entry in sorted(entries, key=itemgetter("dropped_on"))}
-    drops = {(entry["dropped_on"], entry["agency_key"]) for entry in entries if entry["kept_on"] is None}
-    return [(dropped_on, agency_key) for dropped_on, agency_key in drops if dropped_on == last_drops[agency_key]]
-
-
-def _is_omitted(user: _AgencyUser, lists: Mapping[str, Row]) -> bool:
-    """Return whether the user must be on the agency's list, but has never been, which is possible after an import."""
-    was_listed = any(entry["agency_key"] == user.agency_key for entry in user.entries)
-    return user.needs_listing and user.agency_key in lists and not was_listed
+    agency = lists[drop.agency_key].agency
+    return DelistedAccount(user.account_id, agency, date.fromisoformat(drop.dropped_on), user.is_active)
 
 
 async def record_training(tx: Transaction, registration_id: str, *, trained_on: date, by: str, now: datetime) -> bool:
