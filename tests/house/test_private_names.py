@@ -23,7 +23,6 @@ def test_the_product_uses_no_other_private_name():
         "_consume",
         "_hashes",
         "_left_out",
-        "_read_products",
         "_sanctions_by_scope",
         "_sanctions_by_serial",
         "_serve",
