@@ -15,7 +15,7 @@ from store.contract import Transaction
 from store.patients import value_counts
 from store.patients.value_counts import Uncounted
 
-_ALL_PATIENTS: Final = ""
+_EVERYBODY: Final = ""
 """The stand-in for a hash under which the total number of patient keys is stored."""
 _NAMES_MARKER: Final = ""
 """The stand-in for a hash which records that a patient key has been counted, together with its two names."""
@@ -27,8 +27,8 @@ async def load_value_frequencies(tx: Transaction, forms: Iterable[NameVariant], 
     """Load into ``counts`` the frequencies that it lacks for these variants."""
     if missing := {value for variant in forms for value in variant.values} - counts.keys_with.keys():
         hashes = {value: _hash(value) for value in missing}
-        stored = await value_counts.load_counts(tx, [_ALL_PATIENTS, *hashes.values()])
-        counts.patients = stored.get(_ALL_PATIENTS, 0)
+        stored = await value_counts.load_counts(tx, [_EVERYBODY, *hashes.values()])
+        counts.patients = stored.get(_EVERYBODY, 0)
         counts.keys_with |= {value: stored.get(hashed, 0) for value, hashed in hashes.items()}
 
 
@@ -37,7 +37,7 @@ async def find_uncounted_values(tx: Transaction, forms: Iterable[NameVariant]) -
 
     A key has one name, but may have many homes. For example, a new patient with a phone number gives::
 
-        {(key, _NAMES_MARKER): [_ALL_PATIENTS, last_name_hash, first_name_hash], (key, phone_hash): [phone_hash]}
+        {(key, _NAMES_MARKER): [_EVERYBODY, last_name_hash, first_name_hash], (key, phone_hash): [phone_hash]}
     """
     variants = list(forms)
     if not variants:
@@ -48,7 +48,7 @@ async def find_uncounted_values(tx: Transaction, forms: Iterable[NameVariant]) -
         last_name, first_name, *homes = variant.values
         names_marker = (variant.key, _NAMES_MARKER)
         if names_marker not in stored_markers:  # Most records are of a counted patient, and hashing is slow.
-            hashes_by_marker.setdefault(names_marker, [_ALL_PATIENTS, _hash(last_name), _hash(first_name)])
+            hashes_by_marker.setdefault(names_marker, [_EVERYBODY, _hash(last_name), _hash(first_name)])
         for home_hash in map(_hash, homes):
             home_marker = (variant.key, home_hash)
             if home_marker not in stored_markers:
