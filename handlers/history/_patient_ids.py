@@ -6,10 +6,10 @@ patient had at the time. Since then, the patient may have been merged or separat
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence, Set
+from collections.abc import Collection, Sequence, Set
 from dataclasses import dataclass, replace
 
-from handlers.patients.keys import KEY_DIGITS, split_patient_id
+from handlers.patients.keys import extract_keys, split_patient_id
 from handlers.patients.persons import load_record_set
 from store.contract import Transaction
 from store.patients import patients
@@ -36,7 +36,7 @@ class PatientIds:
     @property
     def stored_keys(self) -> set[str]:
         """Return the patients' keys, and those from before the corrections."""
-        return extract_patient_keys(self.all_ids) | {correction.former_key for correction in self.corrections}
+        return extract_keys(self.all_ids) | {correction.former_key for correction in self.corrections}
 
     def matches(self, patient_id: str) -> bool:
         """Return whether an ID names one of these patients. An ID without a suffix stands for all persons who share the key."""
@@ -75,11 +75,6 @@ async def find_equivalent_ids(tx: Transaction, patient_ids: Collection[str]) -> 
 
 async def add_corrections(tx: Transaction, ids: PatientIds) -> PatientIds:
     """Return the IDs with the corrections that lead to these patients, and not to a namesake."""
-    followed = await corrections.load_followed(tx, extract_patient_keys(ids.all_ids))
+    followed = await corrections.load_followed(tx, extract_keys(ids.all_ids))
     own = [correction for correction in followed if ids.matches(correction.patient_key + correction.part)]
     return replace(ids, corrections=own)
-
-
-def extract_patient_keys(patient_ids: Iterable[str]) -> set[str]:
-    """Return the IDs without their suffixes."""
-    return {patient_id[:KEY_DIGITS] for patient_id in patient_ids}

@@ -13,9 +13,9 @@ from enum import IntEnum
 from functools import partial
 from typing import Final
 
-from handlers.history._patient_ids import PatientIds, add_corrections, extract_patient_keys, find_equivalent_ids
+from handlers.history._patient_ids import PatientIds, add_corrections, find_equivalent_ids
 from handlers.history.audit_rows import typed_names
-from handlers.patients.keys import Person, patient_key
+from handlers.patients.keys import Person, extract_keys, patient_key
 from handlers.patients.model import NameVariant, ValueFrequencies, compare
 from handlers.patients.name_variants import build_name_variant
 from handlers.patients.persons import load_patients_with_unprojected, select_patient_records
@@ -149,7 +149,7 @@ async def find_former_keys(tx: Transaction, people: Collection[str]) -> set[str]
         return set()
     own_ids = (await find_equivalent_ids(tx, people)).all_ids
     former_ids = await patients.find_former_ids(tx, own_ids)
-    return extract_patient_keys(former_ids) - extract_patient_keys(own_ids)
+    return extract_keys(former_ids) - extract_keys(own_ids)
 
 
 async def _hide_other_names(
@@ -189,7 +189,7 @@ async def _load_name_variants(tx: Transaction, patient_ids: Collection[str], bor
     """Return each name and birth date in the patients' records, including the records that await projection."""
     unprojected = UnprojectedRecords(tx)
     await unprojected.read([born_on])
-    persons = await load_patients_with_unprojected(unprojected, extract_patient_keys(patient_ids))
+    persons = await load_patients_with_unprojected(unprojected, extract_keys(patient_ids))
     reported = {read_fill_patient(entry.row) for entry in select_patient_records(patient_ids, persons)}
     return {_build_name_variant(patient.last_name, patient.first_name, patient.born_on) for patient in reported}
 
