@@ -1,10 +1,10 @@
 """Match records with the open errors that they correct, in time that grows only with the number of both (rule 47).
 
-An error's field is empty if it was itself wrong, and then matches any value. So errors are grouped by their pattern: the
-fields that they have, and the sender if they name no dispenser. Each record is then looked up once for each combination of
-empty fields that occurs, which is nearly always one.
+An error's field is empty if it was itself wrong, and then matches any value. For example, a record of prescription 7 is rejected
+for its date filled. A later record of that pharmacy, prescription and fill then corrects it, whatever its date.
 
-A record is a tuple with the fields of ``ArrivedRecord``, of which the optional ones may be left out.
+So errors are grouped by their *pattern*, and each record is looked up once for each combination of empty fields that occurs,
+which is nearly always one. A caller may pass a record as a plain tuple with the first fields of ``ArrivedRecord``.
 """
 
 from __future__ import annotations
@@ -19,7 +19,9 @@ from messages.asap.values import IDENTIFIER_CHARS_MAX
 from store.contract import Transaction
 from store.dispensing.awaited_changes import AwaitedChange, Change, drop_undone, read_awaited_change
 
+_ANY: Final = ""
 _Pattern = tuple[str, ...]
+"""The fields of ``ArrivedRecord`` from ``sender`` to ``partial_fill``, each of which may be ``_ANY``."""
 _PATTERN_LENGTH: Final = 6
 _AFTER_ALL_TIMES: Final = "9999"
 _ASAP_NUMBER_CHARS_MAX: Final = 25
@@ -48,7 +50,10 @@ class ArrivedRecord(NamedTuple):
 
 
 class _Error(NamedTuple):
+    """The open error of a rejected record."""
+
     no: int
+    """Its row number."""
     reported_on: str
     created_at: str
     """When the sender created the submission that had the error."""
@@ -78,8 +83,11 @@ def _select_corrected(errors: Sequence[_Error], records: Sequence[ArrivedRecord]
         )
         return max((record.created_at for record in corrections), default=None)
 
-    times = ((error, find_latest_correction(error.awaited)) for error in errors)
-    return [error.no for error, corrected_at in times if corrected_at is not None and error.created_at <= corrected_at]
+    def is_corrected(error: _Error) -> bool:
+        corrected_at = find_latest_correction(error.awaited)
+        return corrected_at is not None and error.created_at <= corrected_at
+
+    return [error.no for error in errors if is_corrected(error)]
 
 
 async def find_first_report_days(tx: Transaction, records: Sequence[tuple[str, ...]], *, seq: int) -> list[str]:
@@ -97,8 +105,8 @@ async def find_first_report_days(tx: Transaction, records: Sequence[tuple[str, .
 
 
 async def _load_errors(tx: Transaction, records: Sequence[tuple[str, ...]], seq: int) -> dict[_Pattern, list[_Error]]:
-    dispensers = {"", *(dispenser for _sender, dispenser, *_rest in records)}
-    prescriptions = {"", *(prescription for _sender, _dispenser, prescription, *_rest in records)}
+    dispensers = {_ANY, *(dispenser for _sender, dispenser, *_rest in records)}
+    prescriptions = {_ANY, *(prescription for _sender, _dispenser, prescription, *_rest in records)}
     rows = await tx.rows(
         "submissions.correctable",
         seq=seq,
@@ -106,10 +114,12 @@ async def _load_errors(tx: Transaction, records: Sequence[tuple[str, ...]], seq:
         prescriptions=json.dumps(sorted(prescriptions)),
     )
     errors = defaultdict(list)
-    for no, sender, dispenser, number, *rest_of_key, reported_on, awaited, created_at in rows:
-        error = _Error(no, reported_on, created_at or "", read_awaited_change(json.loads(awaited)))
-        for meant_number in _list_meant_numbers(number):
-            errors[_build_pattern(sender, (dispenser, meant_number, *rest_of_key))].append(error)
+    for row in rows:
+        awaited = read_awaited_change(json.loads(row["awaited_change"]))
+        error = _Error(row["no"], row["reported_on"], row["created_at"] or "", awaited)
+        for number in _list_meant_numbers(row["prescription_number"]):
+            key = (row["dispenser"], number, row["filled_on"], row["fill_number"], row["partial_fill"])
+            errors[_build_pattern(row["sender"], *key)].append(error)
     return errors
 
 
@@ -124,9 +134,9 @@ def _list_meant_numbers(number: str) -> set[str]:
     return {number, *filter(None, map(str.strip, meant))}
 
 
-def _build_pattern(sender: str, fields: Sequence[str]) -> _Pattern:
-    has_dispenser = bool(fields[0])
-    return ("" if has_dispenser else sender, *fields)
+def _build_pattern(sender: str, dispenser: str, *rest_of_key: str) -> _Pattern:
+    """Return a pattern. Any sender may correct a dispenser's error, but only its own sender one without a dispenser."""
+    return (_ANY if dispenser else sender, dispenser, *rest_of_key)
 
 
 def _match(records: Sequence[tuple[str, ...]], errors: dict[_Pattern, list[_Error]]) -> Iterator[tuple[int, _Pattern]]:
@@ -135,7 +145,7 @@ def _match(records: Sequence[tuple[str, ...]], errors: dict[_Pattern, list[_Erro
     for are_present in combinations:
         for index, record in enumerate(records):
             sender, *fields = record[:_PATTERN_LENGTH]
-            kept = [value if is_present else "" for value, is_present in zip(fields, are_present, strict=True)]
-            pattern = _build_pattern(sender, kept)
+            kept = [value if is_present else _ANY for value, is_present in zip(fields, are_present, strict=True)]
+            pattern = _build_pattern(sender, *kept)
             if pattern in errors:
                 yield index, pattern

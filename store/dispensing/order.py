@@ -16,9 +16,10 @@ A ``Receipt`` says how a message reached us:
 from __future__ import annotations
 
 from bisect import insort
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 from store.contract import Transaction, parse_timestamp
@@ -47,9 +48,10 @@ class MessageStamp(NamedTuple):
 class _Message:
     """A message with its receipt, while it is being sorted."""
 
-    said: MessageStamp
+    stamp: MessageStamp
     receipt: Receipt
-    arrived_at: datetime
+    estimated_arrival: datetime
+    """The receipt's time of arrival, adjusted for whole seconds and for the order in the queue."""
     effective_at: datetime
     """The time by which the message is ordered. It starts as the sender's time, and is then capped."""
     is_change: bool
@@ -60,7 +62,7 @@ class _Message:
     @property
     def receipt_order(self) -> tuple[int, datetime, tuple[int, int]]:
         """The sort key for the order of receipt."""
-        return self.clock_resets, self.arrived_at, self.receipt.place
+        return self.clock_resets, self.estimated_arrival, self.receipt.place
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,22 +84,15 @@ class MessageOrder:
 
         Messages without a receipt come first, in the order of their times.
         """
-        without_receipt = {said for said in messages if not self._has_receipt(said)}
+        without_receipt = {stamp for stamp in messages if not self._has_receipt(stamp)}
+        received = self._sort_by_receipt(set(messages) - without_receipt, changes)
+        _cap_at_arrival(received)
         ordered: list[_Message] = []
-        latest_arrival: datetime | None = None
-        for message in self._sort_by_receipt(set(messages) - without_receipt, changes):
-            latest_arrival = max(message.arrived_at, latest_arrival or message.receipt.arrived_at)
-            message.effective_at = min(message.effective_at, latest_arrival)
-            # Two quirks of clocks can make an earlier message look newer. A tie leaves the two in the order of receipt.
-            for earlier in ordered:
-                if _is_from_future(earlier, message):
-                    earlier.effective_at = message.effective_at
-                elif _may_be_in_same_second(earlier, message):
-                    message.effective_at = earlier.effective_at
-            # The loop above may have changed the times of earlier messages.
-            ordered.sort(key=_get_effective_time)
+        for message in received:
+            _tie_with_seemingly_newer(message, ordered)
+            ordered.sort(key=_get_effective_time)  # A tie may have changed the times of earlier messages.
             insort(ordered, message, key=_get_effective_time)
-        return [*sorted(without_receipt), *(message.said for message in ordered)]
+        return [*sorted(without_receipt), *(message.stamp for message in ordered)]
 
     def surely_follows(self, message: MessageStamp, last: MessageStamp) -> bool:
         """Return whether a message takes effect after a record's ``last`` message, whatever came before that."""
@@ -124,35 +119,67 @@ class MessageOrder:
         if self.sort_by_effect(both, changes)[-1] == void:
             return void
         have_receipts = all(map(self._has_receipt, both))
-        is_received_later = have_receipts and self._sort_by_receipt(both, changes)[-1].said == void
+        is_received_later = have_receipts and self._sort_by_receipt(both, changes)[-1].stamp == void
         if is_received_later or void.at == transaction.at:
             return MessageStamp(transaction.at, max(void.seq, transaction.seq))
         return None
 
-    def _has_receipt(self, said: MessageStamp) -> bool:
+    def _has_receipt(self, stamp: MessageStamp) -> bool:
         """Return whether a message can be ordered by receipt. Imported data, and messages no longer in the inbox, cannot."""
-        return said.seq in self.receipts and bool(said.at) and not is_imported(said.at)
+        return stamp.seq in self.receipts and bool(stamp.at) and not is_imported(stamp.at)
 
     def _sort_by_receipt(self, messages: Iterable[MessageStamp], changes: Collection[MessageStamp]) -> list[_Message]:
         """Return the messages in the order in which they were received, even if our clock was set back in between."""
-        received: list[_Message] = []
-        last_arrivals: dict[tuple[str, str], datetime] = {}
-        for said in sorted(messages, key=lambda said: (self.receipts[said.seq].place, said.at)):
-            receipt = self.receipts[said.seq]
-            senders_time = receipt.made_at or parse_timestamp(said.at)
-            arrived_at = _estimate_arrival(receipt, is_change=said in changes)
-            message = _Message(said, receipt, arrived_at, effective_at=senders_time, is_change=said in changes)
-            if received:
-                previous = received[-1]
-                message.clock_resets = previous.clock_resets
-                if receipt.taken_at < previous.receipt.taken_at - _JITTER:
-                    message.clock_resets += 1
-                    last_arrivals.clear()
-            if receipt.route:  # A backdated message must not overtake the one that was ahead of it in the queue.
-                message.arrived_at = max(arrived_at, last_arrivals.get(receipt.route, arrived_at))
-                last_arrivals[receipt.route] = message.arrived_at
-            received.append(message)
+        taken = sorted(messages, key=lambda stamp: (self.receipts[stamp.seq].place, stamp.at))
+        received = [self._build_message(stamp, is_change=stamp in changes) for stamp in taken]
+        _count_clock_resets(received)
+        _keep_order_of_queues(received)
         return sorted(received, key=lambda message: message.receipt_order)
+
+    def _build_message(self, stamp: MessageStamp, *, is_change: bool) -> _Message:
+        receipt = self.receipts[stamp.seq]
+        senders_time = receipt.made_at or parse_timestamp(stamp.at)
+        return _Message(stamp, receipt, _estimate_arrival(receipt, is_change=is_change), senders_time, is_change)
+
+
+def _count_clock_resets(taken: Sequence[_Message]) -> None:
+    """Set ``clock_resets`` of messages that are in the order in which workers took them."""
+    for previous, message in pairwise(taken):
+        was_set_back = message.receipt.taken_at < previous.receipt.taken_at - _JITTER
+        message.clock_resets = previous.clock_resets + was_set_back
+
+
+def _keep_order_of_queues(taken: Sequence[_Message]) -> None:
+    """Delay the arrival of a backdated message, so that it does not overtake one that was ahead of it in its queue."""
+    ahead_by_route: dict[tuple[str, str], _Message] = {}
+    for message in taken:
+        if route := message.receipt.route:
+            ahead = ahead_by_route.get(route)
+            if ahead is not None and ahead.clock_resets == message.clock_resets:
+                message.estimated_arrival = max(message.estimated_arrival, ahead.estimated_arrival)
+            ahead_by_route[route] = message
+
+
+def _cap_at_arrival(received: Sequence[_Message]) -> None:
+    """Cap each sender's time at the latest arrival so far, so that the cap never runs backward."""
+    if not received:
+        return
+    cap = received[0].receipt.arrived_at
+    for message in received:
+        cap = max(cap, message.estimated_arrival)
+        message.effective_at = min(message.effective_at, cap)
+
+
+def _tie_with_seemingly_newer(message: _Message, earlier_messages: Iterable[_Message]) -> None:
+    """Give two messages the same time if only a quirk of clocks makes the earlier one look newer.
+
+    A tie leaves the two in the order of receipt.
+    """
+    for earlier in earlier_messages:
+        if _is_from_future(earlier, message):
+            earlier.effective_at = message.effective_at
+        elif _may_be_in_same_second(earlier, message):
+            message.effective_at = earlier.effective_at
 
 
 def _estimate_arrival(receipt: Receipt, *, is_change: bool) -> datetime:
@@ -185,5 +212,5 @@ def _may_be_in_same_second(earlier: _Message, message: _Message) -> bool:
     """Return whether the message only appears older because headers have whole seconds, while our clock has fractions."""
     start_of_second = earlier.effective_at.replace(microsecond=0)
     is_in_same_second = start_of_second <= message.effective_at < earlier.effective_at
-    is_truncated = is_in_same_second and not parse_timestamp(message.said.at).microsecond
+    is_truncated = is_in_same_second and not parse_timestamp(message.stamp.at).microsecond
     return is_truncated and (message.is_change or message.receipt.arrived_at - message.effective_at < _PROMPT_DELIVERY)
