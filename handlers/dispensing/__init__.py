@@ -31,10 +31,10 @@ Words with a special meaning:
 Read the main modules in this order:
 
 1. ``submissions.py`` has ``store_submission``, the path of a file or a list of records. ``records.py`` handles single ones.
-2. ``parsing.py`` (ASAP) and ``json_records.py`` (JSON) run the checks that need no database.
+2. ``parsing.py`` (ASAP) and ``record_lists.py`` (JSON) run the checks that need no database.
 3. ``register_checks.py`` and ``apply_checks.py`` run the checks that need it, and ``reports.py`` builds the status report.
    ``_comparison.py`` adds its warnings about fills that are not in effect as they were sent.
-4. ``follow_up.py`` updates open errors and deadlines. ``failed_files.py`` and ``_attempts.py`` cover failed and resent files.
+4. ``follow_up.py`` updates open errors. ``failed_files.py`` and ``_attempts.py`` cover failed and resent files.
 5. ``coverage.py``, ``gaps.py`` and ``deadlines.py`` find the missing and overdue days, and ``sweeps.py`` sends the reminders.
 6. ``dispensers.py`` maintains the register, and ``contacts.py`` accepts files and zero reports from contacts.
 """

@@ -34,7 +34,7 @@ from store.dispensing.submissions import EarlierSubmission
 
 @dataclass(frozen=True, slots=True)
 class SubmissionAttempt:
-    """A checked submission. ``store_submission`` describes the fields that are its arguments."""
+    """A checked submission."""
 
     context: AnyContext
     submission: ParsedSubmission
@@ -42,7 +42,7 @@ class SubmissionAttempt:
     earlier: EarlierSubmission | None
     """The sender's earlier submission with the same transaction number, whatever its content."""
     resent: ResentFile
-    """What that earlier submission has settled, if it had the same content. Otherwise it is empty, and ``earlier_seq`` is 0."""
+    """What that earlier submission has settled, if it had the same content. Otherwise it is that of a first attempt."""
     registrations: Sequence[PharmacyRegistration]
     """Each pharmacy's entry in the register, by its index. That of a settled one is blank, so that later steps skip it."""
     checked: CheckedSubmission
@@ -50,6 +50,7 @@ class SubmissionAttempt:
     file_name: str
     body_bytes: int
     contact: str
+    """The person who uploaded the file through a portal. It is empty for any other submission."""
 
     def pharmacies(self) -> Iterator[tuple[Pharmacy, PharmacyRegistration]]:
         """Return each pharmacy as the submission describes it, with its entry in the register."""
@@ -83,7 +84,15 @@ async def check_attempt(
     checked = CheckedSubmission(submission, register_checks, registrations)
     checked.note_differences(resent.differences)  # This warns of settled records that were revised or voided since.
     return SubmissionAttempt(
-        context, submission, earlier, resent, registrations, checked, file_name, body_bytes, contact
+        context=context,
+        submission=submission,
+        earlier=earlier,
+        resent=resent,
+        registrations=registrations,
+        checked=checked,
+        file_name=file_name,
+        body_bytes=body_bytes,
+        contact=contact,
     )
 
 
@@ -118,7 +127,7 @@ def _is_mere_repetition(attempt: SubmissionAttempt) -> bool:
     """Return whether the submission was sent before, and all that remains of it belongs to barred pharmacies."""
     with_records = {run.pharmacy for run in attempt.submission.runs}
     with_zero_reports = {zero_report.pharmacy for zero_report in attempt.submission.zero_reports}
-    was_sent_before = bool(attempt.resent.earlier_seq)
+    was_sent_before = not attempt.resent.is_first_attempt
     return was_sent_before and all(attempt.is_barred(index) for index in with_records | with_zero_reports)
 
 
@@ -134,7 +143,7 @@ async def _mail_reports(attempt: SubmissionAttempt, counts: Sequence[Counts], ne
         attempt.submission,
         attempt.checked,
         counts,
-        sources=attempt.resent.restore_settled(attempt.registrations, newly_warned),
+        registrations=attempt.resent.restore_settled(attempt.registrations, newly_warned),
         file_name=attempt.file_name,
         contact=attempt.contact,
     )

@@ -1,18 +1,20 @@
 """Compare a submission that is sent again with the stored records, and email each warning only once (rules 47, 48).
 
-Nothing is stored again for a settled pharmacy, but its records may have been revised or voided since the first attempt.
+A pharmacy is *settled* if an earlier attempt has processed its records, so that nothing is stored for it again. But those
+records may have changed since. For example, a pharmacy sends a file on Monday, voids one of its fills on Tuesday, and sends
+Monday's file again on Wednesday and Thursday. Both replies warn that the fill stays void, but only Wednesday's is emailed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from handlers.context import AnyContext
-from handlers.dispensing._comparison import Differences, compare_with_stored
+from handlers.dispensing._comparison import Differences, SentRecord, compare_with_stored
 from handlers.dispensing._replacements import order_replacements
-from handlers.dispensing.apply_checks import CheckedSubmission, list_records
+from handlers.dispensing.apply_checks import CheckedSubmission, StoredRun, list_records
 from handlers.dispensing.former_numbers import resolve_former_numbers
 from handlers.dispensing.parsing import ParsedSubmission
 from handlers.dispensing.register_checks import PharmacyRegistration, load_checks_and_registrations
@@ -21,7 +23,13 @@ from messages.asap.report import RESULT_CHECKS, FileReport
 from store.dispensing import repeats
 
 _RECOMPUTED_CHECKS: Final = ("R33", "R34")
-"""The comparison finds these warnings again if they still hold. Most warnings R32 are found only while records are stored."""
+"""The warnings that a record is outdated, or differs from the stored one. The comparison finds them again if they still hold.
+
+It does not find most warnings that a fill is reported twice (R32), so those are kept from the earlier report.
+"""
+_StoredReport = Mapping[str, Any]
+_Warnings = dict[str, str | None]
+"""A key that identifies each warning about the stored result, with the label of its pharmacy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,64 +37,89 @@ class ResentFile:
     """What has become of the settled pharmacies' records. The default stands for a first attempt."""
 
     earlier_seq: int = 0
-    earlier_report: Mapping[str, Any] = field(default_factory=dict)
+    earlier_report: _StoredReport = field(default_factory=dict)
     settled: SettledPharmacies = field(default_factory=SettledPharmacies)
     """Its report lacks the warnings that ``differences`` replaces."""
     differences: Differences = field(default_factory=dict)
-    sources: Sequence[PharmacyRegistration] = ()
+    registrations: Sequence[PharmacyRegistration] = ()
+    """Each pharmacy's entry in the register of dispensers."""
 
     @classmethod
     async def compare(
-        cls, context: AnyContext, read: ParsedSubmission, earlier_seq: int, report: Mapping[str, Any]
+        cls, context: AnyContext, submission: ParsedSubmission, earlier_seq: int, earlier_report: _StoredReport
     ) -> ResentFile:
-        """Compare the records that the attempt with this report accepted, if their sender may still report them."""
-        settled = SettledPharmacies.of(read, report)
-        runs = tuple(run for run in read.runs if run.pharmacy in settled.places)
-        products = {product for run in runs for content in run.contents for product in content.products}
-        register_checks, sources = await load_checks_and_registrations(context, read.pharmacies, products)
-        checked = CheckedSubmission(replace(read, runs=runs), register_checks, sources)
-        checked.relocate(await resolve_former_numbers(context.tx, checked.runs, sources))
-        records = list_records(await order_replacements(context.tx, checked.runs))
-        rejected_lines = {fault["line"] for fault in report["faults"] if fault["severity"] == "error"}
-        accepted = (record for record in records if record.line not in rejected_lines)
-        differences = await compare_with_stored(context.tx, accepted)
-        return cls(earlier_seq, report, replace(settled, report=_drop_recomputed(report)), differences, sources)
+        """Compare the records that the earlier attempt accepted, if their sender may still report them."""
+        settled = SettledPharmacies.of(submission, earlier_report)
+        settled_runs = tuple(run for run in submission.runs if run.pharmacy in settled.places)
+        products = {product for run in settled_runs for content in run.contents for product in content.products}
+        register_checks, registrations = await load_checks_and_registrations(context, submission.pharmacies, products)
+        checked = CheckedSubmission(replace(submission, runs=settled_runs), register_checks, registrations)
+        checked.relocate(await resolve_former_numbers(context.tx, checked.runs, registrations))
+        runs = await order_replacements(context.tx, checked.runs)
+        return cls(
+            earlier_seq=earlier_seq,
+            earlier_report=earlier_report,
+            settled=replace(settled, report=_drop_recomputed(earlier_report)),
+            differences=await compare_with_stored(context.tx, _list_accepted_records(runs, earlier_report)),
+            registrations=registrations,
+        )
+
+    @property
+    def is_first_attempt(self) -> bool:
+        """Return whether the submission was not sent before."""
+        return not self.earlier_seq
 
     def has_same_warnings(self, report: FileReport) -> bool:
         """Return whether the earlier report still describes the result."""
-        return _describe_warnings(self.earlier_report["faults"]) == _describe_warnings(_list_faults(report))
+        return _index_warnings(self.earlier_report["faults"]) == _index_listed_warnings(report)
 
-    async def record_new_warnings(self, context: AnyContext, read: ParsedSubmission, report: FileReport) -> set[int]:
-        """Return the indexes of the settled pharmacies with warnings that were not emailed yet, and store that they are now."""
-        unlisted = _describe_unlisted_warnings(report)
-        if unlisted and not self.earlier_seq:  # The stored report will not show that they were emailed.
-            await repeats.put_emailed_warnings(context.tx, context.seq, unlisted)
+    async def record_new_warnings(
+        self, context: AnyContext, submission: ParsedSubmission, report: FileReport
+    ) -> set[int]:
+        """Store which warnings are being emailed. Return the indexes of the settled pharmacies that have a new one."""
+        if self.is_first_attempt:
+            await _record_unlisted_warnings(context, report)
         if not self.differences:
             return set()
+        labels = await self._record_warnings_of_resend(context, report)
+        return {index for index in self.settled.places if submission.pharmacies[index].label in labels}
+
+    async def _record_warnings_of_resend(self, context: AnyContext, report: FileReport) -> set[str | None]:
+        """Store the warnings that no earlier attempt has emailed, and return the labels of their pharmacies."""
         emailed = await repeats.load_emailed_warnings(context.tx, self.earlier_seq)
-        warnings = _describe_warnings(_list_faults(report)) | unlisted
-        new_warnings = warnings.keys() - emailed - _describe_warnings(self.earlier_report["faults"]).keys()
-        if new_warnings:
-            await repeats.put_emailed_warnings(context.tx, self.earlier_seq, emailed | new_warnings)
-        labels = {warnings[warning] for warning in new_warnings}
-        return {index for index in self.settled.places if read.pharmacies[index].label in labels}
+        warnings = _index_listed_warnings(report) | _index_unlisted_warnings(report)
+        new_keys = warnings.keys() - emailed - _index_warnings(self.earlier_report["faults"]).keys()
+        if new_keys:
+            await repeats.put_emailed_warnings(context.tx, self.earlier_seq, emailed | new_keys)
+        return {warnings[key] for key in new_keys}
 
-    def restore_settled(self, sources: Sequence[PharmacyRegistration], indexes: set[int]) -> list[PharmacyRegistration]:
-        """Return the register entries with those of some settled pharmacies, so that their contacts get the email."""
-        return [self.sources[index] if index in indexes else source for index, source in enumerate(sources)]
+    def restore_settled(self, blanked: Sequence[PharmacyRegistration], indexes: set[int]) -> list[PharmacyRegistration]:
+        """Put back the register entries of some settled pharmacies, so that their contacts get the email."""
+        return [self.registrations[index] if index in indexes else entry for index, entry in enumerate(blanked)]
 
 
-def _drop_recomputed(report: Mapping[str, Any]) -> dict[str, Any]:
+async def _record_unlisted_warnings(context: AnyContext, report: FileReport) -> None:
+    """Store the warnings for which a first attempt's report has no room. It will not show that they were emailed."""
+    if unlisted := _index_unlisted_warnings(report):
+        await repeats.put_emailed_warnings(context.tx, context.seq, unlisted)
+
+
+def _list_accepted_records(runs: Sequence[StoredRun], earlier_report: _StoredReport) -> Iterator[SentRecord]:
+    rejected_lines = {fault["line"] for fault in earlier_report["faults"] if fault["severity"] == "error"}
+    return (record for record in list_records(runs) if record.line not in rejected_lines)
+
+
+def _drop_recomputed(report: _StoredReport) -> _StoredReport:
     kept = [fault for fault in report["faults"] if fault["check"] not in _RECOMPUTED_CHECKS]
     return {**report, "faults": kept}
 
 
-def _list_faults(report: FileReport) -> Iterable[Mapping[str, Any]]:
-    return (fault.as_json() for fault in report.faults)
+def _index_listed_warnings(report: FileReport) -> _Warnings:
+    return _index_warnings(fault.as_json() for fault in report.faults)
 
 
-def _describe_unlisted_warnings(report: FileReport) -> dict[str, str | None]:
-    """Do as ``_describe_warnings`` for the unlisted ones. Those of one pharmacy and check count as one."""
+def _index_unlisted_warnings(report: FileReport) -> _Warnings:
+    """Return the warnings that a report only counts. Those of one pharmacy and check share a key."""
     return {
         f"{label} {check}": label
         for label, unlisted in report.unlisted.items()
@@ -94,8 +127,7 @@ def _describe_unlisted_warnings(report: FileReport) -> dict[str, str | None]:
     }
 
 
-def _describe_warnings(faults: Iterable[Mapping[str, Any]]) -> dict[str, str | None]:
-    """Return a text that identifies each warning about the result, with the label of its pharmacy."""
+def _index_warnings(faults: Iterable[Mapping[str, Any]]) -> _Warnings:
     return {
         f"{fault['line']} {fault['message']}": fault["pharmacy"] for fault in faults if fault["check"] in RESULT_CHECKS
     }

@@ -12,7 +12,7 @@ from typing import Final
 from pydantic import JsonValue
 
 from handlers.context import Context
-from handlers.dispensing.reports import find_failure_recipients
+from handlers.dispensing.report_recipients import find_failure_recipients
 from handlers.program.dates import format_local_datetime
 from handlers.rights.users import is_barred
 from handlers.secrets.held_messages import read_held_message

@@ -7,7 +7,8 @@ from datetime import timedelta
 
 from handlers.context import Context, Programme
 from handlers.dispensing.parsing import build_check_rules
-from handlers.dispensing.reports import find_failure_recipients, find_sender_contact, get_pharmacy_number
+from handlers.dispensing.report_recipients import find_failure_recipients, find_sender_contact
+from handlers.dispensing.reports import get_pharmacy_number
 from messages.message import normalize_address
 from store.dispensing import dispensers, publishers, submissions
 from store.dispensing.dispensers import Dispenser

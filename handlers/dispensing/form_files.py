@@ -5,7 +5,7 @@ A correction may consist of a void and a new record. Either one alone would lose
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from typing import Final
@@ -26,79 +26,96 @@ from handlers.outcomes import Refuse
 from messages.asap.validation_errors import ErrorCollector, Finding, sanitize_identifier
 from store.contract import Transaction
 from store.dispensing import dispensations, submissions
+from store.dispensing.dispensations import Content
+from store.fill_rows import RecordKey
 
-# R30 reports a new record that is already stored, and points to its prescription number (DSP02).
-_FINDING_BY_STATUS: Final = {"new": Finding("R30", "DSP02"), "revise": UNKNOWN_REVISED, "void": UNKNOWN_VOIDED}
+_ALREADY_STORED: Final = Finding("R30", "DSP02")
+_UNKNOWN_BY_STATUS: Final = {"revise": UNKNOWN_REVISED, "void": UNKNOWN_VOIDED}
 _PORTAL_WAIT: Final = timedelta(seconds=10)
 """A portal waits a little longer for the answer. After that, only an email reaches the person."""
 
 
-async def refuse_unless_all_apply(context: AnyContext, read: ParsedSubmission, *, file_name: str, contact: str) -> None:
+async def refuse_unless_all_apply(
+    context: AnyContext, submission: ParsedSubmission, *, file_name: str, contact: str
+) -> None:
     """Refuse the file unless each of its records can do what its status says.
 
-    The person still has the form, so a refusal leaves no submission and no open error. ``read`` is the parsed file, and each of
-    its ``runs`` is a series of valid records with one pharmacy and status. ``contact`` is the person's email address.
+    The person still has the form, so a refusal leaves no submission and no open error. ``contact`` is their email address.
     """
-    products = {product for run in read.runs for content in run.contents for product in content.products}
-    # ``sources`` has each pharmacy's entry in the register of dispensers.
-    register_checks, sources = await load_checks_and_registrations(context, read.pharmacies, products)
-    ledger = ErrorCollector(read.rules, read.report.faults, read.report.faults_total)
-    if not await _may_close_errors(context, read, sources):
-        await _note_conflicts(context.tx, read, sources, ledger)
+    products = {product for run in submission.runs for content in run.contents for product in content.products}
+    register_checks, registrations = await load_checks_and_registrations(context, submission.pharmacies, products)
+    errors = ErrorCollector(submission.rules, submission.report.faults, submission.report.faults_total)
+    if not await _may_close_errors(context, submission, registrations):
+        await _report_conflicts(context.tx, submission, registrations, errors)
 
-    # Run the remaining checks without storing anything. The report is marked as failed because only a refusal uses it.
-    failed_report = replace(read.report, form="failed", faults=ledger.listed, faults_total=ledger.total)
-    failed = replace(read, report=failed_report)
-    dry_run = CheckedSubmission(failed, register_checks, sources)
+    # The remaining checks store nothing, and only a refusal uses their report.
+    as_failed = _mark_as_failed(submission, errors)
+    dry_run = CheckedSubmission(as_failed, register_checks, registrations)
     has_rejected_records = any(counts.with_errors for counts in dry_run.report.pharmacies)
-    if read.runs and not ledger.failed and not has_rejected_records:
+    if submission.runs and not errors.failed and not has_rejected_records:
         return
 
+    needs_email = _has_portal_stopped_waiting(context)
+    if needs_email:
+        await mail_reports(
+            context, as_failed, dry_run, counts=(), registrations=registrations, file_name=file_name, contact=contact
+        )
+    result = build_result(dry_run.report, counts=())
+    raise Refuse("file_failed", dry_run.report.text, is_kept=needs_email, result=result)
+
+
+def _mark_as_failed(submission: ParsedSubmission, errors: ErrorCollector) -> ParsedSubmission:
+    report = replace(submission.report, form="failed", faults=errors.listed, faults_total=errors.total)
+    return replace(submission, report=report)
+
+
+def _has_portal_stopped_waiting(context: AnyContext) -> bool:
     sent_at = context.envelope.sent_at or context.received_at
-    portal_stopped_waiting = context.now - sent_at > _PORTAL_WAIT
-    if portal_stopped_waiting:
-        # ``counts`` says how many records were stored or changed. It is empty, because none were.
-        await mail_reports(context, failed, dry_run, counts=(), sources=sources, file_name=file_name, contact=contact)
-    # ``is_kept`` commits the handler's writes despite the refusal, so that the email is sent.
-    raise Refuse(
-        "file_failed",
-        dry_run.report.text,
-        is_kept=portal_stopped_waiting,
-        result=build_result(dry_run.report, counts=()),
-    )
+    return context.now - sent_at > _PORTAL_WAIT
 
 
 async def _may_close_errors(
-    context: AnyContext, read: ParsedSubmission, sources: Sequence[PharmacyRegistration]
+    context: AnyContext, submission: ParsedSubmission, registrations: Sequence[PharmacyRegistration]
 ) -> bool:
     """Return whether the file has only voids, which may be meant for open errors. Those name no stored record."""
-    numbers = {pharmacy.dispenser for pharmacy in read.pharmacies}
-    numbers.update(number for source in sources if source.known for number in source.known.former_numbers)
-    has_only_voids = bool(read.runs) and all(run.status == "void" for run in read.runs)
+    numbers = {pharmacy.dispenser for pharmacy in submission.pharmacies}
+    numbers.update(
+        number for registration in registrations if registration.known for number in registration.known.former_numbers
+    )
+    has_only_voids = bool(submission.runs) and all(run.status == "void" for run in submission.runs)
     return has_only_voids and await submissions.has_open_errors(context.tx, numbers, [context.envelope.sender])
 
 
-async def _note_conflicts(
-    tx: Transaction, read: ParsedSubmission, sources: Sequence[PharmacyRegistration], ledger: ErrorCollector
+async def _report_conflicts(
+    tx: Transaction, submission: ParsedSubmission, registrations: Sequence[PharmacyRegistration], errors: ErrorCollector
 ) -> None:
-    """Fail the file for each new record that is stored already, and for each revision or void of one that is not."""
-    # A record's last version is active unless it was voided.
-    located = {index: run.contents for index, run in enumerate(read.runs)} | {
-        **await resolve_former_numbers(tx, read.runs, sources)
-    }
-    keys = {content.identity for contents in located.values() for content in contents if content}
-    versions = await dispensations.lock_last_versions(tx, keys)
-    active = {identity for identity, version in versions.items() if version.is_active}
-    for index, run in enumerate(read.runs):
-        for content, to_store, line in zip(run.contents, located[index], run.lines, strict=True):
-            if to_store is None or (to_store.identity in active) == (run.status == "new"):
-                ledger.note(
-                    _FINDING_BY_STATUS[run.status] if to_store else OTHER_OWNER,
+    """Fail the file for each record that cannot do what its status says."""
+    # A record may belong under one of its pharmacy's former numbers.
+    relocated = await resolve_former_numbers(tx, submission.runs, registrations)
+    targets_by_run = [relocated.get(index, run.contents) for index, run in enumerate(submission.runs)]
+    keys = {target.identity for targets in targets_by_run for target in targets if target is not None}
+    last_versions = await dispensations.lock_last_versions(tx, keys)
+    active_keys = {key for key, version in last_versions.items() if version.is_active}
+
+    for run, targets in zip(submission.runs, targets_by_run, strict=True):
+        for sent, target, line in zip(run.contents, targets, run.lines, strict=True):
+            if conflict := _find_conflict(run.status, target, active_keys):
+                errors.note(
+                    conflict,
                     line,
-                    pharmacy=read.pharmacies[run.pharmacy].label,
-                    prescription=sanitize_identifier(content.prescription_number),
-                    fill_date=content.filled_on,
+                    pharmacy=submission.pharmacies[run.pharmacy].label,
+                    prescription=sanitize_identifier(sent.prescription_number),
+                    fill_date=sent.filled_on,
                     fails=True,
                 )
-            elif run.status == "void":  # Its replacement may have the same key.
-                active -= {to_store.identity}
+            elif run.status == "void" and target is not None:  # Its replacement may have the same key.
+                active_keys.discard(target.identity)
+
+
+def _find_conflict(status: str, target: Content | None, active_keys: Container[RecordKey]) -> Finding | None:
+    """Return why a record cannot take effect. ``target`` is None if its key belongs to another pharmacy."""
+    if target is None:
+        return OTHER_OWNER
+    if target.identity in active_keys:
+        return _ALREADY_STORED if status == "new" else None
+    return _UNKNOWN_BY_STATUS.get(status)

@@ -1,28 +1,18 @@
 """Check dispensation records that are sent as JSON, with the same checks and report as an ASAP file (rules 45, 46).
 
 As for a file (``messages.asap.records``), a quick test first proves that a record is valid, and most records pass it.
-The others are converted to ASAP segments and get the full checks.
+The others are converted to ASAP segments and get the full checks. ``record_lists.py`` applies this to a whole list.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import date, datetime
+from datetime import date
 from functools import lru_cache
 from operator import itemgetter
 from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
-from handlers.dispensing.parsing import (
-    Detail,
-    ParsedSubmission,
-    build_check_rules,
-    build_open_error,
-    collect_patients,
-    group_into_runs,
-)
-from handlers.program.policy import Policy
-from messages.asap.blocks import Tally, read_pharmacy
 from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, DispensingChecks
 from messages.asap.fields import (
     ANIMAL,
@@ -33,18 +23,15 @@ from messages.asap.fields import (
     resolve_species,
 )
 from messages.asap.normalization import compile_padding_pattern, normalize_value
-from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules
 from messages.asap.table import compile_values_pattern
-from messages.asap.validation_errors import ErrorCollector, Finding, Subject, sanitize_identifier
-from messages.asap.values import ContentDigest, Memo, Pharmacy, Status, canonical_quantity, iso_date
-from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Prescriber, Record
+from messages.asap.validation_errors import Finding
+from messages.asap.values import Memo, canonical_quantity, iso_date
+from messages.dispensation import Dispenser, Prescriber, Record
 from messages.record_layout import JSON_NAMES, VERSION, normalize_strings, to_segment, to_segments
 from messages.values.identifiers import normalize_ndc, prescribing_number
-from store.contract import format_db_timestamp
-from store.dispensing.dispensations import Content, copy_with_flags
+from store.dispensing.dispensations import Content
 from store.dispensing.registrants import Registrant, read_registrant
-from store.dispensing.submissions import OpenError
 
 _SEPARATOR: Final = "\x1f"  # no text of a record holds a control character
 # These are the text fields that the quick test covers. Other ASAP fields are sent in a record's ``details``, and such a record
@@ -61,7 +48,7 @@ _record_texts = itemgetter(*_RECORD_FIELDS)
 _patient_names = itemgetter("last_name", "first_name", "middle_name", "prefix", "suffix")
 _ASAP_FIELD_BY_NAME = MappingProxyType({name: field for field, name in JSON_NAMES.items()})
 # One regular expression checks the format of all these texts, joined by the separator.
-_is_clean = compile_values_pattern(
+_has_valid_formats = compile_values_pattern(
     VERSION,
     (
         *(_ASAP_FIELD_BY_NAME[f"patient.{name}"] for name in _PATIENT_FIELDS),
@@ -79,6 +66,10 @@ _undated_checks = FieldChecks(VERSION, date.max, Memo(iso_date))
 
 _AGE_YEARS_MAX: Final = 120
 _DAYS_SUPPLY_MAX: Final = 365
+# These are positions in the patient segment (PAT).
+_NAMES: Final = slice(7, 12)
+_SPECIES: Final = 20
+_ANIMAL_NAME: Final = 23
 
 _is_padded = compile_padding_pattern(_SEPARATOR).search
 _Record = TypeVar("_Record", bound=Record)
@@ -101,7 +92,7 @@ def _has_clean_texts(record: Record) -> bool:
     if record.details or record.ingredients or record.additional or patient.details:
         return False
     joined = _SEPARATOR.join([text or "" for text in _patient_texts(vars(patient)) + _record_texts(vars(record))])
-    return bool(_is_clean(joined)) and not _is_padded(joined)
+    return bool(_has_valid_formats(joined)) and not _is_padded(joined)
 
 
 @lru_cache(maxsize=20_000)
@@ -139,18 +130,24 @@ class RecordChecks:
         sold = record.sold_on
         # This is one expression because it runs for every record.
         return bool(
+            # The dates are in order.
             record.written_on <= filled <= self._today
             and self._born_after < patient.date_of_birth <= filled
             and (sold is None or filled <= sold <= self._today)
+            # The amounts are plausible.
             and record.fill_number <= record.refills_authorized
             and 0 < record.days_supply <= _DAYS_SUPPLY_MAX
             and content.quantity
+            # The product is an NDC in its normal form.
             and record.product_qualifier == NDC
             and record.product_id
             and _normalize_ndc(record.product_id, self._ndc_digits) == record.product_id
+            # The patient has a real name.
             and patient.last_name.upper() not in PLACEHOLDERS
             and patient.first_name.upper() not in PLACEHOLDERS
+            # An ID's type or issuer comes only with both the ID and its type.
             and ((patient.id and patient.id_qualifier) or not (patient.id_qualifier or patient.id_jurisdiction))
+            # An animal has an animal's name, and nobody else does.
             and ((patient.animal_name or "").strip() if patient.species == ANIMAL else not patient.animal_name)
             and not _check_prescriber(_prescriber_values(vars(record.prescriber)))
         )
@@ -169,7 +166,7 @@ class RecordChecks:
             findings += self._dispensing.ingredient(ingredient, number)
         # What a prescriber must provide depends on whether the patient is an animal.
         prescriber_findings = _check_prescriber(_prescriber_values(vars(record.prescriber)))
-        species = resolve_species(segments.pat[20], segments.pat[23], segments.pat[7:12])  # Code, animal's name, names.
+        species = resolve_species(segments.pat[_SPECIES], segments.pat[_ANIMAL_NAME], segments.pat[_NAMES])
         findings += filter_prescriber_findings(prescriber_findings, species, record.prescriber.license_number or "")
         if segments.air is not None:
             findings += self._fields.additional(segments.air)
@@ -284,113 +281,3 @@ def _build_registrant(values: tuple[Any, ...]) -> Registrant:
 def _check_prescriber(values: tuple[object, ...]) -> Sequence[Finding]:
     fields = dict(zip(Prescriber.model_fields, values, strict=True))
     return _undated_checks.prescriber(to_segment("PRE", fields, Prescriber))
-
-
-LIST_VERSION = "JSON"
-
-
-class _ListReader:
-    """Check the records of a list one by one, and count them for each dispenser."""
-
-    def __init__(self, rules: CheckRules, created_at: str) -> None:
-        self._checks = RecordChecks(rules)
-        self._created_at = created_at
-        self.ledger = ErrorCollector(rules)
-        self.digest = ContentDigest()
-        self.pharmacies: dict[tuple[object, ...], Pharmacy] = {}
-        self.tallies: list[Tally] = []
-        self.valid_records: list[tuple[int, Status, Content, int, Detail]] = []
-        self.errors: list[OpenError] = []
-
-    def read(self, record: Record, line: int) -> None:
-        """Collect a valid record. For an invalid one, collect the values by which its correction is recognized.
-
-        ``line`` is the record's position in the list, from 1.
-        """
-        original = record.model_dump_json(exclude_none=True)
-        as_sent = record
-        record = normalize_record(as_sent)
-        pharmacy = self._get_or_add_pharmacy(record.dispenser, line)
-        # The digest is a hash of all records, by which a repeated submission is recognized.
-        self.digest.add_record(original)
-        content = self._checks.content(record, original, said_at=self._created_at)
-        # The status report shows the prescription number only in this sanitized form.
-        prescription = sanitize_identifier(content.prescription_number)
-        subject: Subject = "void" if record.status == "void" else "record"
-        faults = []
-        for finding in self._checks.findings(record, content, is_as_sent=record is as_sent):
-            fault = self.ledger.note(
-                finding,
-                line,
-                pharmacy=pharmacy.label,
-                prescription=prescription,
-                fill_date=content.filled_on,
-                of=subject,
-            )
-            if fault is not None:  # None means that the check is switched off.
-                faults.append(fault)
-        tally = self.tallies[pharmacy.index]
-        tally.total += 1
-        if not pharmacy.is_valid or any(fault.severity == "error" for fault in faults):
-            tally.with_errors += 1
-            self.errors.append(build_open_error(content, (*faults, *pharmacy.faults), status=record.status, line=line))
-            return
-        if faults:
-            tally.with_warnings += 1
-            content = copy_with_flags(content, flags="", warnings=" ".join(fault.check for fault in faults))
-        # The later checks of deadlines and exemptions need these values, which are not stored.
-        detail = Detail(
-            dispensed_on(record),
-            record.patient.location or "",
-            record.treatment_type or "",
-            record.dosage_units or "",
-        )
-        self.valid_records.append((pharmacy.index, record.status, content, line, detail))
-
-    def _get_or_add_pharmacy(self, dispenser: Dispenser, line: int) -> Pharmacy:
-        """Return the dispenser as a pharmacy. Note its faults once, at its first record."""
-        values = tuple(vars(dispenser).values())
-        if values not in self.pharmacies:
-            pha = to_segment("PHA", vars(dispenser), Dispenser)
-            index = len(self.pharmacies)
-            self.pharmacies[values] = read_pharmacy(pha, dispenser_findings(dispenser), index, line, self.ledger)
-            self.tallies.append(Tally())
-        return self.pharmacies[values]
-
-
-def parse_record_list(
-    message: DispensationRecordsSubmitted, now: datetime, policy: Policy, *, sent_at: datetime | None = None
-) -> ParsedSubmission:
-    """Check a list of records like a file. Records with errors are reported, and left out of those to store."""
-    rules = build_check_rules(policy, policy.local_date(now))
-    made_at = message.created_at or sent_at  # An undated list is ordered by its timestamp, as a single record is.
-    created_at = format_db_timestamp(min(made_at or now, now))
-    reader = _ListReader(rules, created_at)
-    for line, record in enumerate(message.records, start=1):
-        reader.read(record, line)
-    pharmacies = tuple(reader.pharmacies.values())
-    report = FileReport(
-        version=LIST_VERSION,
-        transaction=message.transaction,
-        form="records",
-        pharmacies=tuple(
-            tally.build_counts(pharmacy) for pharmacy, tally in zip(pharmacies, reader.tallies, strict=True)
-        ),
-        faults=reader.ledger.listed,
-        faults_total=reader.ledger.total,
-        unlisted=reader.ledger.unlisted,
-    )
-    runs = group_into_runs(reader.valid_records)
-    return ParsedSubmission(
-        report=report,
-        control_number=message.transaction,  # The sender's ID for this submission.
-        created_at=created_at,
-        content_digest=str(reader.digest),
-        rules=rules,
-        pharmacies=pharmacies,
-        zero_reports=(),
-        runs=runs,
-        errors=tuple(reader.errors),
-        patients=collect_patients(runs),
-        made_at=made_at,  # Unlike ``created_at``, this is not capped at the time of receipt.
-    )

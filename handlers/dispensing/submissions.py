@@ -33,13 +33,15 @@ from handlers.dispensing._attempts import (
     email_status_report,
     store_status_report,
 )
-from handlers.dispensing._file_voids import finish_overtaking_void, void_transaction
+from handlers.dispensing._file_voids import void_transaction
+from handlers.dispensing._overtaking_voids import finish_overtaking_void
 from handlers.dispensing._record_runs import store_records
-from handlers.dispensing.follow_up import update_deadlines, update_open_errors
+from handlers.dispensing.follow_up import update_open_errors
 from handlers.dispensing.former_numbers import resolve_former_numbers
-from handlers.dispensing.json_records import parse_record_list
 from handlers.dispensing.parsing import ParsedSubmission, read_file
+from handlers.dispensing.record_lists import parse_record_list
 from handlers.dispensing.reports import build_outcome, build_result
+from handlers.dispensing.submitted_days import update_deadlines
 from handlers.dispensing.treatment_programs import protect_records
 from handlers.outcomes import Defer, Done
 from handlers.registry import handles
