@@ -207,7 +207,8 @@ def test_rule_45_json_and_file_give_the_same_result(
     assert in_file.report.form == "records"
     assert json_faults(in_json) == json_faults(in_file)
     assert kept(in_json) == kept(in_file)
-    assert in_json.errors == in_file.errors
+    # A record's line is its position in a list, but the number of its segment in a file.
+    assert [error._replace(line=0) for error in in_json.errors] == [error._replace(line=0) for error in in_file.errors]
     assert in_json.report.pharmacies == in_file.report.pharmacies
     assert [(one.dispenser, tuple(one.fields), one.is_valid) for one in in_json.pharmacies] == [
         (one.dispenser, tuple(one.fields), one.is_valid) for one in in_file.pharmacies
