@@ -143,7 +143,7 @@ async def _mail_reports(attempt: SubmissionAttempt, counts: Sequence[Counts], ne
         attempt.submission,
         attempt.checked,
         counts,
-        registrations=attempt.resent.restore_settled(attempt.registrations, newly_warned),
+        sources=attempt.resent.restore_settled(attempt.registrations, newly_warned),
         file_name=attempt.file_name,
         contact=attempt.contact,
     )

@@ -79,26 +79,23 @@ class CheckedSubmission:
     is_void_of_failed_file: bool
 
     def __init__(
-        self,
-        submission: ParsedSubmission,
-        register_checks: RegisterChecks,
-        registrations: Sequence[PharmacyRegistration],
+        self, read: ParsedSubmission, register_checks: RegisterChecks, sources: Sequence[PharmacyRegistration]
     ) -> None:
-        """Run the checks. ``registrations`` has each pharmacy's entry in the register of dispensers."""
-        self._submission = submission
+        """Check the parsed submission ``read``. ``sources`` has each pharmacy's entry in the register of dispensers."""
+        self._submission = read
         self._register_checks = register_checks
-        self._registrations = registrations
-        self._draft = ReportDraft(submission)
-        self._list_check_ids = cache(partial(_list_check_ids, submission.rules))
+        self._registrations = sources
+        self._draft = ReportDraft(read)
+        self._list_check_ids = cache(partial(_list_check_ids, read.rules))
         self._unknown_revision_lines: set[int] = set()
         self._reported_twice_lines = {
-            fault.line for fault in submission.report.faults if fault.check == _REPORTED_TWICE_CHECK
+            fault.line for fault in read.report.faults if fault.check == _REPORTED_TWICE_CHECK
         }
 
         self.runs = []
-        self.errors = list(submission.errors)
+        self.errors = list(read.errors)
         self.rejected_lines = set()
-        self.unmatched_counts = [0] * len(registrations)
+        self.unmatched_counts = [0] * len(sources)
         self.is_void_of_failed_file = False
         self.barred = self._check_pharmacies()
         self._drop_unauthorized_errors()

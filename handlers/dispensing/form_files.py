@@ -58,7 +58,7 @@ async def refuse_unless_all_apply(
     needs_email = _has_portal_stopped_waiting(context)
     if needs_email:
         await mail_reports(
-            context, as_failed, dry_run, counts=(), registrations=registrations, file_name=file_name, contact=contact
+            context, as_failed, dry_run, counts=(), sources=registrations, file_name=file_name, contact=contact
         )
     result = build_result(dry_run.report, counts=())
     raise Refuse("file_failed", dry_run.report.text, is_kept=needs_email, result=result)

@@ -114,21 +114,21 @@ def build_outcome(result: Mapping[str, Any]) -> Done:
 
 async def mail_reports(
     context: HandlerContext[Any, Any],
-    submission: ParsedSubmission,
+    read: ParsedSubmission,
     checked: CheckedSubmission,
     counts: Sequence[Counts],
     *,
-    registrations: Sequence[PharmacyRegistration],
+    sources: Sequence[PharmacyRegistration],
     file_name: str,
     contact: str = "",
 ) -> None:
-    """Email each recipient their part of the report (rules 46, 47).
+    """Email each recipient their part of the report on the parsed submission ``read`` (rules 46, 47).
 
-    ``counts`` says what became of each pharmacy's records, and ``registrations`` has each one's entry in the register of
+    ``counts`` says what became of each pharmacy's records, and ``sources`` has each one's entry in the register of
     dispensers. ``contact`` is the person who uploaded the file, if any.
     """
-    emails = ReportEmails(context, submission, checked, counts, registrations, file_name)
-    recipients = await find_report_recipients(context, submission, registrations, uploader=contact)
+    emails = ReportEmails(context, read, checked, counts, sources, file_name)
+    recipients = await find_report_recipients(context, read, sources, uploader=contact)
     # A sender's address in the settings is no pharmacy's contact, so its files need no query.
     sender_address = context.programme.submitters.get(context.envelope.sender)
     advice = await ContactAdvice.load(context, [address for address in recipients if address != sender_address])
