@@ -2,6 +2,9 @@
 
 A dispenser can have three numbers (DEA, NPI and NCPDP), and keeps the one under which it was first registered as its
 key. A parameter named ``dispenser`` is that key, while ``number`` can be any of the three, or a former one.
+
+There are two views of a dispenser. ``Dispenser`` is its entry in the register, with which submissions are checked.
+``OverdueDispenser``, also called its *history*, has the days that it has reported, from which deadlines are computed.
 """
 
 from __future__ import annotations
@@ -71,6 +74,7 @@ class Dispenser:
     submitters: tuple[str, ...]
     """The broker users that may report for it."""
     contact_phone: str = ""
+    """It is stored from here, but loaded only into an ``OverdueDispenser``."""
     covered_to: str = ""
     """The last day that it has reported, as YYYY-MM-DD."""
     exemptions: tuple[Exemption, ...] = ()
@@ -229,16 +233,16 @@ async def choose_key(tx: Transaction, numbers: Sequence[str], *, seq: int) -> st
 
 async def load_by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Dispenser] | None:
     """Return the registered dispenser for each of these numbers, or None if the whole register is empty."""
-    # There is one row for each registered number. Its column ``gaps`` counts the periods that the dispenser has skipped.
     rows = await tx.rows("dispensers.among", numbers=json.dumps(sorted(numbers)))
     if not rows:
         is_register_empty = await tx.row("dispensers.any") is None
         return None if is_register_empty else {}
     exemptions = await _load_exemptions(tx, {row["dispenser"] for row in rows})
-    histories = await number_holders.load_histories(tx, {row["dispenser"] for row in rows if row["changed_numbers"]})
+    renumbered_keys = {row["dispenser"] for row in rows if row["changed_numbers"]}
+    number_histories = await number_holders.load_histories(tx, renumbered_keys)
     return {
         row["number"]: _read_dispenser(
-            row, exemptions[row["dispenser"]], histories[row["dispenser"]], has_gaps=row["gaps"] > 0
+            row, exemptions[row["dispenser"]], number_histories[row["dispenser"]], has_gaps=row["gaps"] > 0
         )
         for row in rows
     }
@@ -269,15 +273,15 @@ async def get(tx: Transaction, number: str) -> Dispenser | None:
 
 async def load_submitter_contacts(tx: Transaction, sender: str, *, today: date = date.max) -> Sequence[str]:
     """Return the addresses that are contacts of all of a sender's dispensers, except those that closed before ``today``."""
-    asked = {"sender": sender, "today": today.isoformat()}
-    first_dispenser = await tx.row("dispensers.first_of_submitter", **asked)
+    query = {"sender": sender, "today": today.isoformat()}
+    first_dispenser = await tx.row("dispensers.first_of_submitter", **query)
     if not first_dispenser:
         return []
     candidates = (first_dispenser["contact_email"], *json.loads(first_dispenser["further_contacts"]))
     shared_contacts = []
     for address in deduplicate_addresses(candidates):
         dispenser_without_it = await tx.row(
-            "dispensers.other_of_submitter", **asked, address=normalize_address(address)
+            "dispensers.other_of_submitter", **query, address=normalize_address(address)
         )
         if dispenser_without_it is None:
             shared_contacts.append(address)
@@ -295,8 +299,8 @@ def deduplicate_addresses(addresses: Sequence[str]) -> tuple[str, ...]:
 async def load_by_contact(tx: Transaction, address: str) -> Sequence[Dispenser]:
     """Return the dispensers with this contact address, without their exemptions."""
     rows = await tx.rows("dispensers.of_contact", address=normalize_address(address))
-    histories = await number_holders.load_histories(tx, [row["dispenser"] for row in rows])
-    return [_read_dispenser(row, (), histories[row["dispenser"]]) for row in rows]
+    number_histories = await number_holders.load_histories(tx, [row["dispenser"] for row in rows])
+    return [_read_dispenser(row, (), number_histories[row["dispenser"]]) for row in rows]
 
 
 async def load_contact_submitters(tx: Transaction, address: str) -> Sequence[str]:
@@ -384,7 +388,7 @@ async def load_zero_periods(tx: Transaction, dispensers: Collection[str]) -> Map
     """Return the periods of each dispenser's zero reports that come after its last reported day (rule 42)."""
     periods = defaultdict(list)
     for row in await tx.rows("dispensers.zero_periods", dispensers=json.dumps(sorted(dispensers))):
-        periods[row["dispenser"]].append((date.fromisoformat(row["period_from"]), date.fromisoformat(row["period_to"])))
+        periods[row["dispenser"]].append(_read_zero_period(row))
     return periods
 
 
@@ -392,7 +396,11 @@ async def load_zero_periods_between(tx: Transaction, dispenser: str, from_on: da
     """Return the periods of a dispenser's zero reports that include one of these days."""
     days = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
     rows = await tx.rows("dispensers.zero_periods_between", dispenser=dispenser, **days)
-    return [(date.fromisoformat(row["period_from"]), date.fromisoformat(row["period_to"])) for row in rows]
+    return [_read_zero_period(row) for row in rows]
+
+
+def _read_zero_period(row: Row) -> Period:
+    return date.fromisoformat(row["period_from"]), date.fromisoformat(row["period_to"])
 
 
 async def load_registration_day(tx: Transaction, dispenser: str) -> date:
@@ -426,10 +434,15 @@ async def lock_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str,
     return await load_histories(tx, keys)
 
 
+async def lock_history(tx: Transaction, dispenser: str) -> OverdueDispenser:
+    """Lock and return the history of one registered dispenser."""
+    return (await lock_histories(tx, [dispenser]))[dispenser]
+
+
 async def load_incomplete(
     tx: Transaction, numbers: Collection[str], covered_to: date
 ) -> Mapping[str, OverdueDispenser]:
-    """Return those dispensers that have gaps or a failed file, or have reported nothing after a day, by the numbers asked for.
+    """Return those dispensers that have gaps or a failed file, or have reported nothing after a day, by the numbers query for.
 
     Their ``rejected_days`` are not loaded.
     """
@@ -450,18 +463,9 @@ async def read_with_periods(
     keys = list(covered_to)
     zero_reports = await load_zero_periods(tx, keys)
     exemptions = await _load_exemptions(tx, keys)
-    closing_rows = await tx.rows("dispensers.closed_weekdays", dispensers=json.dumps(keys))
-    closed_weekdays = {row["dispenser"]: tuple(json.loads(row["closed_weekdays"])) for row in closing_rows}
-    last_closed_on = {
-        row["dispenser"]: date.fromisoformat(row["last_closed_on"]) for row in closing_rows if row["last_closed_on"]
-    }
+    closed_days = await _load_closed_days(tx, keys)
     gaps = await reporting_gaps.load_for_dispensers(tx, keys)
-    periods = []
-    for key in keys:
-        periods += reported_days.add_earlier_weeks(
-            key, [*(gap.period for gap in gaps[key]), (covered_to[key], date.max)]
-        )
-    fills = await reported_days.load_fills(tx, periods)
+    fills = await _load_fills_around_open_days(tx, covered_to, gaps)
     rejected_days = await reported_days.load_rejected_days(tx, keys) if with_rejected_days else {}
 
     def build(row: Row) -> OverdueDispenser:
@@ -472,8 +476,8 @@ async def read_with_periods(
             zero_periods=tuple(zero_reports.get(key, ())),
             exemptions=tuple(exemption.period for exemption in exemptions[key]),
             closings=_list_closings(exemptions[key]),
-            closed_weekdays=closed_weekdays[key],
-            last_closed_on=last_closed_on.get(key),
+            closed_weekdays=closed_days[key].weekdays,
+            last_closed_on=closed_days[key].last_closed_on,
             gaps=tuple(gaps[key]),
             fills=fills[key],
             rejected_days=frozenset(rejected_days.get(key, ())),
@@ -482,10 +486,34 @@ async def read_with_periods(
     return [build(row) for row in rows]
 
 
+class _ClosedDays(NamedTuple):
+    weekdays: tuple[int, ...]
+    last_closed_on: date | None
+
+
+async def _load_closed_days(tx: Transaction, keys: Sequence[str]) -> dict[str, _ClosedDays]:
+    closed_days = {}
+    for row in await tx.rows("dispensers.closed_weekdays", dispensers=json.dumps(keys)):
+        last_closed_on = date.fromisoformat(row["last_closed_on"]) if row["last_closed_on"] else None
+        closed_days[row["dispenser"]] = _ClosedDays(tuple(json.loads(row["closed_weekdays"])), last_closed_on)
+    return closed_days
+
+
+async def _load_fills_around_open_days(
+    tx: Transaction, covered_to: Mapping[str, date], gaps: Mapping[str, Sequence[Gap]]
+) -> Mapping[str, Mapping[date, int]]:
+    """Return each dispenser's fills by day, for its gaps, the days from its last reported one, and some weeks before each."""
+    periods = []
+    for key, last_reported_on in covered_to.items():
+        open_periods = [*(gap.period for gap in gaps[key]), (last_reported_on, date.max)]
+        periods += reported_days.add_earlier_weeks(key, open_periods)
+    return await reported_days.load_fills(tx, periods)
+
+
 def _read_dispenser(
-    row: Row, exemptions: Sequence[Exemption], history: NumberHistory, *, has_gaps: bool = False
+    row: Row, exemptions: Sequence[Exemption], number_history: NumberHistory, *, has_gaps: bool = False
 ) -> Dispenser:
-    """Build a dispenser from a row. The queries do not select the phone number, so it is left empty."""
+    """Build a dispenser from a row."""
     json_columns = {name: _read_json_list(row[name]) for name in ("submitters", "further_contacts", "closed_weekdays")}
     return build_from_row(
         Dispenser,
@@ -494,8 +522,8 @@ def _read_dispenser(
         contact_phone="",
         exemptions=tuple(exemptions),
         has_gaps=has_gaps,
-        former_numbers=tuple(sorted(history.identifying - {row["dea"], row["npi"], row["ncpdp"]})),
-        shared_numbers=tuple(sorted(history.shared)),
+        former_numbers=tuple(sorted(number_history.identifying - {row["dea"], row["npi"], row["ncpdp"]})),
+        shared_numbers=tuple(sorted(number_history.shared)),
     )
 
 
