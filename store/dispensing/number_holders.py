@@ -1,11 +1,13 @@
 """Remember who has had each number that a dispenser has given up, for example in a sale (rule 48).
 
-A former number identifies its dispenser until another one registers it. A record's *owner* is the dispenser that had its
-number when the record was first stored, so the records under one number can have several owners.
+For example, pharmacy A gives up its DEA number, and pharmacy B registers it a month later. Until then, the number still
+identifies A. Afterward it identifies B, and is *shared*: the *owner* of a record under it is whoever had the number when the
+record was first stored. If A was a treatment program, the number stays protected (rule 98).
 
 A row of ``number_holders`` says that a dispenser had a number from the message ``since_seq`` on. ``facility`` is its type of
-facility on the day when it gave the number up. ``state`` is ``held``, or ``unused`` if it had no records under the number when
-another dispenser took it, or ``erased`` if the row was a mistake. A number that was never given up has no rows.
+facility on the day when it gave the number up. A number that was never given up has no rows.
+
+``dispenser`` is a dispenser's key, except in the table of records, where that column has the number.
 """
 
 from __future__ import annotations
@@ -14,11 +16,14 @@ import json
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from store.contract import Row, Transaction
 from store.dispensing import treatment_statuses
 from store.fields import build_from_row
+
+_State = Literal["held", "unused", "erased"]
+"""A holder is ``unused`` if it had no records under the number when another one took it, and ``erased`` if it was a mistake."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +53,7 @@ class StoredFill(NamedTuple):
 
 
 FillId = tuple[str, str, str, int, int]
-"""A record's key without its quantity."""
+"""A record's key without its quantity: dispenser number, prescription number, date filled, fill number and partial fill."""
 
 _SLICE_FILLS = 5000  # This bounds the size of one statement.
 
@@ -59,26 +64,35 @@ async def replace_numbers(tx: Transaction, dispenser: str, numbers: Collection[s
     Call this before its entry in the register changes.
     """
     entry = await tx.row("number_holders.entry", dispenser=dispenser)
-    # Only the registry's own word stays with a number that is given up. A later decision can still overrule a mere claim.
-    was_listed_as_program = await treatment_statuses.load_status(tx, dispenser) in treatment_statuses.LISTED
-    before = {entry["dea"], entry["npi"], entry["ncpdp"]} - {""} if entry else set()
-    for number in sorted(set(numbers) - before):
+    status = await treatment_statuses.load_status(tx, dispenser)
+    old_numbers = {entry["dea"], entry["npi"], entry["ncpdp"]} - {""} if entry else set()
+    new_numbers = set(numbers)
+    for number in sorted(new_numbers - old_numbers):
         await _inherit_protection(tx, number, dispenser)
         await _take(tx, number, dispenser, seq)
     if entry is None:
-        return set(numbers)
-    for number in sorted(before - set(numbers)):
-        await _give_up(
-            tx, number, dispenser, treatment_statuses.PROGRAM if was_listed_as_program else entry["facility"]
-        )
-    return {*numbers, *(await load_histories(tx, [dispenser]))[dispenser].identifying}
+        return new_numbers
+    facility = _choose_facility_to_remember(entry["facility"], status)
+    for number in sorted(old_numbers - new_numbers):
+        await _give_up(tx, number, dispenser, facility)
+    history = await _load_history(tx, dispenser)
+    return new_numbers | history.identifying
+
+
+def _choose_facility_to_remember(facility: str, status: treatment_statuses.Status | None) -> str:
+    """Return the facility type that stays with a number that is given up.
+
+    A dispenser counts as a treatment program if the registry has called it one, for example by an exemption. A suspicion that
+    comes only from its records is not enough, because a later decision must be able to overrule that.
+    """
+    return treatment_statuses.PROGRAM if status in treatment_statuses.LISTED else facility
 
 
 async def _inherit_protection(tx: Transaction, number: str, dispenser: str) -> None:
     """Keep a number protected that was unregistered until now, or that the dispenser takes back."""
     await treatment_statuses.inherit_claim(tx, number, dispenser)
     if await tx.row("number_holders.given_up_by_program", number=number, dispenser=dispenser):
-        await treatment_statuses.set_status(tx, dispenser, "omitted")
+        await treatment_statuses.set_status(tx, dispenser, "omitted")  # It was a program, so this needs a decision.
 
 
 async def keep_protected(tx: Transaction, number: str, dispenser: str) -> None:
@@ -87,8 +101,8 @@ async def keep_protected(tx: Transaction, number: str, dispenser: str) -> None:
 
 
 async def _take(tx: Transaction, number: str, dispenser: str, seq: int) -> None:
-    holders = await _load_holders(tx, number)
-    if not holders:
+    holders = await _load_holders_latest_first(tx, number)
+    if not holders:  # Nobody has given the number up, so it needs no row.
         return
     latest = holders[0]
     if latest.dispenser == dispenser:  # A change is taken back.
@@ -96,21 +110,24 @@ async def _take(tx: Transaction, number: str, dispenser: str, seq: int) -> None:
         return
     if not await _has_records(tx, number, latest):
         await _set_state(tx, number, latest, "unused")
-    await tx.run("number_holders.release", number=number, dispenser=latest.dispenser)
+    await _release(tx, number, latest)
     await _put(tx, number, _Holder(dispenser, seq))
 
 
 async def _give_up(tx: Transaction, number: str, dispenser: str, facility: str) -> None:
-    latest, *earlier = await _load_holders(tx, number) or [_Holder(dispenser, since_seq=0)]
-    if earlier and not await _has_records(tx, number, latest):  # It took another dispenser's number by mistake.
-        await _erase(tx, number, [latest])
+    holders = await _load_holders_latest_first(tx, number)
+    holder = holders[0] if holders else _Holder(dispenser, since_seq=0)  # The first holder has had it from the start.
+    was_taken_by_mistake = len(holders) > 1 and not await _has_records(tx, number, holder)
+    if was_taken_by_mistake:
+        await _erase(tx, number, [holder])
     else:
-        await _put(tx, number, latest, facility)
+        await _put(tx, number, holder, facility)
 
 
 async def erase_number(tx: Transaction, number: str, dispenser: str) -> None:
     """Forget that a dispenser ever had a former number. The records under it belong to the number's other holder, if any."""
-    await _erase(tx, number, [holder for holder in await _load_holders(tx, number) if holder.dispenser == dispenser])
+    holders = await _load_holders_latest_first(tx, number)
+    await _erase(tx, number, [holder for holder in holders if holder.dispenser == dispenser])
 
 
 async def _erase(tx: Transaction, number: str, holders: Sequence[_Holder]) -> None:
@@ -118,14 +135,20 @@ async def _erase(tx: Transaction, number: str, holders: Sequence[_Holder]) -> No
     is_released = False
     for holder in holders:
         await _set_state(tx, number, holder, "erased")
-        is_released |= await tx.run("number_holders.release", number=number, dispenser=holder.dispenser) > 0
-    remaining = await _load_holders(tx, number) if is_released else ()
+        is_released |= await _release(tx, number, holder)
+    remaining = await _load_holders_latest_first(tx, number) if is_released else ()
     if remaining:
-        await _set_state(tx, number, remaining[0], "held")
-        await tx.run("dispensers.put_number", number=number, dispenser=remaining[0].dispenser)
+        previous = remaining[0]
+        await _set_state(tx, number, previous, "held")
+        await tx.run("dispensers.put_number", number=number, dispenser=previous.dispenser)
 
 
-async def _load_holders(tx: Transaction, number: str) -> list[_Holder]:
+async def _release(tx: Transaction, number: str, holder: _Holder) -> bool:
+    """Stop a number from identifying a holder. Return whether it did identify that holder."""
+    return await tx.run("number_holders.release", number=number, dispenser=holder.dispenser) > 0
+
+
+async def _load_holders_latest_first(tx: Transaction, number: str) -> list[_Holder]:
     return [build_from_row(_Holder, row) for row in await tx.rows("number_holders.of_number", number=number)]
 
 
@@ -149,7 +172,7 @@ async def _put(tx: Transaction, number: str, holder: _Holder, facility: str = ""
     )
 
 
-async def _set_state(tx: Transaction, number: str, holder: _Holder, state: str) -> None:
+async def _set_state(tx: Transaction, number: str, holder: _Holder, state: _State) -> None:
     await tx.run(
         "number_holders.set_state", number=number, since_seq=holder.since_seq, dispenser=holder.dispenser, state=state
     )
@@ -167,6 +190,10 @@ async def load_histories(tx: Transaction, dispensers: Collection[str]) -> defaul
         if row["other_holders"]:
             history.shared.add(row["number"])
     return histories
+
+
+async def _load_history(tx: Transaction, dispenser: str) -> NumberHistory:
+    return (await load_histories(tx, [dispenser]))[dispenser]
 
 
 async def load_aliases(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Sequence[str]]:
@@ -193,24 +220,24 @@ async def find_treatment_numbers(tx: Transaction, numbers: Collection[str]) -> s
 async def load_fills(tx: Transaction, fills: Collection[FillId]) -> defaultdict[FillId, dict[str, StoredFill]]:
     """Return the records of some fills by their quantity, without those that were moved to another number."""
     stored = defaultdict[FillId, dict[str, StoredFill]](dict)
-    asked = sorted(fills)
-    for start in range(0, len(asked), _SLICE_FILLS):
-        for row in await tx.rows("number_holders.fills", fills=json.dumps(asked[start : start + _SLICE_FILLS])):
+    fill_ids = sorted(fills)
+    for start in range(0, len(fill_ids), _SLICE_FILLS):
+        for row in await tx.rows("number_holders.fills", fills=json.dumps(fill_ids[start : start + _SLICE_FILLS])):
             if row["marks"] == "moved":
                 continue
             stored[_identify_fill(row)][row["quantity"]] = StoredFill(
-                row["quantity"],
-                row["state"] == "active",
-                row["patient_last_name"],
-                row["patient_born_on"],
-                row["owner"],
+                quantity=row["quantity"],
+                is_active=row["state"] == "active",
+                patient_last_name=row["patient_last_name"],
+                patient_born_on=row["patient_born_on"],
+                owner=row["owner"],
             )
     return stored
 
 
 async def select_own_rows(tx: Transaction, dispenser: str, rows: Sequence[Row]) -> Sequence[Row]:
     """Return these records without those that another dispenser stored while it had one of this dispenser's numbers."""
-    shared = (await load_histories(tx, [dispenser]))[dispenser].shared
+    shared = (await _load_history(tx, dispenser)).shared
     stored = await load_fills(tx, {_identify_fill(row) for row in rows if row["dispenser"] in shared})
 
     def is_own(row: Row) -> bool:
@@ -229,15 +256,20 @@ async def find_owner_numbers(tx: Transaction, rows: Sequence[Row], holders: Mapp
     current_numbers: dict[str, str] = {}
     numbers = []
     for row in rows:
+        record_number = row["dispenser"]
         fill = stored[_identify_fill(row)].get(row["quantity"])
-        if fill is None or fill.owner == holders[row["dispenser"]]:
-            numbers.append(row["dispenser"])
+        if fill is None or fill.owner == holders[record_number]:
+            numbers.append(record_number)
             continue
         if fill.owner not in current_numbers:
-            (entry,) = await tx.rows("number_holders.entry", dispenser=fill.owner)
-            current_numbers[fill.owner] = entry["dea"] or entry["npi"] or entry["ncpdp"]
+            current_numbers[fill.owner] = await _load_current_number(tx, fill.owner)
         numbers.append(current_numbers[fill.owner])
     return numbers
+
+
+async def _load_current_number(tx: Transaction, dispenser: str) -> str:
+    (entry,) = await tx.rows("number_holders.entry", dispenser=dispenser)
+    return str(entry["dea"] or entry["npi"] or entry["ncpdp"])
 
 
 def _identify_fill(row: Row) -> FillId:
