@@ -3,6 +3,11 @@
 A day is reported only by evidence about that day: an accepted record that was filled or sold on it, a zero report, or an
 exemption. ``pickup.py`` has the exception for busy pharmacies. Reminders, tasks, lists and patient reports all get the missing
 days from ``find_missing_periods``.
+
+* A *stretch* is a run of days without evidence. A caller's ``excused`` periods count as evidence too.
+* A day of a stretch is *owed* unless the dispenser was closed (``is_closed``), or it is a weekend day on which it does not
+  usually dispense. A veterinarian owes a stretch only if that is as long as its reporting interval.
+* ``covered_to`` is the last day that a dispenser has reported. A *gap* is a stored period of owed days before that day.
 """
 
 from __future__ import annotations
@@ -70,47 +75,47 @@ def find_missing_periods(
     missing = []
     for first_day, last_day in open_periods:
         from_on, to_on = max(first_day, policy.first_day), min(last_day, through)
-        for period in list_periods_without_evidence(dispenser, from_on, to_on, excused):
-            if owed := _select_owed_days(dispenser, list(iter_days(*period)), policy, duty=policy):
-                missing.append(MissingPeriod(owed))
+        for stretch in list_periods_without_evidence(dispenser, from_on, to_on, excused):
+            if owed_days := _select_owed_days(dispenser, stretch, policy):
+                missing.append(MissingPeriod(owed_days))
     return missing
 
 
 def find_periods_to_store(
     dispenser: OverdueDispenser, period: Period, policy: Policy, *, excused: Sequence[Period], is_stored: bool
 ) -> list[Period]:
-    """Return the parts of a period that are gaps, or would be without the go-live date and the office's closing days.
+    """Return the parts of a period to store as gaps. ``is_stored`` says that the period is a gap already.
 
-    These settings apply only when gaps are read, so a wrong value destroys nothing. For the same reason, a veterinarian's gap
-    that ``is_stored`` stays until one of its days is reported, even if the reporting interval is longer now.
+    A mistaken setting must not destroy a gap. For example, if March 3 is entered as a closing day of the office, a gap on March 3
+    is still stored. ``find_missing_periods`` hides it until the setting is corrected. The same goes for the go-live date, and for
+    a veterinarian's stored gap that is shorter than the present reporting interval.
     """
     stretches = list_periods_without_evidence(dispenser, *period, excused)
-    settings: dict[str, object] = {"begins_on": None, "closing_days": frozenset()}
-    if is_stored and stretches == [period]:
-        settings["veterinarian_report_days"] = 1
-    duty = policy.model_copy(update=settings)
-    owed_days = (_select_owed_days(dispenser, list(iter_days(*stretch)), policy, duty=duty) for stretch in stretches)
-    return [MissingPeriod(days).period for days in owed_days if days]
+    is_unchanged_gap = is_stored and stretches == [period]
+    gaps = []
+    for stretch in stretches:
+        if days := _select_days_to_store(dispenser, stretch, policy, is_unchanged_gap=is_unchanged_gap):
+            gaps.append(MissingPeriod(days).period)
+    return gaps
 
 
 def list_periods_without_evidence(
     dispenser: OverdueDispenser, first_day: date, last_day: date, excused: Sequence[Period]
 ) -> list[Period]:
-    """Return the runs of days that are neither reported nor ``excused``, whether or not they are owed."""
+    """Return the stretches in a period, whether or not their days are owed."""
 
-    def is_reported(day: date) -> bool:
-        return _is_reported(dispenser, day) or is_within(day, excused)
+    def lacks_evidence(day: date) -> bool:
+        return not (_is_reported(dispenser, day) or is_within(day, excused))
 
-    runs = [
-        list(days) for has_evidence, days in groupby(iter_days(first_day, last_day), is_reported) if not has_evidence
-    ]
-    return [(days[0], days[-1]) for days in runs]
+    runs = groupby(iter_days(first_day, last_day), lacks_evidence)
+    stretches = [list(days) for is_stretch, days in runs if is_stretch]
+    return [(days[0], days[-1]) for days in stretches]
 
 
 def is_closed(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
     """Return whether a dispenser need not report a day, even if it usually has fills on that day of the week."""
-    is_holiday = day in policy.holidays or day in policy.closing_days
-    return is_holiday or day.weekday() in dispenser.closed_weekdays or _has_no_duty(dispenser, day, policy)
+    is_closed_by_settings = day < policy.first_day or day in policy.closing_days
+    return is_closed_by_settings or _is_day_off(dispenser, day, policy)
 
 
 def find_last_day_before(dispenser: OverdueDispenser, missing: MissingPeriod, policy: Policy) -> date:
@@ -126,10 +131,11 @@ def find_last_day_before(dispenser: OverdueDispenser, missing: MissingPeriod, po
 def find_last_reported_day(dispenser: OverdueDispenser, today: date, policy: Policy) -> date:
     """Return the last day of a dispenser's submissions, or of an exemption or zero report that follows without a gap."""
     yesterday = today - _DAY
-    missing = find_missing_periods(dispenser, yesterday, policy, excused=[(date.min, dispenser.covered_to)])
-    limit = missing[0].days[0] - _DAY if missing else yesterday
+    later_missing = find_missing_periods(dispenser, yesterday, policy, excused=[(date.min, dispenser.covered_to)])
+    complete_to = later_missing[0].days[0] - _DAY if later_missing else yesterday
     periods = [*dispenser.zero_periods, *dispenser.exemptions]
-    return max([dispenser.covered_to, *(min(last_day, limit) for first_day, last_day in periods if first_day <= limit)])
+    last_days = [min(last_day, complete_to) for first_day, last_day in periods if first_day <= complete_to]
+    return max([dispenser.covered_to, *last_days])
 
 
 def estimate_daily_fills(dispenser: OverdueDispenser) -> float:
@@ -157,45 +163,75 @@ def _is_reported(dispenser: OverdueDispenser, day: date) -> bool:
     return day in dispenser.fills or is_within(day, (*dispenser.zero_periods, *dispenser.exemptions))
 
 
-def _select_owed_days(dispenser: OverdueDispenser, stretch: list[date], policy: Policy, *, duty: Policy) -> list[date]:
-    """Return the days that are owed among consecutive days without evidence.
+def _select_owed_days(dispenser: OverdueDispenser, stretch: Period, policy: Policy) -> list[date]:
+    if dispenser.kind == "veterinarian":
+        interval_days = policy.veterinarian_report_days
+        return _select_veterinarian_days(dispenser, stretch, interval_days, go_live_on=policy.first_day)
+    open_days = (day for day in iter_days(*stretch) if not is_closed(dispenser, day, policy))
+    return [day for day in open_days if _is_usual_day(dispenser, day, policy)]
 
-    ``duty`` decides which of these days are excused, and ``policy`` which earlier weekends show the dispenser's habits.
+
+def _select_days_to_store(
+    dispenser: OverdueDispenser, stretch: Period, policy: Policy, *, is_unchanged_gap: bool
+) -> list[date]:
+    """Return the days that would be owed without a go-live date and the office's closing days."""
+    if dispenser.kind == "veterinarian":
+        interval_days = 1 if is_unchanged_gap else policy.veterinarian_report_days
+        return _select_veterinarian_days(dispenser, stretch, interval_days, go_live_on=date.min)
+    open_days = (day for day in iter_days(*stretch) if not _is_day_off(dispenser, day, policy))
+    return [day for day in open_days if _is_usual_day(dispenser, day, policy)]
+
+
+def _select_veterinarian_days(
+    dispenser: OverdueDispenser, stretch: Period, interval_days: int, *, go_live_on: date
+) -> list[date]:
+    """Return the days that a veterinarian owes of a stretch, which are none if it is shorter than the reporting interval.
+
+    A stretch that a later submission has skipped may be one day shorter. For example, the week of March 2 to 8 is not reported on
+    time. A late submission with a fill on March 8 leaves six days, and those are still owed.
     """
-    if dispenser.kind != "veterinarian":
-        return [day for day in stretch if not is_closed(dispenser, day, duty) and _is_usual_day(dispenser, day, policy)]
-    if stretch[-1] == dispenser.last_closed_on:  # The closing has cut this week short.
-        return stretch
-    # A veterinarian owes only whole weeks. If a late submission skipped a week, it may still have its last day.
-    neighbors = (stretch[0] - _DAY, stretch[-1] + _DAY)
-    is_skipped = stretch[-1] < dispenser.covered_to and not any(_has_no_duty(dispenser, day, duty) for day in neighbors)
-    if len(stretch) < duty.veterinarian_report_days - (1 if is_skipped else 0):
+    first_day, last_day = stretch
+    days = list(iter_days(first_day, last_day))
+    if last_day == dispenser.last_closed_on:  # The closing has cut this week short.
+        return days
+    neighbors = (first_day - _DAY, last_day + _DAY)
+    is_skipped = last_day < dispenser.covered_to and all(
+        day >= go_live_on and _has_duty(dispenser, day) for day in neighbors
+    )
+    days_min = interval_days - 1 if is_skipped else interval_days
+    if len(days) < days_min:
         return []
-    return [day for day in stretch if day <= (dispenser.closed_on or date.max)]
+    return [day for day in days if day <= (dispenser.closed_on or date.max)]
 
 
 def _is_usual_day(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
-    """Return whether a day is a weekday, or the dispenser had records on the same day of all recent weekends.
-
-    Weekends that tell nothing are left out: those before its first record, those that are missing, and closed ones.
-    """
+    """Return whether a day is a weekday, or the dispenser had records on the same day of all recent weekends."""
     if day.weekday() < SATURDAY:
         return True
     earlier_days = [day - timedelta(weeks=weeks) for weeks in range(1, WEEKS_COMPARED + 1)]
-    fills = [dispenser.fills[earlier] for earlier in earlier_days if earlier in dispenser.fills]
-    if len(fills) < _WEEKEND_DAYS_MIN or sum(max(count, 1) for count in fills) < _WEEKEND_FILLS_MIN:
+    # A day with sales but no fills counts as one fill, because the dispenser was open.
+    fills = [max(dispenser.fills[earlier], 1) for earlier in earlier_days if earlier in dispenser.fills]
+    if len(fills) < _WEEKEND_DAYS_MIN or sum(fills) < _WEEKEND_FILLS_MIN:
         return False
-    known_period = (min(dispenser.fills), dispenser.covered_to)
-    gaps = [gap.period for gap in dispenser.gaps]
-    quiet_days = [earlier for earlier in earlier_days if earlier not in dispenser.fills]
-    return all(
-        not is_within(quiet, [known_period]) or is_within(quiet, gaps) or is_closed(dispenser, quiet, policy)
-        for quiet in quiet_days
-    )
+    return not any(_was_quiet(dispenser, earlier, policy) for earlier in earlier_days)
 
 
-def _has_no_duty(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
-    return not policy.first_day <= day <= (dispenser.closed_on or date.max) or is_within(day, dispenser.exemptions)
+def _was_quiet(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
+    """Return whether a day is known to have had no records, although the dispenser was not closed."""
+    if day in dispenser.fills:
+        return False
+    is_in_known_period = min(dispenser.fills) <= day <= dispenser.covered_to
+    is_missing = is_within(day, (gap.period for gap in dispenser.gaps))
+    return is_in_known_period and not is_missing and not is_closed(dispenser, day, policy)
+
+
+def _is_day_off(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
+    return day in policy.holidays or day.weekday() in dispenser.closed_weekdays or not _has_duty(dispenser, day)
+
+
+def _has_duty(dispenser: OverdueDispenser, day: date) -> bool:
+    """Return whether a dispenser is in business on a day, and not exempt."""
+    return day <= (dispenser.closed_on or date.max) and not is_within(day, dispenser.exemptions)
 
 
 def is_within(day: date, periods: Iterable[Period]) -> bool:
