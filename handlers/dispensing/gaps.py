@@ -1,25 +1,28 @@
-"""Store which days each submission reports, and keep track of the owed days that a dispenser has skipped (rule 42)."""
+"""Store which days each submission reports, and keep track of the owed days that a dispenser has skipped (rule 42).
+
+For example, a pharmacy has reported through Monday, and its next file has only Thursday's fills. Its ``covered_to`` becomes
+Thursday, and Tuesday and Wednesday become a gap. A later file or zero report for those days removes the gap.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Container, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
-from operator import attrgetter
 from typing import Final
 
 from handlers.context import AnyContext, Context
+from handlers.dispensing._day_tally import DayTally
+from handlers.dispensing._gap_rules import assign_open_error, extend_gaps, insert_gaps, recheck_gaps, start_at_go_live
 from handlers.dispensing.coverage import (
     MissingPeriod,
     ReportedDays,
     find_last_day_before,
-    find_periods_to_store,
     iter_days,
     list_periods_without_evidence,
 )
-from handlers.dispensing.deadlines import clamp_to_program_start, due_on, find_periods_to_remind_of
-from handlers.dispensing.pickup import select_days_that_need_a_sale
+from handlers.dispensing.deadlines import due_on
 from handlers.program.policy import Policy
 from store.dispensing import dispensers, fill_ended_exemptions, reported_days, reporting_gaps
 from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period, Report
@@ -42,69 +45,95 @@ class DispenserSubmission:
     """The days on which the message reports."""
 
 
-async def record_coverage(submissions: Sequence[DispenserSubmission]) -> None:
-    """Apply the submissions of one transaction. Dispensers that leave no day out cost two statements together.
+@dataclass(slots=True)
+class _Coverage:
+    """One dispenser's submissions in a transaction, and all periods that they report."""
 
-    Dates sold and voids each add one more.
+    submissions: list[DispenserSubmission] = field(default_factory=list)
+    periods: list[Period] = field(default_factory=list)
+
+    @property
+    def last_day(self) -> date:
+        return max((last_day for _, last_day in self.periods), default=date.min)
+
+    def may_change_gaps(self) -> bool:
+        """Return whether the submissions leave out a day, or may report a day that was left out before."""
+        # A gap that another transaction stores at this moment would notice our records later, but not our zero report.
+        if any(submission.reported.zero_periods for submission in self.submissions):
+            return True
+        dispenser = self.submissions[0].dispenser
+        previous_day = reached_day = date.fromisoformat(dispenser.covered_to)
+        for first_day, last_day in sorted(self.periods):
+            skips_day = first_day > reached_day + _DAY
+            may_fill_gap = dispenser.has_gaps and first_day < previous_day
+            if skips_day or may_fill_gap:
+                return True
+            reached_day = max(reached_day, last_day)
+        return False
+
+    def build_report(self) -> Report:
+        number = self.submissions[-1].dispenser.numbers[0]
+        received_on = max(submission.context.received_on for submission in self.submissions)
+        return Report(number, covered_to=self.last_day.isoformat(), reported_on=received_on.isoformat())
+
+
+async def record_coverage(submissions: Sequence[DispenserSubmission]) -> None:
+    """Advance each dispenser's last reported day, and bring its gaps and exemptions in line with these submissions.
+
+    They belong to one transaction. Dispensers that leave no day out cost two statements together. Dates sold and voids each add
+    one more.
     """
     if not submissions:
         return
     tx = submissions[0].context.tx
-    by_dispenser: dict[str, list[DispenserSubmission]] = defaultdict(list)
-    for submission in submissions:
-        by_dispenser[submission.dispenser.dispenser].append(submission)
-    periods_by_dispenser = await _store_days(submissions)
+    coverage_by_key = await _store_days(submissions)
     for submission in submissions:
         await _end_exemption_with_fill(submission)
 
-    irregular = [key for key, periods in periods_by_dispenser.items() if _may_change_gaps(by_dispenser[key], periods)]
-    histories = await dispensers.lock_histories(tx, irregular)
-    reports = []
-    for key, own_submissions in by_dispenser.items():
-        context, dispenser = own_submissions[-1].context, own_submissions[-1].dispenser
-        periods = periods_by_dispenser[key]
-        covered_to = max((last_day for _, last_day in periods), default=date.min)
-        if history := histories.get(key):
-            started = _start_at_go_live(history, context.today, context.policy)
-            gaps = _find_gaps(started, covered_to, periods, context.policy, seq=context.seq)
-            advanced = replace(history, covered_to=max(covered_to, history.covered_to))
-            await _store_gaps(context, advanced, gaps, sender=context.envelope.sender)
-        received_on = max(submission.context.received_on for submission in own_submissions)
-        reports.append(Report(dispenser.numbers[0], covered_to.isoformat(), received_on.isoformat()))
-    await dispensers.record_reports(tx, reports)
-    await resume_exemptions(
-        submissions[-1].context, [one.dispenser for one in submissions if one.reported.voided_fills]
-    )
+    irregular_keys = [key for key, coverage in coverage_by_key.items() if coverage.may_change_gaps()]
+    histories = await dispensers.lock_histories(tx, irregular_keys)
+    for key, coverage in coverage_by_key.items():
+        if key in histories:
+            await _advance_gaps(histories[key], coverage)
+    await dispensers.record_reports(tx, [coverage.build_report() for coverage in coverage_by_key.values()])
+
+    with_voids = [submission.dispenser for submission in submissions if submission.reported.voided_fills]
+    await resume_exemptions(submissions[-1].context, with_voids)
 
 
-async def _store_days(submissions: Sequence[DispenserSubmission]) -> dict[str, list[Period]]:
-    """Store the days of the submissions' records. Return all periods that the submissions report, by dispenser."""
-    tx = submissions[0].context.tx
-    fills: dict[tuple[str, date], int] = defaultdict(int)
-    sales: dict[tuple[str, date], int] = defaultdict(int)
-    record_days: set[tuple[str, date]] = set()
-    certain_days: set[tuple[str, date]] = set()
-    periods_by_dispenser: dict[str, list[Period]] = defaultdict(list)
+async def _store_days(submissions: Sequence[DispenserSubmission]) -> dict[str, _Coverage]:
+    """Store the days of the submissions' records. Return what the submissions cover, by the key of their dispenser."""
+    tally = DayTally()
+    coverage_by_key: dict[str, _Coverage] = defaultdict(_Coverage)
     for submission in submissions:
-        key, received_on, reported = submission.dispenser.dispenser, submission.context.received_on, submission.reported
-        periods_by_dispenser[key] += _list_periods_without_records(submission, received_on)
-        for day in reported.dispensed_on:
-            if day > received_on:  # A date sold may lie in the future.
-                continue
-            fills.setdefault((key, day), 0)
-            sales[key, day] += reported.new_sales.get(day, 0)
-            record_days.add((key, day))
-            if day not in reported.only_filled_on or submission.dispenser.kind == "veterinarian":
-                certain_days.add((key, day))
-        for day, count in reported.new_fills.items():
-            fills[key, day] += count
-        for day, count in reported.voided_fills.items():
-            fills[key, day] -= count
-    record_days -= await select_days_that_need_a_sale(tx, record_days - certain_days)
-    await reported_days.add(tx, fills, sales=sales, unreported=fills.keys() - record_days)
-    for key, day in record_days:
-        periods_by_dispenser[key].append((day, day))
-    return periods_by_dispenser
+        coverage = coverage_by_key[submission.dispenser.dispenser]
+        coverage.submissions.append(submission)
+        coverage.periods += _list_periods_without_records(submission)
+        tally.add(submission.dispenser, submission.reported, submission.context.received_on)
+    for key, day in await tally.store(submissions[0].context.tx):
+        coverage_by_key[key].periods.append((day, day))
+    return coverage_by_key
+
+
+def _list_periods_without_records(submission: DispenserSubmission) -> list[Period]:
+    """Return the periods of a submission's zero reports, up to the day of its receipt, and a veterinarian's week."""
+    reported, received_on = submission.reported, submission.context.received_on
+    periods = [(first, min(last, received_on)) for first, last in reported.zero_periods if first <= received_on]
+    if reported.is_routine and submission.dispenser.kind == "veterinarian":
+        # A timely submission reports its whole week, and a late one only its own day.
+        previous_on = date.fromisoformat(submission.dispenser.covered_to)
+        is_on_time = previous_on < reported.made_on <= due_on("veterinarian", previous_on, submission.context.policy)
+        periods.append((previous_on if is_on_time else reported.made_on, reported.made_on))
+    return periods
+
+
+async def _advance_gaps(history: OverdueDispenser, coverage: _Coverage) -> None:
+    """Remove the reported days from a dispenser's gaps, and add the days that its submissions have skipped."""
+    context = coverage.submissions[-1].context
+    started = start_at_go_live(history, context.today, context.policy)
+    gaps = extend_gaps(started, context.policy, through=coverage.last_day, seq=context.seq, reported=coverage.periods)
+    advanced = replace(history, covered_to=max(coverage.last_day, history.covered_to))
+    await _store_gaps(context, advanced, gaps, sender=context.envelope.sender)
 
 
 async def _end_exemption_with_fill(submission: DispenserSubmission) -> None:
@@ -113,15 +142,14 @@ async def _end_exemption_with_fill(submission: DispenserSubmission) -> None:
     for exemption in dispenser.exemptions:
         if exemption.reason != dispensers.NOTHING_TO_REPORT:
             continue
-        first_day, last_day = date.fromisoformat(exemption.from_on), date.fromisoformat(exemption.to_on)
+        first_day, last_day = exemption.period
         sold_days = (min(day, context.received_on) for day, count in reported.new_sales.items() if count)
         dispensed_on = min((day for day in sold_days if first_day <= day <= last_day), default=None)
         if dispensed_on is None:
             continue
         filled_days = (day for day, count in reported.new_fills.items() if count and day <= dispensed_on)
-        await fill_ended_exemptions.end(
-            context.tx, dispenser.dispenser, dispensed_on=dispensed_on, filled_on=max(filled_days, default=dispensed_on)
-        )
+        filled_on = max(filled_days, default=dispensed_on)
+        await fill_ended_exemptions.end(context.tx, dispenser.dispenser, dispensed_on=dispensed_on, filled_on=filled_on)
         await restore_gaps(context, dispenser, dispensed_on, last_day)
 
 
@@ -135,9 +163,9 @@ async def resume_exemptions(context: Context, with_voids: Sequence[Dispenser]) -
 
 async def update_gaps(context: Context, dispenser: Dispenser) -> None:
     """Bring a dispenser's gaps and their open error up to date, after a deadline has passed or its duty has changed."""
-    (history,) = (await dispensers.lock_histories(context.tx, [dispenser.dispenser])).values()
-    gaps = _find_gaps(history, history.covered_to, (), context.policy, seq=0)
-    await _store_gaps(context, history, gaps, sender=next(iter(dispenser.submitters), ""))
+    history = await dispensers.lock_history(context.tx, dispenser.dispenser)
+    gaps = recheck_gaps(history, context.policy)
+    await _store_gaps(context, history, gaps, sender=_get_first_submitter(dispenser))
 
 
 async def restore_gaps(
@@ -148,7 +176,7 @@ async def restore_gaps(
     With ``only``, the other days of the period stay as they are.
     """
     tx, key = context.tx, dispenser.dispenser
-    (history,) = (await dispensers.lock_histories(tx, [key])).values()
+    history = await dispensers.lock_history(tx, key)
     if history.kind == "veterinarian":  # The weeks that its timely submissions reported are not stored.
         return
     registered_on = await dispensers.load_registration_day(tx, key)
@@ -162,23 +190,19 @@ async def restore_gaps(
     settled = [*zero_periods, *(gap.period for gap in history.gaps)]
     if only is not None:
         settled += [(day, day) for day in iter_days(first_day, last_day) if day not in only]
-    gaps = list(history.gaps)
-    # Whether a weekend is owed depends on the earlier gaps, so they are found one by one, as they are when files arrive.
-    for missing_from, missing_to in list_periods_without_evidence(history, first_day, last_day, settled):
-        candidates = sorted(
-            [*gaps, Gap(key, missing_from, missing_to, context.seq, number="")], key=attrgetter("period")
-        )
-        gaps = _find_gaps(replace(history, gaps=tuple(candidates)), history.covered_to, (), context.policy, seq=0)
-    await _store_gaps(context, history, gaps, sender=next(iter(dispenser.submitters), ""))
+    stretches = list_periods_without_evidence(history, first_day, last_day, settled)
+    gaps = insert_gaps(history, stretches, context.policy, seq=context.seq)
+    await _store_gaps(context, history, gaps, sender=_get_first_submitter(dispenser))
 
 
 async def retreat_to_last_reported_day(context: Context, dispenser: Dispenser) -> None:
     """Turn the gaps that no reported day follows back into days since the dispenser's last submission."""
-    (history,) = (await dispensers.lock_histories(context.tx, [dispenser.dispenser])).values()
+    history = await dispensers.lock_history(context.tx, dispenser.dispenser)
     gaps = list(history.gaps)
     covered_to = history.covered_to
     while gaps and gaps[-1].missing_to >= covered_to and not gaps[-1].is_dismissed:
-        covered_to = find_last_day_before(history, MissingPeriod(gaps.pop().period), context.policy)
+        last_gap = gaps.pop()
+        covered_to = find_last_day_before(history, MissingPeriod(last_gap.period), context.policy)
     if covered_to < history.covered_to:
         await reported_days.retreat(context.tx, dispenser.dispenser, covered_to)
         await _store_gaps(context, replace(history, covered_to=covered_to), gaps, sender="")
@@ -208,88 +232,30 @@ async def keep_days_before_closing(context: AnyContext, dispenser: Dispenser, be
     """If a closed dispenser has started again from today, keep the days that it owed at its closing as gaps."""
     if before.closed_on is None:
         return
-    (history,) = (await dispensers.lock_histories(context.tx, [dispenser.dispenser])).values()
+    history = await dispensers.lock_history(context.tx, dispenser.dispenser)
     if history.covered_to <= before.covered_to:
         return
-    started = _start_at_go_live(before, context.today, context.policy)
+    started = start_at_go_live(before, context.today, context.policy)
     # A veterinarian's last days are owed only after a whole week has passed, so the days of the closing count too.
-    gaps = _find_gaps(started, max(before.closed_on, context.today - _DAY), (), context.policy, seq=context.seq)
+    last_day = max(before.closed_on, context.today - _DAY)
+    gaps = extend_gaps(started, context.policy, through=last_day, seq=context.seq)
     if await dispensers.has_stopped_reminders(context.tx, dispenser.dispenser):
         gaps = [replace(gap, seq=context.seq, number=history.number, is_dismissed=True) for gap in gaps]
-    await _store_gaps(context, history, gaps, sender=next(iter(dispenser.submitters), ""))
+    await _store_gaps(context, history, gaps, sender=_get_first_submitter(dispenser))
 
 
 def has_outdated_gaps(history: OverdueDispenser, today: date, policy: Policy) -> bool:
     """Return whether ``update_gaps`` would change anything."""
-    gaps = _find_gaps(history, history.covered_to, (), policy, seq=0)
-    return _assign_open_error(history, gaps, today, policy) != list(history.gaps)
+    gaps = recheck_gaps(history, policy)
+    return assign_open_error(history, gaps, today, policy) != list(history.gaps)
 
 
-def _list_periods_without_records(submission: DispenserSubmission, received_on: date) -> list[Period]:
-    """Return the periods of a submission's zero reports, up to the day of its receipt, and a veterinarian's week."""
-    reported = submission.reported
-    periods = [(first, min(last, received_on)) for first, last in reported.zero_periods if first <= received_on]
-    if reported.is_routine and submission.dispenser.kind == "veterinarian":
-        # A timely submission reports its whole week, and a late one only its own day.
-        previous_on = date.fromisoformat(submission.dispenser.covered_to)
-        is_on_time = previous_on < reported.made_on <= due_on("veterinarian", previous_on, submission.context.policy)
-        periods.append((previous_on if is_on_time else reported.made_on, reported.made_on))
-    return periods
-
-
-def _may_change_gaps(submissions: Sequence[DispenserSubmission], periods: Sequence[Period]) -> bool:
-    """Return whether one dispenser's submissions leave out a day, or may report a day that was left out before."""
-    # A gap that another transaction stores at this moment would notice our records later, but not our zero report.
-    if any(submission.reported.zero_periods for submission in submissions):
-        return True
-    dispenser = submissions[0].dispenser
-    covered_to = reached = date.fromisoformat(dispenser.covered_to)
-    for first_day, last_day in sorted(periods):
-        if first_day > reached + _DAY or (dispenser.has_gaps and first_day < covered_to):
-            return True
-        reached = max(reached, last_day)
-    return False
-
-
-def _start_at_go_live(history: OverdueDispenser, today: date, policy: Policy) -> OverdueDispenser:
-    """Keep the time between a dispenser's registration and the go-live date from becoming a gap when it first reports."""
-    has_reported = any(day <= history.covered_to for day in history.fills)
-    if has_reported:
-        return history
-    return replace(history, covered_to=clamp_to_program_start(history.covered_to, today, policy))
-
-
-def _find_gaps(
-    history: OverdueDispenser, covered_to: date, reported: Sequence[Period], policy: Policy, *, seq: int
-) -> list[Gap]:
-    """Return the gaps up to a new last reported day. What is left of an earlier gap keeps that gap's open error."""
-    candidates = [*history.gaps, Gap(history.dispenser, history.covered_to + _DAY, covered_to, seq, number="")]
-    advanced = replace(history, covered_to=max(covered_to, history.covered_to), gaps=tuple(candidates))
-    gaps = []
-    for source in candidates:
-        is_stored = source is not candidates[-1]
-        periods = find_periods_to_store(advanced, source.period, policy, excused=reported, is_stored=is_stored)
-        gaps += [replace(source, missing_from=first_day, missing_to=last_day) for first_day, last_day in periods]
-    return gaps
-
-
-def _assign_open_error(history: OverdueDispenser, gaps: Sequence[Gap], today: date, policy: Policy) -> list[Gap]:
-    """Give the dispenser's one open error to the gaps that are followed up today, and take it from the others."""
-    reminded = find_periods_to_remind_of(replace(history, gaps=tuple(gaps)), today, policy)
-    owner = next((gap for gap in history.gaps if gap.number and not gap.is_dismissed), None)
-    assigned = []
-    for gap in gaps:
-        is_followed_up = any(gap.missing_from <= missing.days[0] <= gap.missing_to for missing in reminded)
-        if is_followed_up and not gap.number:
-            owner = owner or replace(gap, number=history.number)
-            assigned.append(replace(gap, seq=owner.seq, number=owner.number))
-        else:
-            assigned.append(gap if is_followed_up or gap.is_dismissed else replace(gap, number=""))
-    return assigned
+def _get_first_submitter(dispenser: Dispenser) -> str:
+    return next(iter(dispenser.submitters), "")
 
 
 async def _store_gaps(context: Context, history: OverdueDispenser, gaps: Sequence[Gap], *, sender: str) -> None:
-    gaps = _assign_open_error(history, gaps, context.today, context.policy)
+    gaps = assign_open_error(history, gaps, context.today, context.policy)
     await reporting_gaps.replace_gaps(
         context.tx, history.gaps, gaps, sender=sender, today=context.today, now=context.now
     )
