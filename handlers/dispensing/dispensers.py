@@ -1,14 +1,26 @@
-"""Maintain the register of dispensers and their exemptions from reporting (rules 40 to 43, 61)."""
+"""Maintain the register of dispensers and their exemptions from reporting (rules 40 to 43, 61).
+
+``dispenser.registered`` creates an entry, or replaces the one that has its numbers. ``dispenser.changed`` edits the entry that it
+names. Both check the numbers, store the entry and its contacts, and then update its missing days and its protection (rule 98).
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from datetime import date, timedelta
 
 from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext
+from handlers.dispensing._entry_numbers import (
+    check_wrong_numbers,
+    choose_key,
+    describe_former_holder,
+    find_entry_to_replace,
+    get_numbers_by_field,
+    refuse_numbers_of_others,
+)
 from handlers.dispensing.contact_access import ContactAdvice, confirm_contact
 from handlers.dispensing.contact_changes import refuse_own_address, refuse_own_contact, track_contacts
 from handlers.dispensing.gaps import (
@@ -22,7 +34,6 @@ from handlers.dispensing.revealed_fills import describe_revealed_fills, find_hid
 from handlers.dispensing.treatment_programs import (
     apply_decision,
     follow_program,
-    is_protected,
     is_undecided,
     protect_exempt_dispenser,
 )
@@ -41,13 +52,15 @@ from messages.dispenser import (
 from messages.message import normalize_address
 from store.dispensing import dispensers, number_holders, publishers, reported_days, submissions
 from store.dispensing.dispensers import Dispenser
-from store.dispensing.treatment_statuses import PROGRAM
 
 UNKNOWN = Defer("dispenser_unknown", "No dispenser is registered with this number.")
 _DAY = timedelta(days=1)
 _UNDECIDED_WARNING = (
     "This dispenser may be an opioid treatment program, so its fills stay hidden from law enforcement until that is decided. "
     "Set the facility type to opioid treatment program, to another type, or to none."
+)
+_NO_SUBMITTER_WARNING = (
+    "No submitter is authorized to report for this dispenser. List its broker users in the submitters field (rule 61)."
 )
 _SAME_TYPE_ADVICE = (
     "A registration, or a repeated type, decides nothing unless the message sets keeps_protection to false."
@@ -57,111 +70,111 @@ _SAME_TYPE_ADVICE = (
 @handles(DispenserRegistered)
 async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     """Store the dispenser and its numbers. From now on it must report through its submitters (rules 40, 41, 61)."""
-    message = context.message
-    holders = await _find_number_holders(context)  # The keys are the field names "dea", "npi" and "ncpdp".
-    # With ``is_new``, the message must create a dispenser. Otherwise it updates the one that has its numbers, if any.
-    if message.is_new and holders:
-        raise _refuse_taken_number(next(iter(holders)))
-    if len({holder.dispenser for holder in holders.values()}) > 1:
-        raise Refuse("number_taken", "These identifiers belong to more than one registered dispenser.", field="dea")
-    existing = next(iter(holders.values()), None) or await _find_by_former_numbers(context)
-    await _refuse_second_site(context, holders)
-    key = await _choose_key(context) if existing is None else existing.dispenser
-    warnings = [await _describe_former_holder(context) if existing is None else ""]
-    # Keep the submitters that were added with ``pmp publishers add``, because the message does not list them.
-    added_submitters = await publishers.load_dispenser_publishers(context.tx, key)
-    submitters = tuple(dict.fromkeys((*message.submitters, *added_submitters)))
-    dispenser = replace(_build_dispenser(message, key, existing), submitters=submitters)
+    existing = await find_entry_to_replace(context)
+    key = existing.dispenser if existing else await choose_key(context)
+    number_warning = "" if existing else await describe_former_holder(context)
+    submitters = await _load_submitters(context, key)
+    dispenser = replace(_build_dispenser(context.message, key, existing), submitters=submitters)
     await refuse_own_contact(context, dispenser)  # Administrators may not add themselves as contacts.
-    hidden = await _find_hidden_numbers(context, existing)
-    histories = await dispensers.lock_histories(context.tx, [key] if existing else ())
+
+    protected_before = await _find_protected_numbers(context, existing)
+    history_before = await dispensers.lock_history(context.tx, key) if existing else None
     # ``track_contacts`` records how the block changes the contacts, and notifies the previous ones.
-    async with track_contacts(context, [key], administrator=message.administrator):
+    async with track_contacts(context, [key], administrator=context.message.administrator):
         await dispensers.register_dispenser(context.tx, dispenser, on=context.today, seq=context.seq)
-        brings = await _announce_registration(context, dispenser, existing)
-    if before := histories.get(key):
-        await keep_days_before_closing(context, dispenser, before)
+        await _store_contacts(context, dispenser, existing)
+        _publish_registration(context, dispenser)
+
+    if history_before is not None:
+        await keep_days_before_closing(context, dispenser, history_before)
     await restore_gaps_of_former_veterinarian(context, dispenser, existing)
+    protection_warning = await _update_protection(context, existing, dispenser, protected_before)
+
     result: dict[str, JsonValue] = {"dispenser": dispensers.choose_public_number(dispenser)}
-    warnings.append(await _update_protection(context, existing, dispenser, hidden))
-    if not submitters:
-        warnings.append(
-            "No submitter is authorized to report for this dispenser. List its broker users in the submitters field (rule 61)."
-        )
+    warnings = (number_warning, protection_warning, "" if submitters else _NO_SUBMITTER_WARNING)
     if any(warnings):
         result["warning"] = " ".join(filter(None, warnings))
-    return Done(result, brings=brings)
+    return Done(result, brings=_list_awaited_keys(dispenser))
+
+
+async def _load_submitters(context: HandlerContext[DispenserRegistered], key: str) -> tuple[str, ...]:
+    """Return the message's submitters, and those that were added with ``pmp publishers add``, which it does not list."""
+    added_submitters = await publishers.load_dispenser_publishers(context.tx, key)
+    return tuple(dict.fromkeys((*context.message.submitters, *added_submitters)))
 
 
 @handles(DispenserChanged)
 async def _changed(context: HandlerContext[DispenserChanged]) -> Done:
     """Store new particulars of a dispenser. Who may report for it stays as it is."""
-    existing = await dispensers.get(context.tx, context.message.dispenser)
-    if existing is None:
-        raise UNKNOWN
-    for field, holder in (await _find_number_holders(context)).items():
-        if holder.dispenser != existing.dispenser:
-            raise _refuse_taken_number(field)
+    existing = await _require_dispenser(context)
+    await refuse_numbers_of_others(context, existing)
     dispenser = _build_dispenser(context.message, existing.dispenser, existing)
     await refuse_own_contact(context, dispenser)
     await _check_confirmed_contacts(context, dispenser)
-    (before,) = (await dispensers.lock_histories(context.tx, [existing.dispenser])).values()
-    await _check_wrong_numbers(context, existing, dispenser)
-    hidden = await _find_hidden_numbers(context, existing)
+    history_before = await dispensers.lock_history(context.tx, existing.dispenser)
+    await check_wrong_numbers(context, existing, dispenser)
+
+    protected_before = await _find_protected_numbers(context, existing)
     async with track_contacts(context, [existing.dispenser], administrator=context.message.administrator):
-        if context.message.reopens:
-            if context.message.was_mistake:  # The dispenser then does not start again from today.
-                await dispensers.cancel_closing(context.tx, existing.dispenser)
-            await dispensers.register_dispenser(context.tx, dispenser, on=context.today, seq=context.seq)
-            await dispensers.cancel_closing(context.tx, existing.dispenser)
-        else:
-            await dispensers.change(context.tx, dispenser, seq=context.seq)
-        for address in context.message.confirmed_contacts or ():
-            await confirm_contact(context, address)
-        for number in context.message.wrong_numbers:
-            await number_holders.erase_number(context.tx, number, existing.dispenser)
-        brings = await _announce_registration(context, dispenser, existing)
-    await keep_days_before_closing(context, dispenser, before)
+        await _store_change(context, dispenser)
+        await _store_contacts(context, dispenser, existing)
+        _publish_registration(context, dispenser)
+
+    await keep_days_before_closing(context, dispenser, history_before)
     await restore_gaps_of_former_veterinarian(context, dispenser, existing)
     if context.message.was_mistake:
-        await restore_gaps_of_wrong_entry(context, dispenser, before, is_reopened=context.message.reopens)
+        await restore_gaps_of_wrong_entry(context, dispenser, history_before, is_reopened=context.message.reopens)
     await update_gaps(context, dispenser)
-    warning = await _update_protection(context, existing, dispenser, hidden)
-    return Done({"warning": warning} if warning else None, brings=brings)
+    warning = await _update_protection(context, existing, dispenser, protected_before)
+    return Done({"warning": warning} if warning else None, brings=_list_awaited_keys(dispenser))
 
 
-async def _refuse_second_site(context: HandlerContext[DispenserRegistered], holders: Mapping[str, Dispenser]) -> None:
-    """Keep a treatment program's second site from replacing the entry that has their shared NPI (rule 48)."""
+async def _require_dispenser(context: AnyContext) -> Dispenser:
+    """Return the dispenser that the message names, or defer the message until it is registered."""
+    dispenser = await dispensers.get(context.tx, context.message.dispenser)
+    if dispenser is None:
+        raise UNKNOWN
+    return dispenser
+
+
+async def _store_change(context: HandlerContext[DispenserChanged], dispenser: Dispenser) -> None:
     message = context.message
-    holder = holders.get("npi")
-    if holder is None or not (holder.dea and message.dea) or holder.dea == message.dea:
-        return
-    if message.facility == PROGRAM or await is_protected(context.tx, [holder.dea]):
-        text = (
-            "This NPI belongs to a dispenser with another DEA number. Register another site of a treatment program without "
-            "the shared NPI. After a sale, change the existing entry with dispenser.changed."
-        )
-        raise Refuse("number_taken", text, field="npi")
+    if message.reopens:
+        await _reopen(context, dispenser)
+    else:
+        await dispensers.change(context.tx, dispenser, seq=context.seq)
+    for address in message.confirmed_contacts or ():
+        await confirm_contact(context, address)
+    for number in message.wrong_numbers:
+        await number_holders.erase_number(context.tx, number, dispenser.dispenser)
 
 
-async def _find_hidden_numbers(context: AnyContext, existing: Dispenser | None) -> set[str]:
+async def _reopen(context: HandlerContext[DispenserChanged], dispenser: Dispenser) -> None:
+    """Store the entry without a closing day. A dispenser that had really closed starts again from today."""
+    if context.message.was_mistake:  # The registration then sees no closing, so the last reported day stays.
+        await dispensers.cancel_closing(context.tx, dispenser.dispenser)
+    await dispensers.register_dispenser(context.tx, dispenser, on=context.today, seq=context.seq)
+    await dispensers.cancel_closing(context.tx, dispenser.dispenser)  # A registration keeps a future closing day.
+
+
+async def _find_protected_numbers(context: AnyContext, existing: Dispenser | None) -> set[str]:
     """Return the protected ones among the numbers that the dispenser has before or after the message."""
     in_entry = await find_hidden_numbers(context.tx, [existing] if existing else [])
-    in_message = await number_holders.find_treatment_numbers(context.tx, _list_numbers(context.message).values())
+    in_message = await number_holders.find_treatment_numbers(context.tx, get_numbers_by_field(context.message).values())
     return in_message.union(*in_entry.values())
 
 
 async def _update_protection(
-    context: AnyContext, before: Dispenser | None, after: Dispenser, hidden_before: Collection[str]
+    context: AnyContext, before: Dispenser | None, after: Dispenser, protected_before: Collection[str]
 ) -> str:
     """Apply what the message says about being a treatment program, and return a warning or an empty text (rule 98)."""
     message = context.message
-    await apply_decision(context.tx, message, before, after, hidden_before)
+    await apply_decision(context.tx, message, before, after, protected_before)
     await follow_program(context.tx, after)
     if await is_undecided(context.tx, after):
         is_repeated = message.facility is not None and message.keeps_protection is None
         return f"{_UNDECIDED_WARNING} {_SAME_TYPE_ADVICE}" if is_repeated else _UNDECIDED_WARNING
-    return await describe_revealed_fills(context.tx, after.dispenser, hidden_before)
+    return await describe_revealed_fills(context.tx, after.dispenser, protected_before)
 
 
 async def _check_confirmed_contacts(context: HandlerContext[DispenserChanged], dispenser: Dispenser) -> None:
@@ -171,75 +184,6 @@ async def _check_confirmed_contacts(context: HandlerContext[DispenserChanged], d
             text = "Only an address that remains one of this dispenser's contacts can be confirmed."
             raise Refuse("not_a_contact", text, field="confirmed_contacts")
         await refuse_own_address(context, address, field="confirmed_contacts")
-
-
-async def _check_wrong_numbers(context: HandlerContext[DispenserChanged], before: Dispenser, after: Dispenser) -> None:
-    message = context.message
-    given_up = {*before.numbers, *before.shared_numbers}.difference(after.current_numbers)
-    if not given_up.issuperset(message.wrong_numbers):
-        text = "Only a former number of this dispenser, or one that this change replaces, can be marked as wrong."
-        raise Refuse("not_a_former_number", text, field="wrong_numbers")
-    for number in message.wrong_numbers:
-        # No void could reach those records afterward, and a treatment program's would no longer be hidden.
-        if await number_holders.has_active_records(context.tx, number, before.dispenser):
-            text = (
-                f"This dispenser has active records under {number}. If that number really was a mistake, the dispenser must "
-                "void those records first, and resend them after this change."
-            )
-            raise Refuse("number_has_records", text, field="wrong_numbers")
-
-
-def _list_numbers(message: DispenserRegistered | DispenserChanged) -> Mapping[str, str]:
-    return {field: number for field in ("dea", "npi", "ncpdp") if (number := getattr(message, field))}
-
-
-async def _find_number_holders(context: AnyContext) -> Mapping[str, Dispenser]:
-    """Return the registered dispensers that have the numbers of the message now, by its fields."""
-    numbers = _list_numbers(context.message)
-    register = await dispensers.load_by_number(context.tx, numbers.values()) or {}
-    holders = {number: holder for number, holder in register.items() if number in holder.current_numbers}
-    return {field: holders[number] for field, number in numbers.items() if number in holders}
-
-
-async def _find_by_former_numbers(context: HandlerContext[DispenserRegistered]) -> Dispenser | None:
-    """Return the dispenser that had all of the message's numbers. A single number may be another dispenser's by now."""
-    first, *others = _list_numbers(context.message).values()
-    if context.message.is_new or not others:
-        return None
-    former_holder = await dispensers.get(context.tx, first)
-    return former_holder if former_holder and set(others) <= set(former_holder.former_numbers) else None
-
-
-async def _describe_former_holder(context: HandlerContext[DispenserRegistered]) -> str:
-    """Return a warning if a new entry has a number that another dispenser has given up, or else an empty text."""
-    if context.message.is_new:
-        return ""
-    for number in _list_numbers(context.message).values():
-        if former_holder := await dispensers.get(context.tx, number):
-            return (
-                f"{number} is a former number of the dispenser {dispensers.choose_public_number(former_holder)}, and now "
-                "belongs to a second entry. If they are one dispenser, close the new entry, and use dispenser.changed."
-            )
-    return ""
-
-
-def _refuse_taken_number(field: str) -> Refuse:
-    return Refuse("number_taken", "This number belongs to another registered dispenser.", field=field)
-
-
-async def _choose_key(context: HandlerContext[DispenserRegistered]) -> str:
-    """Return the key for a dispenser whose numbers nobody has now."""
-    numbers = _list_numbers(context.message)
-    key = await dispensers.choose_key(context.tx, list(numbers.values()), seq=context.seq)
-    field, number = next(iter(numbers.items()))
-    # All of its numbers are those under which others were first registered, so it may well be one of them.
-    if context.message.is_new and key not in numbers.values() and await dispensers.get(context.tx, number):
-        text = (
-            "This is a former number of another registered dispenser. If this is a different dispenser, enter one of its "
-            "other numbers too, or first mark the number as wrong in the other dispenser's entry."
-        )
-        raise Refuse("number_taken", text, field=field)
-    return key
 
 
 def _build_dispenser(
@@ -272,17 +216,22 @@ def choose_closed_weekdays(names: Iterable[Weekday] | None, existing: Dispenser 
     return tuple(sorted({WEEKDAYS.index(name) for name in names}))
 
 
-async def _announce_registration(
-    context: AnyContext, dispenser: Dispenser, before: Dispenser | None
-) -> tuple[str, ...]:
-    """Store the additional contacts and welcome the new ones. Return the keys that deferred messages wait for."""
+async def _store_contacts(context: AnyContext, dispenser: Dispenser, before: Dispenser | None) -> None:
+    """Store the additional contacts, and welcome all new ones."""
     message = context.message
     if message.further_contacts is not None:
         await dispensers.set_additional_contacts(context.tx, dispenser)
     # Systems that copy a whole register here send neither field, and must not cause an email to every pharmacy.
     if message.administrator or message.further_contacts is not None:
         await _welcome_new_contacts(context, dispenser, before)
+
+
+def _publish_registration(context: AnyContext, dispenser: Dispenser) -> None:
     context.publish("dispenser.registered", {**_identify(dispenser), "kind": dispenser.kind})
+
+
+def _list_awaited_keys(dispenser: Dispenser) -> tuple[str, ...]:
+    """Return the keys for which messages wait that were deferred until this dispenser is registered."""
     return tuple(f"dispenser:{number}" for number in sorted({dispenser.dispenser, *dispenser.numbers}))
 
 
@@ -318,9 +267,7 @@ async def _welcome_new_contacts(context: AnyContext, dispenser: Dispenser, befor
 async def exemption_declared(context: HandlerContext[DispenserExemptionDeclared]) -> Done:
     """Store an exemption. The dispenser need not report in that time, but may (rules 42, 43)."""
     message = context.message
-    existing = await dispensers.get(context.tx, message.dispenser)
-    if existing is None:
-        raise UNKNOWN
+    existing = await _require_dispenser(context)
     if last_day := await find_contradicting_fill(context, existing, message.exemption, message.from_on, message.to_on):
         text = (
             f"This dispenser has reported fills as late as {format_long_date(last_day)}. An exemption for having nothing to "
@@ -356,16 +303,14 @@ async def find_contradicting_fill(
 @handles(DispenserExemptionEnded)
 async def exemption_ended(context: HandlerContext[DispenserExemptionEnded]) -> Done:
     """End all exemptions that last beyond a day. The dispenser must report what it dispenses after that day."""
-    existing = await dispensers.get(context.tx, context.message.dispenser)
-    if existing is None:
-        raise UNKNOWN
+    existing = await _require_dispenser(context)
     ended_on = context.message.ended_on
     if not await dispensers.end_exemption(context.tx, existing.dispenser, ended_on=ended_on):
         raise Refuse("no_exemption", "This dispenser has no exemption that extends beyond that date.", field="ended_on")
     for exemption in existing.exemptions:
-        last_day = date.fromisoformat(exemption.to_on)
+        first_day, last_day = exemption.period
         if last_day > ended_on:
-            await restore_gaps(context, existing, max(date.fromisoformat(exemption.from_on), ended_on + _DAY), last_day)
+            await restore_gaps(context, existing, max(first_day, ended_on + _DAY), last_day)
     context.publish("dispenser.exemption_ended", _identify(existing))
     return DONE
 
@@ -373,17 +318,15 @@ async def exemption_ended(context: HandlerContext[DispenserExemptionEnded]) -> D
 @handles(DispenserClosed)
 async def closed(context: HandlerContext[DispenserClosed]) -> Done:
     """Close a dispenser. It must report up to that day (rule 42)."""
-    existing = await dispensers.get(context.tx, context.message.dispenser)
-    if existing is None:
-        raise UNKNOWN
+    existing = await _require_dispenser(context)
     closed_on = context.message.closed_on
     stops_reminders = context.message.stops_reminders
     if stops_reminders and closed_on > context.today:
         raise Refuse(
             "in_the_future", "Reminders cannot be stopped before the dispenser's closing date.", field="closed_on"
         )
-    (before,) = (await dispensers.lock_histories(context.tx, [existing.dispenser])).values()
-    if not await dispensers.close(
+    before = await dispensers.lock_history(context.tx, existing.dispenser)
+    is_stored = await dispensers.close(
         context.tx,
         existing.dispenser,
         closed_on=closed_on,
@@ -391,7 +334,8 @@ async def closed(context: HandlerContext[DispenserClosed]) -> Done:
         # Only an administrator may change the date of an earlier closing.
         corrects=context.message.administrator is not None,
         stops_reminders=stops_reminders,
-    ):
+    )
+    if not is_stored:
         raise Refuse("closed_before", "This dispenser has already been closed.", field="dispenser")
     if before.closed_on is not None and before.closed_on < closed_on:
         await restore_gaps(context, existing, before.closed_on + _DAY, closed_on)
