@@ -24,9 +24,9 @@ from handlers.drugs.table import DrugFiles, Remark, describe_drug
 from messages.values.identifiers import NDC_DIGITS
 from store.contract import Store, Transaction, format_db_timestamp
 from store.dispensing import drugs
+from store.dispensing.drug_changes import Changes, compute_changes, write_changes
 from store.dispensing.drugs import (
     PACKAGE_DIGITS,
-    Changes,
     Drug,
     DrugEntry,
     DrugTableContents,
@@ -65,9 +65,7 @@ async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool =
         unmonitored_changes = {*no_longer_unmonitored, *(files.unmonitored.keys() - stored_unmonitored.keys())}
         write = partial(
             _write_load,
-            changes=drugs.compute_changes(
-                stored_table, draft.build_contents(), unmonitored_changes=unmonitored_changes
-            ),
+            changes=compute_changes(stored_table, draft.build_contents(), unmonitored_changes=unmonitored_changes),
             unmonitored=changed_unmonitored,
             no_longer_unmonitored=no_longer_unmonitored,
             now=now,
@@ -86,7 +84,7 @@ async def _write_load(
     now: datetime,
 ) -> bool:
     """Write the changes. Return False, and write nothing, if the table has changed since it was read."""
-    if not await drugs.write_changes(tx, changes, now=now):
+    if not await write_changes(tx, changes, now=now):
         return False
     await drugs.change_unmonitored(tx, unmonitored, no_longer=no_longer_unmonitored)
     return True
@@ -100,8 +98,8 @@ async def remove_drug_correction(store: Store, ndc: str, *, now: datetime) -> bo
         if not draft.is_corrected(ndc):
             return False
         draft.remove_correction(ndc)
-        changes = drugs.compute_changes(stored_table, draft.build_contents())
-        if await store.write(partial(drugs.write_changes, changes=changes, now=now)):
+        changes = compute_changes(stored_table, draft.build_contents())
+        if await store.write(partial(write_changes, changes=changes, now=now)):
             return True
 
 

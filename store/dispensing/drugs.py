@@ -1,18 +1,20 @@
-"""Store the drug table, which says which drugs are monitored and how. The program's staff loads it (rule 44).
+"""Read the drug table, which says which drugs are monitored and how. The program's staff loads it (rule 44).
 
 In the NDC 00406-0123-01, the labeler (the company) is 00406, the product is 00406-0123, and the last two digits are the
 package. NDCs are stored without dashes, and an entry can be for any of the three levels. Most entries come from the
 FDA's NDC directory. A correction is an operator's entry that overrides one of those.
 
 A device is a diabetes supply, such as test strips. The directory does not list devices, so they are recognized by their
-labeler.
+labeler: a product is a device if its labeler is known to make them and sells no monitored drug, and the FDA does not list it.
+
+``drug_changes.py`` writes the entries.
 """
 
 from __future__ import annotations
 
 import json
 import tomllib
-from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -21,20 +23,15 @@ from importlib import resources
 from typing import Literal, NamedTuple, cast, get_args
 
 from messages.values.identifiers import NDC_DIGITS, is_digits
-from store.contract import Row, Transaction, Value, format_db_timestamp, parse_timestamp
-from store.dispensing.program_numbers import request_check_of_programs
+from store.contract import Row, Transaction, Value, parse_timestamp
 from store.fields import build_from_row
 from store.paging import SortColumn, paged
-from store.reviews import changed_drugs
-from store.reviews.treatments import request_recount
 
 Monitoring = Literal["over_48_hours", "any_supply"]
 PACKAGE_DIGITS = 2
 """The last digits of an NDC are the package. The others identify the product."""
 _PRODUCT_DIGITS = 4
 _AFTER_LABELER_DIGITS = _PRODUCT_DIGITS + PACKAGE_DIGITS
-_CHANGED_NUMBERS_MAX = 50_000
-"""Only the first load of the FDA's directory changes more, and that concerns nearly every patient."""
 
 
 class Composition(NamedTuple):
@@ -141,20 +138,6 @@ class DrugTableContents:
     """The bulk ingredients without a monitored substance, and the products that could not be classified."""
 
 
-@dataclass(frozen=True, slots=True)
-class Changes:
-    """The writes that turn one state of the drug table into another."""
-
-    seen: str
-    """The version (``changed_at``) of the table from which the changes were computed."""
-    rows: Mapping[str, Sequence[Sequence[Value]]]
-    """The rows to write, by the name of their SQL statement."""
-    has_other_drugs: bool
-    """Whether any NDC now stands for a different drug, as opposed to only a new source or load time."""
-    changed_numbers: Collection[str] | None = None
-    """The packages, products and labelers whose fills may now count differently. None if all may."""
-
-
 class Dispensed(NamedTuple):
     """How often a product, or a compound with these ingredients, was dispensed."""
 
@@ -187,10 +170,8 @@ def list_entry_numbers(ndcs: Iterable[str]) -> set[str]:
 
 async def _find_devices(tx: Transaction, ndcs: Collection[str]) -> dict[str, Drug]:
     """Return the devices among these NDCs of device labelers. A product that the FDA lists is a drug, and so not a device."""
-    # The source ``example`` means the sample drugs.
-    loaded_sources = (await last_loads(tx)).keys()
-    if loaded_sources <= {"example"}:
-        return {}  # Without real data, it is unknown whether a labeler also sells monitored drugs.
+    if not _can_recognize_devices(await last_loads(tx)):
+        return {}
     devices: dict[str, Drug] = {}
     for labeler in sorted(set(map(extract_labeler, ndcs))):
         highest_ndc = labeler + "9" * _AFTER_LABELER_DIGITS
@@ -203,6 +184,24 @@ async def _find_devices(tx: Transaction, ndcs: Collection[str]) -> dict[str, Dru
             if extract_labeler(ndc) == labeler and ndc[:-PACKAGE_DIGITS] not in listed_products:
                 devices[ndc] = device
     return devices
+
+
+def list_device_labelers(table: DrugTableContents) -> set[str]:
+    """Return all labelers whose unlisted products are devices. ``_find_devices`` asks the database the same about a few."""
+    if not _can_recognize_devices(entry.source for entry in table.entries.values()):
+        return set()
+    labeler_lengths = [digits - _AFTER_LABELER_DIGITS for digits in (NDC_DIGITS, NDC_DIGITS + 1)]
+    labelers = {labeler.zfill(length) for labeler in _load_builtin_labelers() for length in labeler_lengths}
+    labelers.update(ndc for ndc in table.entries if len(ndc) in labeler_lengths)
+    for ndc, entry in (*table.entries.items(), *table.covered.items()):
+        if rules_out_devices(entry.source, entry.drug.schedule):
+            labelers -= {ndc[:length] for length in labeler_lengths}
+    return labelers
+
+
+def _can_recognize_devices(loaded_sources: Iterable[Source]) -> bool:
+    """Return whether the table has real products. Sample and bulk drugs do not show which labelers sell monitored ones."""
+    return any(source not in ("example", "bulk") for source in loaded_sources)
 
 
 def extract_labeler(ndc: str) -> str:
@@ -257,9 +256,10 @@ def resolve_drug(entries: Mapping[str, DrugEntry], ndc: str) -> Drug | None:
     product = entries.get(ndc[:-PACKAGE_DIGITS])
     if package is None:
         return product.drug if product else None
-    if product is None or package.source == "operator" or package.source == product.source == "example":
+    if product is None:
         return package.drug
-    return _as_package(product.drug, ndc)
+    has_own_details = package.source == "operator" or package.source == product.source == "example"
+    return package.drug if has_own_details else _as_package(product.drug, ndc)
 
 
 @lru_cache(maxsize=4096)
@@ -277,71 +277,6 @@ async def load_contents(tx: Transaction) -> DrugTableContents:
     return DrugTableContents(
         entries, covered, changed_at=last_change["changed_at"] if last_change else "", others=others
     )
-
-
-def compute_changes(
-    before: DrugTableContents, after: DrugTableContents, *, unmonitored_changes: Iterable[str] = ()
-) -> Changes:
-    """Return the writes that turn one table into the other. This takes seconds, so it runs before the write transaction.
-
-    ``unmonitored_changes`` are the products that join or leave the unmonitored ones in the same transaction.
-    """
-    rows: dict[str, Sequence[Sequence[Value]]] = {
-        "drugs.remove": [(ndc,) for ndc in before.entries.keys() - after.entries.keys()],
-        "drugs.put": [_values(entry) for ndc, entry in after.entries.items() if entry != before.entries.get(ndc)],
-        "drugs.uncover": [(ndc,) for ndc, entry in before.covered.items() if entry != after.covered.get(ndc)],
-        "drugs.cover": [_values(entry) for ndc, entry in after.covered.items() if entry != before.covered.get(ndc)],
-        "drugs.remove_other": [(ndc,) for ndc in before.others.keys() - after.others.keys()],
-        "drugs.put_other": [(ndc, *other) for ndc, other in after.others.items() if other != before.others.get(ndc)],
-    }
-    changed = _find_changed_numbers(before, after).union(unmonitored_changes)
-    # With an empty table, not even an unknown product counts.
-    concerns_all = bool(before.entries) != bool(after.entries) or len(changed) > _CHANGED_NUMBERS_MAX
-    return Changes(
-        before.changed_at, rows, has_other_drugs=bool(changed), changed_numbers=None if concerns_all else changed
-    )
-
-
-def _find_changed_numbers(before: DrugTableContents, after: DrugTableContents) -> set[str]:
-    numbers = before.entries.keys() | after.entries.keys()
-    changed = {ndc for ndc in numbers if resolve_drug(before.entries, ndc) != resolve_drug(after.entries, ndc)}
-    # An unknown product counts by the schedule that its pharmacy reported, so it matters when one becomes known.
-    changed.update(ndc for ndc, _ in before.others.items() ^ after.others.items())
-    changed.update(_list_device_labelers(before) ^ _list_device_labelers(after))
-    return changed
-
-
-def _list_device_labelers(table: DrugTableContents) -> set[str]:
-    """Return the labelers whose unlisted products ``load_by_ndc`` takes for devices."""
-    if all(entry.source in ("example", "bulk") for entry in table.entries.values()):
-        return set()
-    lengths = [digits - _AFTER_LABELER_DIGITS for digits in (NDC_DIGITS, NDC_DIGITS + 1)]
-    labelers = {labeler.zfill(length) for labeler in _load_builtin_labelers() for length in lengths}
-    labelers.update(ndc for ndc in table.entries if len(ndc) in lengths)
-    for ndc, entry in (*table.entries.items(), *table.covered.items()):
-        if rules_out_devices(entry.source, entry.drug.schedule):
-            labelers -= {ndc[:length] for length in lengths}
-    return labelers
-
-
-async def write_changes(tx: Transaction, changes: Changes, *, now: datetime) -> bool:
-    """Store the differences. Return False, and store nothing, if another change came first.
-
-    If a drug has changed, the treatments and clinical alerts of its patients are recalculated.
-    """
-    # This updates the table's version, but only if it is still the one from which the changes were computed.
-    if not await tx.run("drugs.take_turn", changed_at=format_db_timestamp(now), seen=changes.seen):
-        return False
-    for statement, rows in changes.rows.items():
-        await tx.insert_all(statement, rows)
-    # The recount is a background job that recalculates what is derived from each patient's fills.
-    if changes.has_other_drugs:
-        if changes.changed_numbers is None:
-            await request_recount(tx)
-        else:
-            await changed_drugs.add(tx, changes.changed_numbers)
-        await request_check_of_programs(tx)
-    return True
 
 
 async def load_unmonitored(tx: Transaction, products: Collection[str]) -> dict[str, str]:
@@ -403,7 +338,7 @@ _read_entry_cached = lru_cache(maxsize=4096)(_read_entry)
 """Most fills are of the same few drugs. The whole row is the key, so a changed one is read again."""
 
 
-def _values(entry: DrugEntry) -> tuple[Value, ...]:
+def encode_entry(entry: DrugEntry) -> tuple[Value, ...]:
     """Return an entry's columns in the order of the INSERT statements."""
     drug = entry.drug
     return (
@@ -422,6 +357,9 @@ def _values(entry: DrugEntry) -> tuple[Value, ...]:
         int(drug.is_hidden),
         entry.source,
     )
+
+
+_values = encode_entry
 
 
 def _read_drug(row: Row) -> Drug:

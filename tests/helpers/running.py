@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from handlers.program.policy import Policy
 from handlers.sweeps import IntervalSweep, sweeps
 from store.contract import Transaction, format_db_timestamp
-from store.dispensing import drugs
+from store.dispensing import drug_changes, drugs
 from store.dispensing.drugs import Drug, DrugEntry, DrugTableContents
 from store.operations import flow, queue_samples
 from store.operations.flow import Process
@@ -36,7 +36,7 @@ async def load_as_directory(tx: Transaction, products: Iterable[Drug], now: date
     before = await drugs.load_contents(tx)
     loaded = {drug.ndc: DrugEntry(drug, "directory", format_db_timestamp(now)) for drug in products}
     after = DrugTableContents(before.entries | loaded, before.covered, others=before.others)
-    assert await drugs.write_changes(tx, drugs.compute_changes(before, after), now=now)
+    assert await drug_changes.write_changes(tx, drug_changes.compute_changes(before, after), now=now)
 
 
 async def runs_well(tx: Transaction, now: datetime, waiting: dict[str, tuple[int, int]] | None = None) -> None:

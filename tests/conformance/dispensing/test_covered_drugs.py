@@ -4,7 +4,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 
-from store.dispensing import drugs
+from store.dispensing import drug_changes, drugs
 from store.dispensing.drugs import Drug, DrugEntry
 
 
@@ -16,6 +16,8 @@ async def test_a_covered_entry_follows_each_change(store):
 
     for day, covered in enumerate([{"999010099": entry("Old")}, {"999010099": entry("New")}, {}], start=1):
         before = await store.read(drugs.load_contents)
-        changes = drugs.compute_changes(before, replace(before, covered=covered))
-        assert await store.write(partial(drugs.write_changes, changes=changes, now=datetime(2026, 6, day, tzinfo=UTC)))
+        changes = drug_changes.compute_changes(before, replace(before, covered=covered))
+        assert await store.write(
+            partial(drug_changes.write_changes, changes=changes, now=datetime(2026, 6, day, tzinfo=UTC))
+        )
         assert (await store.read(drugs.load_contents)).covered == covered
