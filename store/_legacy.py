@@ -23,7 +23,7 @@ from store.contract import Row, Transaction, Value, format_db_timestamp, parse_t
 from store.dispensing.dispensation_history import RecordState, Version, VersionResult
 from store.dispensing.dispensations import withdraw_message
 from store.dispensing.dispensers import Dispenser, load_incomplete, load_submitter_contacts
-from store.dispensing.drugs import Drug, DrugEntry, _by_number, _values, resolve_drug
+from store.dispensing.drugs import Drug, DrugEntry, _by_number, encode_entry, resolve_drug
 from store.dispensing.equivalent_keys import (
     EquivalentRecord,
     _has_key,
@@ -459,7 +459,7 @@ def is_busy() -> bool:
 async def put_all(tx: Transaction, drugs: Sequence[Drug], *, now: datetime) -> int:
     """Store drugs and replace those with the same number. Return how many there were. All patients are then counted again."""
     loaded_at = format_db_timestamp(now)
-    await tx.insert_all("drugs.put", [_values(DrugEntry(drug, "operator", loaded_at)) for drug in drugs])
+    await tx.insert_all("drugs.put", [encode_entry(DrugEntry(drug, "operator", loaded_at)) for drug in drugs])
     await request_recount(tx)
     await request_check_of_programs(tx)
     return len(drugs)
