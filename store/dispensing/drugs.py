@@ -359,9 +359,6 @@ def encode_entry(entry: DrugEntry) -> tuple[Value, ...]:
     )
 
 
-_values = encode_entry
-
-
 def _read_drug(row: Row) -> Drug:
     composition = Composition(row["ingredient"], row["strength"], row["form"])
     return build_from_row(
