@@ -636,7 +636,8 @@ CREATE TABLE dispensers (
     stops_reminders BIGINT NOT NULL DEFAULT 0,
     closed_weekdays TEXT NOT NULL DEFAULT '[]',
     edited_values TEXT NOT NULL DEFAULT '[]',
-    has_type_none BIGINT NOT NULL DEFAULT 0
+    has_type_none BIGINT NOT NULL DEFAULT 0,
+    last_closed_on TEXT
 );
 CREATE INDEX dispensers_by_contact ON dispensers (lower(contact_email));
 CREATE INDEX dispensers_by_cover ON dispensers (kind, covered_to, dispenser) WHERE closed_on IS NULL OR covered_to < closed_on;
