@@ -442,7 +442,7 @@ async def lock_history(tx: Transaction, dispenser: str) -> OverdueDispenser:
 async def load_incomplete(
     tx: Transaction, numbers: Collection[str], covered_to: date
 ) -> Mapping[str, OverdueDispenser]:
-    """Return those dispensers that have gaps or a failed file, or have reported nothing after a day, by the numbers query for.
+    """Return those dispensers that have gaps or a failed file, or have reported nothing after a day, by the numbers asked for.
 
     Their ``rejected_days`` are not loaded.
     """
