@@ -331,6 +331,9 @@ class _Reading:
                 await self._read_one_by_one()
 
     async def _read_in_batches(self) -> None:
+        caller = asyncio.current_task()
+        assert caller is not None
+
         async def handle_to_end(batch: Sequence[Delivered]) -> None:
             await self._pass_on(batch)
             if self._is_finished:
@@ -342,6 +345,8 @@ class _Reading:
             try:
                 await asyncio.shield(handling)
             except asyncio.CancelledError:
+                if caller.cancelling():  # The whole pass is interrupted, so nothing is read again.
+                    handling.cancel()
                 await asyncio.gather(handling, return_exceptions=True)
                 raise
 
