@@ -113,7 +113,7 @@ def test_every_statement_is_used() -> None:
     assert unused == {
         "alerts.raise_clinical", "dispensations.basis", "dispensations.keep", "dispensations.keep_confirmed",
         "other_numbers.copy", "other_numbers.mark_moved", "submissions.correct", "submissions.told_before", "inbox.counts",
-        "identities.note_compared", "treatments.unmark",
+        "identities.note_compared", "treatments.unmark", "failed_files.insert", "submissions.keep_error",
     }  # fmt: skip
 
 
