@@ -204,7 +204,9 @@ async def _store_pharmacy_details(attempt: SubmissionAttempt) -> None:
         # ``fields`` are the details as the file has them. They are empty if an earlier attempt has stored them.
         if pharmacy.fields and pharmacy.is_valid and not attempt.is_barred(pharmacy.index)
     ]
-    await registrants.update_registrants(attempt.context.tx, versions)
+    pharmacies = attempt.submission.pharmacies
+    zero_reporters = {pharmacies[report.pharmacy].dispenser for report in attempt.submission.zero_reports}
+    await registrants.update_registrants(attempt.context.tx, versions, zero_reporters=zero_reporters)
 
 
 async def _follow_up(attempt: SubmissionAttempt, result: _Result) -> None:

@@ -49,11 +49,16 @@ async def load_registrants(tx: Transaction, numbers: Collection[str]) -> Mapping
     return {number: registrant for number, (registrant, _said_at) in stored.items()}
 
 
-async def update_registrants(tx: Transaction, versions: Collection[tuple[Registrant, str, int]]) -> None:
+async def update_registrants(
+    tx: Transaction, versions: Collection[tuple[Registrant, str, int]], *, zero_reporters: Collection[str] = ()
+) -> None:
     """Store contact details that are new or newer. Each comes with its ``said_at`` and the sequence number of its message.
 
     Most files repeat the details of the previous one, and then nothing is written. So the stored time is that of the last
     change, and a file that arrives late replaces the details of any newer file that merely repeated them.
+
+    ``zero_reporters`` are the numbers that come with a zero report, which often has only the name. They keep the details that
+    it omits. Any other submission can remove a wrong detail by leaving it out.
     """
     # Details without a name and a phone number are ignored.
     reported = [
@@ -64,7 +69,9 @@ async def update_registrants(tx: Transaction, versions: Collection[tuple[Registr
     for registrant, said_at, seq in reported:
         number = registrant.number
         earlier = stored.get(number)
-        completed = registrant if earlier is None else _keep_omitted_details(registrant, earlier[0])
+        completed = registrant
+        if earlier is not None and number in zero_reporters:
+            completed = _keep_omitted_details(registrant, earlier[0])
         if earlier is None or _should_replace(completed, said_at, *earlier):
             stored[number] = (completed, said_at)
             changed[number] = (*completed, said_at, seq)
@@ -74,7 +81,7 @@ async def update_registrants(tx: Transaction, versions: Collection[tuple[Registr
 
 
 def _keep_omitted_details(reported: Registrant, stored: Registrant) -> Registrant:
-    """Fill in what a zero report or another short submission leaves out. Another name with an address may be a buyer's."""
+    """Fill in what a zero report leaves out. Another name with an address may be a buyer's."""
     if reported == stored or (reported.address and reported.name.casefold() not in ("", stored.name.casefold())):
         return reported
     return reported._replace(

@@ -138,7 +138,7 @@ def test_a_variable_still_chooses_the_database_but_with_a_warning(volume, monkey
         ('smtp_password = "made-up-secret"', "PMP_SMTP_PASSWORD", "made-up-secret", "other-secret"),
         ('on_call = ["a@example.org"]', "PMP_ON_CALL", '["a@example.org"]', "[]"),
         ("[programme]\npassword_days = 60", "PMP_PROGRAMME__PASSWORD_DAYS", "60", "90"),
-        ('[publishers]\nportal = ["*"]', "PMP_PUBLISHERS", '{"gateway": ["*"]}', '{"portal": []}'),
+        ('[publishers]\nportal = ["*"]', "PMP_PUBLISHERS", '{"portal": ["*"], "gateway": ["*"]}', '{"portal": []}'),
     ],
 )
 def test_a_variable_is_reported_only_if_it_changes_the_files_value(

@@ -4,24 +4,29 @@ from __future__ import annotations
 
 import pytest
 
+from tests.helpers.asap_writer import Dispensing
 from tests.helpers.reporting_month import ReportingMonth, fill
 
 OLD_PHONE, NEW_PHONE = "8605550100", "8605550199"
+ZERO_REPORT = Dispensing({"PAT07": "REPORT", "PAT08": "ZERO", "DSP05": "20260603"})
 NO_ADDRESS = dict.fromkeys(("PHA05", "PHA06", "PHA07", "PHA08", "PHA09"), "")
 
 
 @pytest.mark.parametrize(
-    ("later", "phone", "street"),
+    ("record", "later", "phone", "street"),
     [
-        (NO_ADDRESS | {"PHA10": ""}, OLD_PHONE, "1 OLD ST"),
-        (NO_ADDRESS | {"PHA10": NEW_PHONE}, NEW_PHONE, "1 OLD ST"),
-        ({"PHA04": "BUYER", "PHA05": "2 NEW ST", "PHA10": ""}, "", "2 NEW ST"),
+        (ZERO_REPORT, NO_ADDRESS | {"PHA10": ""}, OLD_PHONE, "1 OLD ST"),
+        (ZERO_REPORT, NO_ADDRESS | {"PHA10": NEW_PHONE}, NEW_PHONE, "1 OLD ST"),
+        (ZERO_REPORT, {"PHA04": "BUYER", "PHA05": "2 NEW ST", "PHA10": ""}, "", "2 NEW ST"),
+        (fill(3), NO_ADDRESS | {"PHA10": ""}, "", ""),
     ],
 )
-async def test_a_pharmacy_keeps_the_details_that_a_submission_omits_unless_it_is_a_buyer_s(store, later, phone, street):
+async def test_only_a_zero_report_keeps_the_details_that_it_omits_unless_it_is_a_buyer_s(
+    store, record, later, phone, street
+):
     month = await ReportingMonth.begin(store)
     await month.send_file(2, fill(2), PHA05="1 OLD ST", PHA10=OLD_PHONE)
-    await month.send_file(3, fill(3), **later)
+    await month.send_file(4, record, **later)
     (pharmacy,) = (await month.patient_report()).pharmacies
     assert (pharmacy.phone, pharmacy.address.partition(",")[0]) == (phone, street)
 
