@@ -6,10 +6,9 @@ not say whether the user has access, so these emails are built from the state th
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date
-from typing import Final, NamedTuple, cast
+from typing import Final, cast
 
 from pydantic import JsonValue
 
@@ -38,14 +37,6 @@ class _Obstacle:
     until_on: date | None = None
 
 
-class _Email(NamedTuple):
-    """What an email says about the obstacle that is its subject."""
-
-    template: str
-    variables: dict[str, JsonValue]
-    occasion: str
-
-
 async def notify_of_access(
     context: Context, account: Account, *, began: Cause | None = None, ended: Cause | None = None, reason: str | None
 ) -> None:
@@ -60,36 +51,22 @@ async def notify_of_access(
     obstacles = await _list_obstacles(context, account, end_dates)
     if not obstacles:  # The remaining causes are about to end too, and the last of them sends the email.
         return
-    main = next((obstacle for obstacle in obstacles if obstacle.cause == began), obstacles[0])
-    others = [obstacle for obstacle in obstacles if obstacle is not main]
-    if ended is None:
-        _notify_suspended(context, account, main, others, reason)
-    else:
-        _notify_still_suspended(context, account, main, others, ended, update=reason)
-
-
-def _notify_suspended(
-    context: Context, account: Account, main: _Obstacle, others: Sequence[_Obstacle], reason: str | None
-) -> None:
-    email = _build_email(context, main, reason, is_only_obstacle=not others)
-    variables = _build_shared_variables(account, others) | email.variables
-    context.notify(email.template, account.email, variables, occasion=email.occasion)
-
-
-def _notify_still_suspended(
-    context: Context,
-    account: Account,
-    main: _Obstacle,
-    others: Sequence[_Obstacle],
-    ended: Cause,
-    *,
-    update: str | None,
-) -> None:
-    """Say why one cause has ended (``update``). An administrator's suspension that remains gets only a general reason."""
-    email = _build_email(context, main, REASON_TEXTS["other"], is_only_obstacle=not others)
-    variables = {**_build_shared_variables(account, others), "update": update, **email.variables}
-    occasion = f"{account.account_id}:{ended}:{STILL_SUSPENDED}:{context.occasion}"
-    context.notify(email.template, account.email, variables, occasion=occasion)
+    main, *others = sorted(obstacles, key=lambda obstacle: obstacle.cause != began)
+    variables: dict[str, JsonValue] = {"name": account.name}
+    if others:
+        variables["other_causes"] = [_describe(obstacle) for obstacle in others]
+    update_key = ""
+    if ended is not None:
+        variables["update"] = reason
+        update_key = f"{account.account_id}:{ended}:{STILL_SUSPENDED}:{context.occasion}"
+    if main.credential is not None:
+        _notify_lapsed(context, main.credential, account.email, variables, update_key)
+        return
+    variables["reason"] = REASON_TEXTS["other"] if ended else reason
+    ends_on = main.until_on.isoformat() if main.until_on else None
+    # The template promises access on the day ``until``, which holds only if nothing else is in the way.
+    variables |= {"until": None, "ends_on": ends_on} if others else {"until": ends_on}
+    context.notify("account.suspended", account.email, variables, occasion=update_key)
 
 
 async def _list_obstacles(context: Context, account: Account, end_dates: dict[Cause, date | None]) -> list[_Obstacle]:
@@ -112,13 +89,6 @@ async def _list_obstacles(context: Context, account: Account, end_dates: dict[Ca
     return obstacles
 
 
-def _build_shared_variables(account: Account, others: Sequence[_Obstacle]) -> dict[str, JsonValue]:
-    variables: dict[str, JsonValue] = {"name": account.name}
-    if others:
-        variables["other_causes"] = [_describe(obstacle) for obstacle in others]
-    return variables
-
-
 def _describe(obstacle: _Obstacle) -> str:
     if obstacle.credential is None:
         until = f" until {format_long_date(obstacle.until_on)}" if obstacle.until_on else ""
@@ -129,26 +99,26 @@ def _describe(obstacle: _Obstacle) -> str:
     return f"Your {name} is no longer active. Please renew it."
 
 
-def _build_email(context: Context, obstacle: _Obstacle, reason: str | None, *, is_only_obstacle: bool) -> _Email:
-    if obstacle.credential is not None:
-        return _build_lapse_email(context, obstacle.credential)
-    ends_on = obstacle.until_on.isoformat() if obstacle.until_on else None
-    # The template promises access on the day ``until``, which holds only if nothing else is in the way.
-    if is_only_obstacle:
-        return _Email("account.suspended", {"reason": reason, "until": ends_on}, context.occasion)
-    return _Email("account.suspended", {"reason": reason, "until": None, "ends_on": ends_on}, context.occasion)
-
-
-def _build_lapse_email(context: Context, credential: HeldCredential) -> _Email:
-    variables: dict[str, JsonValue] = {
-        "credential": CREDENTIAL_NAMES[credential.kind],
-        "renewal_page": f"renew_{credential.kind}",
-        # A renewal that is on hold has a date in the future.
-        "lapsed_on": min(credential.lapses_on, context.today).isoformat(),
-        "listed_on": describe_license_list(credential).get("listed_on"),
-        "sanction": credential.status if credential.status in SANCTIONS else None,
-    }
-    return _Email("credential.lapsed", variables, f"{credential.account_id}:{credential.kind}:{context.occasion}")
+def _notify_lapsed(
+    context: Context, credential: HeldCredential, address: str, variables: dict[str, JsonValue], update_key: str
+) -> None:
+    occasion = f"{credential.account_id}:{credential.kind}:{context.occasion}"
+    if update_key:
+        occasion = update_key
+    context.notify(
+        "credential.lapsed",
+        address,
+        {
+            **variables,
+            "credential": CREDENTIAL_NAMES[credential.kind],
+            "renewal_page": f"renew_{credential.kind}",
+            # A renewal that is on hold has a date in the future.
+            "lapsed_on": min(credential.lapses_on, context.today).isoformat(),
+            "listed_on": describe_license_list(credential).get("listed_on"),
+            "sanction": credential.status if credential.status in SANCTIONS else None,
+        },
+        occasion=occasion,
+    )
 
 
 def _notify_reinstated(context: Context, account: Account, reason: str | None) -> None:

@@ -53,14 +53,23 @@ class _PendingLink:
             "supervisor_name": self.supervisor.name,
             "expires_on": reminder.expires_on.isoformat(),
         }
-        key = _build_daily_key(context, self.request)
-        context.notify("delegate.link_pending", self.delegate.email, template_vars, occasion=key, is_per_address=False)
+        context.notify(
+            "delegate.link_pending",
+            self.delegate.email,
+            template_vars,
+            occasion=_build_daily_key(context, self.request),
+            is_per_address=False,
+        )
 
     async def expire(self, context: Context) -> None:
         if await _end_request(context, self.request, reason=_EXPIRED_REASON):
             template_vars = {"name": self.delegate.name, "supervisor_name": self.supervisor.name, "decision": "expired"}
-            key = _build_daily_key(context, self.request)
-            context.notify("delegate.link_decided", self.delegate.email, template_vars, occasion=key)
+            context.notify(
+                "delegate.link_decided",
+                self.delegate.email,
+                template_vars,
+                occasion=_build_daily_key(context, self.request),
+            )
 
 
 async def has_delegate_left(context: Context, request: LinkRequest) -> bool:
