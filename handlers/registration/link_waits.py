@@ -39,7 +39,8 @@ class _PendingLink:
             "delegate_name": self.delegate.name,
             "expires_on": reminder.expires_on.isoformat(),
         }
-        address, key = self.supervisor.email, _build_daily_key(context, self.request)
+        address = self.supervisor.email
+        key = _build_daily_key(context, self.request)
         if isinstance(self.delegate, Registration):
             template_vars["reference"] = self.delegate.registration_id
             context.notify("registration.supervisor_asked", address, template_vars, occasion=key, is_per_address=False)
