@@ -43,8 +43,8 @@ async def test_the_messages_end_as_in_the_release_and_the_missing_notes_are_repo
 ):
     journal = list(entries())
 
-    async def read(*given):
-        await given[-1](journal)
+    async def read(_processor, _url, _machine, _since, handle, _on_skip=None):
+        await handle(journal)
         return True
 
     await restore("format2", empty_store_url)
