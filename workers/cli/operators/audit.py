@@ -119,9 +119,11 @@ async def show(
         return await audit.list_recent(tx, start_time, limit=most)
 
     async with open_existing_store(settings) as store:
-        entries = [_parse_entry(row) for row in await store.read(read_entries)]
-    if not actor:  # Otherwise somebody else may have changed a field between two of these entries.
-        _add_previous_hashes(entries)
+        rows = await store.read(read_entries)
+        compared_rows = await store.read(lambda tx: _load_for_same_records(tx, rows)) if actor else rows
+    compared_entries = {row["no"]: _parse_entry(row) for row in compared_rows}
+    _add_previous_hashes(list(compared_entries.values()))
+    entries = [compared_entries.get(row["no"]) or _parse_entry(row) for row in rows]
     if json:
         print_json(entries)
         return
@@ -131,6 +133,14 @@ async def show(
         _print_entry(entry)
     if len(entries) == most:
         print_notice(f"Only the newest {most} entries are shown. Use --most N to see more.")
+
+
+async def _load_for_same_records(tx: Transaction, rows: Sequence[Row]) -> list[Row]:
+    """Return everybody's entries about the records of one actor's entries, because others may have changed them in between."""
+    compared_rows = [row for row in rows if not row["record"]]
+    for record in {row["record"] for row in rows} - {""}:
+        compared_rows += await audit.list_for_record(tx, record, since=rows[0]["acted_at"])
+    return compared_rows
 
 
 def _parse_entry(row: Row) -> dict[str, Any]:
@@ -145,7 +155,7 @@ def _parse_entry(row: Row) -> dict[str, Any]:
 
 
 def _add_previous_hashes(entries: Sequence[dict[str, Any]]) -> None:
-    """Add to each field its hash before the change, if an earlier shown entry has it."""
+    """Add to each field its hash before the change, if an earlier one of these entries has it."""
     latest_hashes: dict[tuple[str, str, str], str | None] = {}
     for entry in entries:
         for change in entry["changes"]:
