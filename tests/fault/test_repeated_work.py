@@ -36,10 +36,10 @@ class Cost(NamedTuple):
 
 
 COSTS = {
-    "registration": Cost(statements=34, commits=2),
-    "approval": Cost(statements=47, commits=2),
+    "registration": Cost(statements=32, commits=2),
+    "approval": Cost(statements=45, commits=2),
     "dispensation": Cost(statements=38, commits=2),
-    "ticket": Cost(statements=40, commits=2),
+    "ticket": Cost(statements=36, commits=2),
 }
 
 
