@@ -19,7 +19,7 @@ from pathlib import Path
 from statistics import median
 
 from bench.installation import SESSIONS
-from handlers.history.report import ReportRequest, build_report
+from handlers.history.contents.report import ReportRequest, build_report
 from handlers.secrets import held_messages
 from messages.dispensation import DispensationFileUploaded
 from messages.dispenser import DispenserRegistered

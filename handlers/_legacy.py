@@ -13,26 +13,26 @@ from handlers.accounts.current_password import compare_unless_locked
 from handlers.accounts.passwords import CheckedPassword, NewPassword, hash_new_password
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.digest import DigestContext, DigestEntry, SectionRows, first_rows, format_on_demand
-from handlers.dispensing._record_replies import build_faults, build_reply, format_warning
-from handlers.dispensing.coverage import ReportedDays
-from handlers.dispensing.deadlines import compute_next_deadline, due_on
-from handlers.dispensing.differing import list_differing_fields
-from handlers.dispensing.json_records import get_registrant
-from handlers.dispensing.parsing import ParsedSubmission
-from handlers.dispensing.records import RecordContext
-from handlers.dispensing.register_checks import (
+from handlers.dispensing.checks.differing import list_differing_fields
+from handlers.dispensing.checks.json_records import get_registrant
+from handlers.dispensing.checks.parsing import ParsedSubmission
+from handlers.dispensing.checks.register_checks import (
     OUTDATED,
     UNKNOWN_VOIDED,
     PharmacyRegistration,
     get_unknown_revision_finding,
 )
-from handlers.dispensing.treatment_programs import follow_program
+from handlers.dispensing.days.coverage import ReportedDays
+from handlers.dispensing.days.deadlines import compute_next_deadline, due_on
+from handlers.dispensing.intake._record_replies import build_faults, build_reply, format_warning
+from handlers.dispensing.intake.records import RecordContext
+from handlers.dispensing.registry.treatment_programs import follow_program
 from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
 from handlers.drugs.table import DrugFiles
-from handlers.history.indicators import build_indicators, rounded_mme
-from handlers.history.missing_days import MissingDays, check_reported_days
-from handlers.history.permission import Asker
-from handlers.history.release import (
+from handlers.history.contents.indicators import build_indicators, rounded_mme
+from handlers.history.contents.missing_days import MissingDays, check_reported_days
+from handlers.history.disclosure.permission import Asker
+from handlers.history.disclosure.release import (
     PatientSelection,
     ReplyExtras,
     record_askers_release,
@@ -40,8 +40,8 @@ from handlers.history.release import (
     reply_with_report,
     settle_request,
 )
-from handlers.history.review_status import ReportReview
-from handlers.history.split_histories import SplitWarning
+from handlers.history.disclosure.review_status import ReportReview
+from handlers.history.disclosure.split_histories import SplitWarning
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.patients.blocking_keys import BlockingKeyScan, hash_identity_numbers, read_phone, scan_for_blocking_keys
 from handlers.patients.comparison_levels import middle_names_conflict

@@ -13,7 +13,7 @@ from random import Random
 from unittest.mock import patch
 
 from bench.warnings.notifications.routines import PICKUP_DELAYS
-from handlers.dispensing import pickup
+from handlers.dispensing.days import pickup
 from store.dispensing.reported_days import DayVolume
 
 _THRESHOLDS = (3, 5, 10, 15)

@@ -9,7 +9,7 @@ from datetime import date, timedelta
 from random import Random
 from unittest.mock import patch
 
-from handlers.dispensing import coverage
+from handlers.dispensing.days import coverage
 from handlers.program.policy import Policy
 from store.dispensing.dispensers import OverdueDispenser
 

@@ -12,7 +12,7 @@ from functools import partial
 
 from handlers.digest import DigestContext, DigestEntry
 from handlers.dispensing._digest_rows import is_dashboard, load_pharmacy_names
-from handlers.dispensing.failed_files import merge_failed_files, name_file
+from handlers.dispensing.feedback.failed_files import merge_failed_files, name_file
 from handlers.program.dates import format_count
 from handlers.secrets.held_messages import POSTPONEMENT_MAX, HeldMessages, load_held_submissions
 from messages.values.date_display import format_date

@@ -13,9 +13,9 @@ from datetime import date
 from functools import partial
 
 from handlers.digest import DigestContext, DigestEntry
-from handlers.dispensing.coverage import summarize_periods
-from handlers.dispensing.deadlines import Overdue
-from handlers.dispensing.volume import VolumeFall
+from handlers.dispensing.days.coverage import summarize_periods
+from handlers.dispensing.days.deadlines import Overdue
+from handlers.dispensing.days.volume import VolumeFall
 from handlers.program.dates import format_count
 from messages.values.date_display import format_date
 from store.dispensing import dispensers

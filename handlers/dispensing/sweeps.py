@@ -13,19 +13,19 @@ from functools import partial
 from pydantic import JsonValue
 
 from handlers.context import Context
-from handlers.dispensing.contact_access import ContactAdvice
-from handlers.dispensing.deadlines import (
+from handlers.dispensing.days.deadlines import (
     Overdue,
     check_overdue,
     find_postponed_periods,
     iter_incomplete_dispensers,
 )
-from handlers.dispensing.error_recipients import group_errors_by_recipient
-from handlers.dispensing.exemption_marks import update_exemption_marks
-from handlers.dispensing.gaps import has_outdated_gaps, update_gaps
-from handlers.dispensing.reminders import describe_errors, describe_missing_days, name_latest_reminder
-from handlers.dispensing.reports import format_pharmacy_numbers
-from handlers.dispensing.treatment_marks import update_treatment_marks
+from handlers.dispensing.days.gaps import has_outdated_gaps, update_gaps
+from handlers.dispensing.feedback.error_recipients import group_errors_by_recipient
+from handlers.dispensing.feedback.reminders import describe_errors, describe_missing_days, name_latest_reminder
+from handlers.dispensing.feedback.reports import format_pharmacy_numbers
+from handlers.dispensing.registry.contact_access import ContactAdvice
+from handlers.dispensing.registry.exemption_marks import update_exemption_marks
+from handlers.dispensing.registry.treatment_marks import update_treatment_marks
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.secrets.held_messages import load_held_submissions
 from handlers.sweeps import change, daily, every, skipping_failure

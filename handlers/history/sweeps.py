@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from functools import partial
 
 from handlers.context import Context
-from handlers.history.reminders import explain_lost_purpose, find_reminder_day, is_report_retrievable
+from handlers.history.searches.reminders import explain_lost_purpose, find_reminder_day, is_report_retrievable
 from handlers.program.dates import format_local_datetime
 from handlers.program.schedule import DAILY_TIMES
 from handlers.sweeps import change, daily, skipping_failure

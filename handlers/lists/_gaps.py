@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from handlers.dispensing.coverage import iter_days
+from handlers.dispensing.days.coverage import iter_days
 from handlers.program.policy import Policy
 from messages.lists.dispensers import (
     ListedGap,

@@ -11,7 +11,7 @@ from handlers.accounts.numbers import load_account_numbers
 from handlers.accounts.states import NEXT_ACCOUNT_STATE, Decision, State
 from handlers.accounts.validity import ACTIVE_STATUSES, assess_validity, compute_expiration_date
 from handlers.context import AnyContext
-from handlers.history.cases import describe_account_cases
+from handlers.history.contents.cases import describe_account_cases
 from handlers.lists import owners
 from handlers.lists.changes import describe_change_request
 from handlers.lists.reading import newest_first, row_to_model

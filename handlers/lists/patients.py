@@ -7,7 +7,7 @@ from datetime import date, timedelta
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.history.permission import match_prescriber_names
+from handlers.history.disclosure.permission import match_prescriber_names
 from handlers.lists import owners
 from handlers.lists.reading import newest_first, oldest_first, row_to_model
 from handlers.patients.names import repair_encoding

@@ -7,15 +7,15 @@ from datetime import date, datetime
 from typing import Final, NamedTuple
 
 from handlers.context import AnyContext
-from handlers.dispensing.coverage import find_last_day_before, find_missing_periods
-from handlers.dispensing.deadlines import (
+from handlers.dispensing.days.coverage import find_last_day_before, find_missing_periods
+from handlers.dispensing.days.deadlines import (
     find_deadline,
     find_next_due_submission,
     find_overdue_periods,
     find_unprocessed_day,
     load_postponed_periods,
 )
-from handlers.dispensing.zero_days import describe_zero_days
+from handlers.dispensing.days.zero_days import describe_zero_days
 from handlers.lists import owners
 from handlers.lists.reading import computed_list, oldest_first
 from handlers.program.policy import Policy

@@ -20,9 +20,9 @@ from typing import Any, Final, NamedTuple, TypedDict, TypeVar, Unpack
 from pydantic import JsonValue
 
 from handlers.context import AnyContext, HandlerContext
-from handlers.dispensing.deadlines import compute_overdue_cutoff
-from handlers.history.answers import validate_reply_key
-from handlers.history.included_patients import list_viewed_ids
+from handlers.dispensing.days.deadlines import compute_overdue_cutoff
+from handlers.history.disclosure.answers import validate_reply_key
+from handlers.history.disclosure.included_patients import list_viewed_ids
 from handlers.history.sealing import seal
 from handlers.outcomes import Done, Refuse
 from handlers.patients.views import record_message_view

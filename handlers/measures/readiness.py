@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from handlers.history.completeness import assess_completeness
+from handlers.history.contents.completeness import assess_completeness
 from handlers.measures.pages import compute_earliest_fill_date
 from handlers.measures.quarters import DateRange, Quarter
 from handlers.measures.results import NotMeasurable

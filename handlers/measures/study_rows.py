@@ -13,7 +13,7 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from handlers.dispensing.record_dates import read_record_day
+from handlers.dispensing.checks.record_dates import read_record_day
 from handlers.drugs.derived_fields import find_drug_substances, is_buprenorphine
 from handlers.drugs.substances import CLASSES, pick_strictest_schedule
 from handlers.measures.fills import Fill, ParsedSupply

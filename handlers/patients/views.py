@@ -1,6 +1,6 @@
 """Record every view of patient data, so that the audits of the patient and of the viewer both show it (rules 60, 104, 124).
 
-Code that returns patient data calls ``record_view``. ``handlers.history.audit_omissions`` states the exemptions.
+Code that returns patient data calls ``record_view``. ``handlers.history.auditing.audit_omissions`` states the exemptions.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from handlers.context import AnyContext
-from handlers.dispensing.entry_numbers import list_numbers
+from handlers.dispensing.registry.entry_numbers import list_numbers
 from handlers.replays.dispensers import find_holder
 from handlers.replays.ordering import leave_out_superseded
 from messages.dispenser import DispenserChanged, DispenserExemptionDeclared, DispenserRegistered

@@ -7,8 +7,8 @@ from datetime import timedelta
 from typing import Any, Final
 
 from handlers.context import AnyContext, Context
-from handlers.dispensing.discarded import FollowUp
-from handlers.dispensing.failed_files import DISCARDED_CHECK
+from handlers.dispensing.feedback.failed_files import DISCARDED_CHECK
+from handlers.dispensing.intake.discarded import FollowUp
 from handlers.program.dates import format_local_datetime
 from handlers.rights.administrators import list_administrator_addresses
 from store.messaging import waiting_emails

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final
 
 from handlers.context import HandlerContext
-from handlers.dispensing.entry_numbers import list_numbers
+from handlers.dispensing.registry.entry_numbers import list_numbers
 from handlers.replays.declarations import NO_WITHDRAWAL, WITHDRAWAL, Decision, decides, replacing, without
 from messages.dispenser import (
     DispenserChanged,

@@ -21,7 +21,7 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, Literal
 
-from handlers.dispensing.record_dates import read_record_day
+from handlers.dispensing.checks.record_dates import read_record_day
 from handlers.drugs.derived_fields import complete_drug, is_identified, is_methadone, is_treatment_medicine
 from handlers.drugs.doses import Dose, daily_dose
 from handlers.drugs.ingredients import load_mme_factors

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import date
 from typing import Any
 
-from handlers.dispensing.dispensers import choose_closed_weekdays
+from handlers.dispensing.registry.dispensers import choose_closed_weekdays
 from messages.import_ import ImportedDispenser
 from messages.message import normalize_address
 from store.dispensing.dispensers import Dispenser

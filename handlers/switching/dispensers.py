@@ -8,10 +8,10 @@ from datetime import timedelta
 from typing import Any, Final
 
 from handlers.context import AnyContext, HandlerContext
-from handlers.dispensing.contact_changes import track_contacts
-from handlers.dispensing.entry_numbers import list_numbers
-from handlers.dispensing.gaps import restore_gaps, restore_gaps_of_former_veterinarian, update_gaps
-from handlers.dispensing.treatment_programs import (
+from handlers.dispensing.days.gaps import restore_gaps, restore_gaps_of_former_veterinarian, update_gaps
+from handlers.dispensing.registry.contact_changes import track_contacts
+from handlers.dispensing.registry.entry_numbers import list_numbers
+from handlers.dispensing.registry.treatment_programs import (
     counts_as_program,
     follow_program,
     is_undecided,

@@ -9,9 +9,9 @@ from datetime import date, timedelta
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.dispensing.dispensers import find_contradicting_fill
-from handlers.dispensing.gaps import restore_gaps
-from handlers.dispensing.treatment_programs import protect_exempt_dispenser
+from handlers.dispensing.days.gaps import restore_gaps
+from handlers.dispensing.registry.dispensers import find_contradicting_fill
+from handlers.dispensing.registry.treatment_programs import protect_exempt_dispenser
 from handlers.program.dates import format_long_date
 from handlers.switching.tally import AcceptedRow, RowRefused
 from messages.errors import FieldFault

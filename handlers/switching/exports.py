@@ -16,7 +16,7 @@ from types import MappingProxyType
 from typing import Any, Final
 
 from handlers.accounts.validity import ACTIVE_STATUSES
-from handlers.dispensing.fill_cells import build_cells
+from handlers.dispensing.checks.fill_cells import build_cells
 from handlers.program.policy import Policy
 from handlers.switching.patient_names import load_patient_details
 from messages import fill_columns

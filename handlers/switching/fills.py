@@ -19,15 +19,15 @@ from types import MappingProxyType
 from typing import Final
 
 from handlers.context import HandlerContext, PrepareContext
-from handlers.dispensing.parsing import Run, collect_patients, collect_runs
-from handlers.dispensing.register_checks import (
+from handlers.dispensing.checks.parsing import Run, collect_patients, collect_runs
+from handlers.dispensing.checks.register_checks import (
     EXEMPT,
     LATE,
     PharmacyRegistration,
     RegisterChecks,
     load_checks_and_registrations,
 )
-from handlers.dispensing.treatment_programs import protect_records
+from handlers.dispensing.registry.treatment_programs import protect_records
 from handlers.outcomes import Outcome
 from handlers.program.policy import Policy
 from handlers.registry import handles

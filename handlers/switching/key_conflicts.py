@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from handlers.dispensing.differing import is_other_name
+from handlers.dispensing.checks.differing import is_other_name
 from messages.asap.fields import ANIMAL
 from messages.asap.values import Status
 from messages.import_ import BatchRange, RefusedRow

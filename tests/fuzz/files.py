@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from handlers.dispensing.parsing import read_file
+from handlers.dispensing.checks.parsing import read_file
 from tests.helpers.damaged_files import GOOD, NOW, POLICY, check_and_count, damaged
 
 CORPUS = Path(__file__).parent / "corpus"

@@ -16,7 +16,7 @@ from pathlib import Path
 import atheris
 
 _READERS = [
-    "messages.asap", "messages.files", "messages.fill_columns", "messages.sheets", "handlers.dispensing.parsing",
+    "messages.asap", "messages.files", "messages.fill_columns", "messages.sheets", "handlers.dispensing.checks.parsing",
     "handlers.switching", "workers.cli.importing", "notifier.delivery_reports", "notifier.mailboxes",
 ]  # fmt: skip
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from datetime import UTC, datetime
 
-from handlers.dispensing.apply_checks import CheckedSubmission
-from handlers.dispensing.parsing import ParsedSubmission
-from handlers.dispensing.register_checks import RegisterChecks
-from handlers.dispensing.reports import build_result
+from handlers.dispensing.checks.apply_checks import CheckedSubmission
+from handlers.dispensing.checks.parsing import ParsedSubmission
+from handlers.dispensing.checks.register_checks import RegisterChecks
+from handlers.dispensing.feedback.reports import build_result
 from handlers.program.policy import Policy
 from store.dispensing.dispensers import Dispenser
 from tests.helpers.pharmacy_files import OPIOID, TABLE, dispensing, file

@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 
 from handlers.context import Context
-from handlers.dispensing.delayed_files import notify_of_delay
+from handlers.dispensing.feedback.delayed_files import notify_of_delay
 from handlers.outcomes import Done
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers

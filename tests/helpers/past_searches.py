@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from functools import partial
 
-from handlers.history.copies import encrypt_copy
+from handlers.history.disclosure.copies import encrypt_copy
 from store.contract import Store, Transaction, Value, format_db_timestamp
 from store.operations import audit
 from store.operations.audit import AuditEntry, AuditKeys, keyed_hash

@@ -8,7 +8,7 @@ from datetime import UTC, date, datetime
 from typing import Any
 
 from handlers.context import Programme
-from handlers.dispensing.records import record_submitted_all
+from handlers.dispensing.intake.records import record_submitted_all
 from handlers.outcomes import Done, Outcome
 from handlers.program.policy import Policy
 from handlers.secrets import Vault

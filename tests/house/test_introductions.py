@@ -26,6 +26,7 @@ PACKAGES = [
     ROOT / "handlers",
     ROOT / "workers",
     *list_subpackages("handlers"),
+    *list_subpackages("handlers/*"),
     *(folder for folder in list_subpackages("workers") if count_lines(folder) > LARGE_PACKAGE_LINES),
 ]
 each_package = pytest.mark.parametrize("package", PACKAGES, ids=lambda folder: str(folder.relative_to(ROOT)))
@@ -57,7 +58,7 @@ def exists(name: str, package: Path) -> bool:
 def test_an_introduction_is_short_and_says_what_to_read(package):
     introduction = read_introduction(package)
     assert len(introduction.splitlines()) < INTRODUCTION_LINES_MAX  # The closing quotes take one more line.
-    assert re.search(r"``\w+\.py``", introduction)
+    assert re.search(r"``[\w/]+\.py``", introduction)
 
 
 @each_package
@@ -67,8 +68,8 @@ def test_an_introduction_names_only_what_exists(package):
     assert set(re.findall(r"`pmp ([a-z][a-z-]+)", introduction)) <= COMMANDS.keys()
 
 
-@pytest.mark.parametrize("package", ["handlers", "workers"])
-def test_a_top_level_package_maps_all_its_folders(package):
+@pytest.mark.parametrize("package", ["handlers", "workers", "handlers/dispensing", "handlers/history"])
+def test_a_divided_package_maps_all_its_folders(package):
     introduction = read_introduction(ROOT / package)
     assert [folder.name for folder in list_subpackages(package) if f"``{folder.name}/``" not in introduction] == []
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from handlers._legacy import find_persons
-from handlers.history.supplies import load_patient_fills
+from handlers.history.contents.supplies import load_patient_fills
 from handlers.program.policy import Policy
 from messages.history import Criteria
 from store.contract import Store, Transaction

@@ -4,7 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.history import approved_activity, records
+from handlers.history.activity_reports import approved_activity
+from handlers.history.searches import records
 from handlers.program.roles import standard_roles
 from messages.history import HistoryActivityRequested, HistoryRequestDecided
 from messages.review import ReviewCaseClosed, ReviewCaseOpened

@@ -19,7 +19,7 @@ from uuid import NAMESPACE_URL, uuid5
 
 from pydantic import JsonValue
 
-from handlers.history.fills import PAYMENTS
+from handlers.history.contents.fills import PAYMENTS
 from messages.history_report import (
     Fill,
     HistoryReport,

@@ -10,8 +10,8 @@ from datetime import datetime
 
 from handlers.accounts.held_withdrawals import has_newer_status
 from handlers.context import AnyContext, Context, Programme
-from handlers.dispensing.discarded import follow_up_discard, read_discarded
-from handlers.dispensing.parsing import ParsedSubmission
+from handlers.dispensing.checks.parsing import ParsedSubmission
+from handlers.dispensing.intake.discarded import follow_up_discard, read_discarded
 from handlers.registry import handlers
 from handlers.replays.discard_emails import email_administrators, email_submitters
 from handlers.replays.discarded_withdrawals import list_access_tasks

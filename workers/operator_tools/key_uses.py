@@ -21,7 +21,7 @@ from typing import Final, TypeVar, get_args
 
 import structlog
 
-from handlers.history.copies import open_copy
+from handlers.history.disclosure.copies import open_copy
 from handlers.secrets import Vault
 from messages.errors import Misconfigured
 from messages.message import is_sealed, kinds, sealed_fields

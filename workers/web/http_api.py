@@ -25,7 +25,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import BaseRoute, Route
 
 from handlers.context import Programme
-from handlers.dispensing.parsing import build_file_rules
+from handlers.dispensing.checks.parsing import build_file_rules
 from handlers.registry import handlers
 from messages.answer import Answer
 from messages.asap.reader import check_file

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 
-from handlers.dispensing.deadlines import Overdue, iter_overdue_dispensers
+from handlers.dispensing.days.deadlines import Overdue, iter_overdue_dispensers
 from handlers.program.policy import Policy
 from store.contract import Store, Transaction, format_db_timestamp
 from store.dispensing import dispensers

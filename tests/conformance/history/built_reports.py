@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import date
 from typing import Any
 
-from handlers.history.report import ReportRequest, build_report
+from handlers.history.contents.report import ReportRequest, build_report
 from handlers.patients.keys import Person, patient_key
 from messages.history import Criteria, Period
 from messages.history_report import Audience, HistoryReport

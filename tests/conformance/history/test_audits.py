@@ -6,7 +6,7 @@ from datetime import date, timedelta
 
 import pytest
 
-from handlers.history import audits
+from handlers.history.auditing import audits
 from messages.delegate import DelegateUnlinked
 from messages.dispenser import DispenserRegistered
 from messages.history import (

@@ -4,7 +4,7 @@ from datetime import date, timedelta
 
 import pytest
 
-from handlers.history.approved_records import load_approved_records
+from handlers.history.disclosure.approved_records import load_approved_records
 from handlers.outcomes import Done
 from handlers.patients.automatic_merges import apply_check, check_next_match
 from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequestsListed

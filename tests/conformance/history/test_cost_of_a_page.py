@@ -6,7 +6,8 @@ from datetime import date, timedelta
 
 import pytest
 
-from handlers.history import activity, audits
+from handlers.history.activity_reports import activity
+from handlers.history.auditing import audits
 from messages.history import (
     HistoryActivityRequested,
     HistoryPatientAudited,

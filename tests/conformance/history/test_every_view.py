@@ -9,8 +9,8 @@ import pytest
 from pydantic import BaseModel
 
 from docs.commands import commands
-from handlers.history import audits
-from handlers.history.audit_omissions import EXEMPTIONS
+from handlers.history.auditing import audits
+from handlers.history.auditing.audit_omissions import EXEMPTIONS
 from handlers.lists.reading import REGISTERED_LISTS
 from handlers.registry import handlers
 from messages.history import (
@@ -283,7 +283,7 @@ async def test_a_view_of_merged_records_stays_with_both_patients(office):
 
 
 async def test_repeated_views_push_no_report_off_a_copy(office, monkeypatch):
-    monkeypatch.setattr("handlers.history.oversight._ACCESS_MAX", 2)
+    monkeypatch.setattr("handlers.history.contents.oversight._ACCESS_MAX", 2)
     await office.ask("ADA", *NORA)
     for _ in range(3):
         office.now += timedelta(days=31)

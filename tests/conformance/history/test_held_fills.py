@@ -7,8 +7,8 @@ from datetime import date, timedelta
 import pytest
 
 from handlers.context import Context
-from handlers.history.completeness import assess_completeness
-from handlers.history.report import ReportRequest, build_report
+from handlers.history.contents.completeness import assess_completeness
+from handlers.history.contents.report import ReportRequest, build_report
 from handlers.operations.status_snapshot import take_snapshot
 from handlers.operations.sweeps import dead_letter_owners
 from handlers.secrets import Vault, new_private_key

@@ -109,7 +109,7 @@ async def test_rule_102_a_long_list_ends_with_a_whole_day(
     """The answer says for which days to ask next, so that no fill is missing or twice in a list."""
     await office.fills(*ROBIN, 3)
     await office.fills("Kim", "Other", "1966-06-06", 3)
-    monkeypatch.setattr("handlers.history.activity.FILLS_MAX", 3)
+    monkeypatch.setattr("handlers.history.activity_reports.activity.FILLS_MAX", 3)
     first = await listed(office, "ADA")
     assert first.report is not None
     assert len(prescriptions(first)) == 2

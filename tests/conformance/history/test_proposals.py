@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from handlers.history.proposal_descriptions import _load_fills
+from handlers.history.searches.proposal_descriptions import _load_fills
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients import duplicates
 from handlers.patients.keys import Person, hash_id_suffix, patient_key
@@ -171,7 +171,7 @@ async def test_the_recent_fills_of_a_very_long_history_count_from_the_programs_d
         first_days.append(from_on)
         raise Refuse("too_many_fills", "There are too many.")
 
-    monkeypatch.setattr("handlers.history.proposal_descriptions.load_patient_fills", too_many)
+    monkeypatch.setattr("handlers.history.searches.proposal_descriptions.load_patient_fills", too_many)
     for now in ("2026-06-15T16:00Z", "2026-06-16T03:30Z"):  # noon and 23:30 of one day in Connecticut
         with pytest.raises(Refuse):
             await _load_fills(None, set(), Policy(), datetime.fromisoformat(now))

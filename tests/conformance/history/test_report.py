@@ -129,7 +129,7 @@ async def test_a_patient_without_fills_has_a_report(store: Store) -> None:
 
 async def test_more_fills_than_a_report_holds_are_refused(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     """The advice is a shorter date range, which then works."""
-    monkeypatch.setattr("handlers.history.supplies.FILLS_MAX", 1)
+    monkeypatch.setattr("handlers.history.contents.supplies.FILLS_MAX", 1)
     await bring_month(store)
     with pytest.raises(Refuse, match="shorter date range"):
         await report(store)

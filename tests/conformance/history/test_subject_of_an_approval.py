@@ -9,7 +9,8 @@ from functools import partial
 import pytest
 from pydantic import ValidationError
 
-from handlers.history import approved_activity, records
+from handlers.history.activity_reports import approved_activity
+from handlers.history.searches import records
 from handlers.outcomes import DONE, Done
 from messages.account import AccountRevoked
 from messages.dispenser import DispenserChanged, DispenserRegistered

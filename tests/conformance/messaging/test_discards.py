@@ -9,7 +9,7 @@ import pytest
 
 from handlers.accounts.digest import withdrawals_not_applied
 from handlers.digest import DigestContext
-from handlers.dispensing import discarded
+from handlers.dispensing.intake import discarded
 from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
 from messages import account, dispensation

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from handlers.history.completeness import assess_completeness
+from handlers.history.contents.completeness import assess_completeness
 from handlers.operations.alert_keys import AlertKey
 from handlers.operations.status_snapshot import take_snapshot
 from handlers.program.policy import Policy

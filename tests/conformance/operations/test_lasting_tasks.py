@@ -86,7 +86,7 @@ async def test_searches_of_several_days_are_added_up_until_they_are_done(site):
 
 
 async def test_a_busy_sites_dashboard_keeps_unusual_searches_too(site, monkeypatch):
-    monkeypatch.setattr("handlers.history.treating._QUICK_MAX", 0)
+    monkeypatch.setattr("handlers.history.auditing.treating._QUICK_MAX", 0)
     await cause(site, SEARCHES)
     assert await is_listed(site, SEARCHES) and await is_listed(site, SEARCHES)
     await mark_as_done(site, SEARCHES)

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from handlers.history.completeness import assess_completeness
+from handlers.history.contents.completeness import assess_completeness
 from handlers.operations import alert_checks, status_snapshot
 from handlers.program.policy import Policy
 from messages.envelope import Envelope

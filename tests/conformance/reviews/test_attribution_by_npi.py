@@ -7,7 +7,7 @@ import pytest
 
 from handlers.accounts.numbers import add_dea_number
 from handlers.digest import DigestContext
-from handlers.history.treating import TreatmentChecker
+from handlers.history.auditing.treating import TreatmentChecker
 from handlers.measures.counting import measure
 from handlers.measures.quarters import Quarter
 from handlers.outcomes import Done

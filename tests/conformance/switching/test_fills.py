@@ -14,7 +14,7 @@ from datetime import date, timedelta
 import pytest
 from openpyxl import Workbook
 
-from handlers.dispensing.fill_cells import build_cells
+from handlers.dispensing.checks.fill_cells import build_cells
 from handlers.program.policy import Policy
 from messages.dispensation import DispensationRecordSubmitted
 from messages.dispenser import DispenserRegistered

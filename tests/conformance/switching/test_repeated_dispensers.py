@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from handlers.dispensing.treatment_programs import is_protected
+from handlers.dispensing.registry.treatment_programs import is_protected
 from messages import dispenser as d
 from messages.import_ import ImportDispensers
 from messages.sheets.tables import DISPENSERS

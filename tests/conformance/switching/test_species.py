@@ -6,7 +6,7 @@ from importlib.resources import files
 
 import pytest
 
-from handlers.dispensing import json_records, parsing
+from handlers.dispensing.checks import json_records, parsing
 from handlers.patients import namesakes
 from handlers.program.policy import Policy
 from messages import fill_columns

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 from playwright.async_api import expect
 
-from handlers.history import approved_activity
+from handlers.history.activity_reports import approved_activity
 from messages.approval import ApprovalAdministratorDecided
 from messages.card import CardRosterReceived
 from messages.review import ReviewCaseOpened

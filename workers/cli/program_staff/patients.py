@@ -11,8 +11,8 @@ from typing import Annotated, Final
 
 from cyclopts import App, Parameter
 
-from handlers.history.proposal_descriptions import describe_proposal
-from handlers.history.proposals import find_compared_ids
+from handlers.history.searches.proposal_descriptions import describe_proposal
+from handlers.history.searches.proposals import find_compared_ids
 from handlers.patients.keys import hash_id_suffix
 from handlers.patients.views import record_operator_view
 from handlers.program.dates import format_age

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from starlette.responses import Response
 
-from handlers.dispensing.deadlines import Overdue, iter_overdue_dispensers
+from handlers.dispensing.days.deadlines import Overdue, iter_overdue_dispensers
 from handlers.secrets.held_messages import load_held_submissions
 from messages.values.date_display import format_date
 from store.contract import Transaction

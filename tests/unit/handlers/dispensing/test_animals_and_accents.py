@@ -2,8 +2,8 @@
 
 import pytest
 
-from handlers.dispensing.parsing import Detail, read_file
-from handlers.dispensing.register_checks import RegisterChecks
+from handlers.dispensing.checks.parsing import Detail, read_file
+from handlers.dispensing.checks.register_checks import RegisterChecks
 from handlers.program.policy import Policy
 from store.dispensing.drugs import Drug
 from tests.helpers.records import NOW

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from handlers._legacy import read_drugs
-from handlers.dispensing.parsing import build_check_rules
+from handlers.dispensing.checks.parsing import build_check_rules
 from handlers.program.policy import Policy
 from messages.asap.reader import check_file
 from tests.helpers.pharmacy_files import dispensing, faults, file, hand_in, json_record, kept, load_drugs

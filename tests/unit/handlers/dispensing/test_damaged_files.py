@@ -6,7 +6,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from handlers.dispensing.parsing import read_file
+from handlers.dispensing.checks.parsing import read_file
 from tests.helpers.damaged_files import GOOD, NOW, NUMBERS, POLICY, check_and_count, damaged
 
 DAMAGE = st.tuples(

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from handlers.dispensing.deadlines import (
+from handlers.dispensing.days.deadlines import (
     business_days_overdue,
     compute_next_deadline,
     compute_overdue_cutoff,

@@ -13,8 +13,8 @@ from typing import Any, Literal
 import pytest
 
 from handlers.context import HandlerContext, PrepareContext, Programme
-from handlers.dispensing.records import record_submitted_all
-from handlers.dispensing.submissions import (
+from handlers.dispensing.intake.records import record_submitted_all
+from handlers.dispensing.intake.submissions import (
     file_submitted,
     prepare_file_submitted,
     prepare_records_submitted,

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from handlers.dispensing.parsing import read_file
+from handlers.dispensing.checks.parsing import read_file
 from handlers.program.policy import Policy
 from handlers.switching.fills import read_fills
 from messages.import_ import ImportFills

@@ -12,8 +12,8 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.dispensing.parsing import read_file
-from handlers.dispensing.record_lists import parse_record_list
+from handlers.dispensing.checks.parsing import read_file
+from handlers.dispensing.checks.record_lists import parse_record_list
 from handlers.patients.originals import read_ingredients, read_original
 from handlers.program.policy import Policy
 from messages.asap.reader import FileReader, check_file

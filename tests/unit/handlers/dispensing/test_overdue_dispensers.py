@@ -8,7 +8,7 @@ from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
-from handlers.dispensing.deadlines import Overdue, list_escalated_dispensers
+from handlers.dispensing.days.deadlines import Overdue, list_escalated_dispensers
 from handlers.outcomes import DONE, Defer, Done, Refuse
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
 from messages.dispenser import DispenserClosed, DispenserExemptionDeclared, DispenserExemptionEnded

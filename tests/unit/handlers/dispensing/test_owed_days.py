@@ -8,8 +8,8 @@ from datetime import date, timedelta
 import pytest
 from pydantic import ValidationError
 
-from handlers.dispensing.coverage import find_missing_periods
-from handlers.dispensing.deadlines import check_overdue
+from handlers.dispensing.days.coverage import find_missing_periods
+from handlers.dispensing.days.deadlines import check_overdue
 from handlers.program.policy import Policy
 from messages.dispenser import DispenserRegistered
 from store.dispensing.dispensers import OverdueDispenser

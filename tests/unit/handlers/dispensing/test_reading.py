@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from handlers.dispensing.parsing import read_file
+from handlers.dispensing.checks.parsing import read_file
 from handlers.program.policy import Policy
 from tests.helpers.pharmacy_files import dispensing, file
 from tests.unit.handlers.bench import NOW

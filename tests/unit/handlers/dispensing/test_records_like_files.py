@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from handlers.dispensing.parsing import ParsedSubmission, read_file
-from handlers.dispensing.record_lists import parse_record_list
+from handlers.dispensing.checks.parsing import ParsedSubmission, read_file
+from handlers.dispensing.checks.record_lists import parse_record_list
 from handlers.outcomes import Done
 from handlers.program.policy import Policy
 from messages.asap.table import Field, get_segment_fields

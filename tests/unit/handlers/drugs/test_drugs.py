@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from handlers._legacy import read_drugs
-from handlers.dispensing.exemptions import is_reportable
+from handlers.dispensing.checks.exemptions import is_reportable
 from handlers.drugs.table import CSV_COLUMNS, DrugFiles, normalize_product_code
 from handlers.program.policy import Policy
 from messages.errors import Invalid

@@ -168,8 +168,8 @@ async def test_rule_115_a_user_who_treats_few_of_the_patients_is_listed(bench: H
 
 
 async def test_rule_11_only_another_untreated_patient_brings_a_finished_task_back(bench, monkeypatch):
-    monkeypatch.setattr("handlers.history.treating._UNTREATED_LOOKS_MIN", 1)
-    monkeypatch.setattr("handlers.history.treating._TIMES_USUAL", 1)
+    monkeypatch.setattr("handlers.history.auditing.treating._UNTREATED_LOOKS_MIN", 1)
+    monkeypatch.setattr("handlers.history.auditing.treating._TIMES_USUAL", 1)
     office = SearchOffice(bench.store)
     await open_account(bench.store, "DR0", PRESCRIBER, dea="AS1234563")
     await office.fills("Robin", "Example", "1980-01-31")

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.history.misses import Miss, find_guessing_hours, find_screening_days
+from handlers.history.auditing.misses import Miss, find_guessing_hours, find_screening_days
 from handlers.program.policy import Policy
 from tests.helpers.records import NOW
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from handlers.history._advice import extract_warning
+from handlers.history.searches._advice import extract_warning
 from messages.history import AnswerKey, HistoryPersonChosen, Period
 from store.history import releases, requests
 from tests.helpers.histories import SearchOffice

@@ -1,0 +1,106 @@
+"""Let an administrator close open errors that will get no correction, or enter a zero report for a dispenser (rules 42, 47)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from handlers.context import HandlerContext
+from handlers.dispensing.days.coverage import ReportedDays
+from handlers.dispensing.days.gaps import DispenserSubmission, record_coverage
+from handlers.dispensing.days.zero_days import find_zero_days
+from handlers.dispensing.registry.dispensers import UNKNOWN
+from handlers.outcomes import DONE, Done, Refuse
+from handlers.program.dates import clip_periods, describe_periods
+from handlers.registry import handles
+from messages.dispenser import DispenserErrorsClosed, ErrorsOfFile
+from store.dispensing import dispensers, reporting_gaps, submissions
+from store.dispensing.dispensers import Dispenser, Period
+
+_Context = HandlerContext[DispenserErrorsClosed]
+
+
+@handles(DispenserErrorsClosed)
+async def _errors_closed(context: _Context) -> Done:
+    """End the reminders of these errors. A correction that comes later is still stored."""
+    message = context.message
+    if message.dispenser:
+        await _cover_confirmed_days(context, message.dispenser)
+        return DONE
+    close = _cover_gaps if message.nothing_dispensed else _end_reminders
+    closed = 0
+    for errors in message.errors or ():
+        closed += await close(context, errors)
+    if not closed:
+        text = "These errors have already been corrected or dismissed."
+        if message.nothing_dispensed:
+            text = "These days are no longer missing, or have records that are rejected or not processed yet."
+        raise Refuse("no_open_errors", text, field="errors")
+    return DONE
+
+
+async def _end_reminders(context: _Context, errors: ErrorsOfFile) -> int:
+    """Close open errors, and return how many there were. Missing days stay in patient reports."""
+    return await submissions.close_uncorrected(
+        context.tx,
+        errors.file,
+        errors.number,
+        administrator=_name_administrator(context),
+        reason=context.message.reason,
+        now=context.now,
+        problem=errors.problem,
+    )
+
+
+async def _cover_confirmed_days(context: _Context, number: str) -> None:
+    """Cover the missing days that the administrator has seen and confirmed."""
+    dispenser = await dispensers.get(context.tx, number)
+    if dispenser is None:
+        raise UNKNOWN
+    (history,) = (await dispensers.lock_histories(context.tx, [dispenser.dispenser])).values()
+    days = await find_zero_days(context, history, context.received_on)
+    await _record_nothing_dispensed(
+        context, dispenser, days.confirm(context.message.missing_periods or ()), context.seq
+    )
+
+
+async def _cover_gaps(context: _Context, errors: ErrorsOfFile) -> int:
+    """Cover the gaps of one open error, except for their held days. Return the number of periods."""
+    gaps = await reporting_gaps.load_for_error(context.tx, errors.file, errors.number)
+    if not gaps:
+        return 0
+    (history,) = (await dispensers.lock_histories(context.tx, [gaps[0].dispenser])).values()
+    days = await find_zero_days(context, history, history.covered_to)
+    periods = [period for gap in gaps for period in clip_periods(days.coverable, *gap.period)]
+    if periods and (dispenser := await dispensers.get(context.tx, history.number)):
+        await _record_nothing_dispensed(context, dispenser, periods, errors.file)
+    return len(periods)
+
+
+async def _record_nothing_dispensed(
+    context: _Context, dispenser: Dispenser, periods: Sequence[Period], seq: int
+) -> None:
+    """Store a zero report on the dispenser's behalf, and who confirmed it. ``seq`` is the message that it settles."""
+    for first_day, last_day in periods:
+        await submissions.insert_zero_report(
+            context.tx,
+            dispenser.dispenser,
+            period_from=first_day.isoformat(),
+            period_to=last_day.isoformat(),
+            received_at=context.received_at,
+            seq=context.seq,
+        )
+    reported = ReportedDays(context.received_on, zero_periods=tuple(periods))
+    await record_coverage([DispenserSubmission(context, dispenser, reported)])
+    await submissions.insert_closing(
+        context.tx,
+        seq,
+        dispenser.numbers[0],
+        errors=1,
+        administrator=_name_administrator(context),
+        reason=f"Nothing was dispensed: {describe_periods(periods)}. {context.message.reason}",
+        now=context.now,
+    )
+
+
+def _name_administrator(context: _Context) -> str:
+    return context.message.administrator or context.envelope.sender

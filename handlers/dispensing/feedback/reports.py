@@ -1,0 +1,142 @@
+"""Build the status report of a submission, both for the reply to its sender and for emails (rules 46, 47).
+
+One submission can cover several pharmacies, and a pharmacy's contact may only see the part about their own.
+A *result* is a status report as JSON, as it is stored and sent in the reply.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+from pydantic import JsonValue
+
+from handlers.context import HandlerContext
+from handlers.dispensing.checks.apply_checks import CheckedSubmission
+from handlers.dispensing.checks.parsing import ParsedSubmission
+from handlers.dispensing.checks.register_checks import PharmacyRegistration
+from handlers.dispensing.feedback._report_emails import ReportEmails
+from handlers.dispensing.feedback._report_parts import restrict_report
+from handlers.dispensing.feedback.report_recipients import find_report_recipients
+from handlers.dispensing.registry.contact_access import ContactAdvice
+from handlers.outcomes import Done, Refuse
+from messages.asap.report import FileReport, Form, PharmacyCounts
+from messages.asap.validation_errors import Fault, pharmacy_label, sanitize_identifier
+from store.dispensing.dispensations import Counts
+
+
+def build_result(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonValue]:
+    """Return the report with the outcome of the records, in the stable shape for senders (rule 47)."""
+    pharmacies: list[JsonValue] = []
+    for index, validation_counts in enumerate(report.pharmacies):
+        storage_counts = counts[index] if index < len(counts) else Counts()
+        pharmacies.append({**validation_counts.as_json(), **storage_counts.by_name()})
+    void_counts: dict[str, JsonValue] = {}
+    if report.form == "void" and counts:  # These counts are for the whole transaction, not for one pharmacy.
+        void_counts = {"voided": counts[0].voided, "voids_not_found": counts[0].voids_not_found}
+    return {**report.as_json(), "pharmacies": pharmacies, **void_counts}
+
+
+def get_pharmacy_number(pharmacy: Mapping[str, Any]) -> str:
+    """Return the number under which the records of a pharmacy in a result are stored (rule 48)."""
+    return str(pharmacy["dea"] or pharmacy["npi"] or pharmacy["ncpdp"])
+
+
+def restrict_result(result: Mapping[str, Any], numbers: Collection[str]) -> dict[str, JsonValue]:
+    """Return a stored result as the contact of some of its pharmacies got it by email."""
+    all_pharmacies = result["pharmacies"]
+    own_indexes = [index for index, pharmacy in enumerate(all_pharmacies) if get_pharmacy_number(pharmacy) in numbers]
+    if len(own_indexes) == len(all_pharmacies):
+        return dict(result)
+    own_pharmacies = [all_pharmacies[index] for index in own_indexes]
+
+    full_report = _read_report(result, _choose_form(result, own_pharmacies))
+    # A pharmacy with neither records nor errors has sent a valid zero report.
+    labels_with_errors = {fault.pharmacy for fault in full_report.faults if fault.severity == "error"}
+    zero_reports = sum(
+        not pharmacy["total"] and _format_label(pharmacy) not in labels_with_errors for pharmacy in own_pharmacies
+    )
+    own_report = restrict_report(full_report, own_indexes, zero_reports=zero_reports)
+    return own_report.as_json() | {"pharmacies": own_pharmacies}
+
+
+def _choose_form(result: Mapping[str, Any], own_pharmacies: Sequence[Mapping[str, Any]]) -> Form:
+    if result["verdict"] == "test":
+        return "test"
+    return "records" if any(pharmacy["total"] for pharmacy in own_pharmacies) else "zero_report"
+
+
+def _read_report(result: Mapping[str, Any], form: Form) -> FileReport:
+    return FileReport(
+        version=result["version"],
+        transaction=result["transaction"],
+        form=form,
+        pharmacies=tuple(_read_pharmacy_counts(pharmacy) for pharmacy in result["pharmacies"]),
+        # A stored ``message`` already includes its closing sentence, so ``ending`` is empty.
+        faults=tuple(Fault(**fault, ending="") for fault in result["faults"]),
+        faults_total=result["faults_total"],
+    )
+
+
+def _read_pharmacy_counts(pharmacy: Mapping[str, Any]) -> PharmacyCounts:
+    return PharmacyCounts(*(pharmacy[name] for name in PharmacyCounts.__slots__))
+
+
+def list_record_errors(
+    result: Mapping[str, Any], number: str, prescription: str, filled_on: str
+) -> list[Mapping[str, Any]]:
+    """Return the errors in a stored result that keep one record out: its own, and those of its pharmacy.
+
+    The values are those of an open error, so ``number`` and ``filled_on`` are empty if they were themselves wrong.
+    """
+    labels = {_format_label(block) for block in result["pharmacies"] if number in ("", get_pharmacy_number(block))}
+    errors = [fault for fault in result["faults"] if fault["severity"] == "error" and fault["pharmacy"] in labels]
+    return [
+        fault
+        for fault in errors
+        if fault["segment"] == "PHA"
+        or (fault["prescription"] == sanitize_identifier(prescription) and filled_on in ("", fault["fill_date"]))
+    ]
+
+
+def _format_label(pharmacy: Mapping[str, Any]) -> str | None:
+    return pharmacy_label(pharmacy["dea"], pharmacy["ncpdp"], pharmacy["npi"])
+
+
+def build_outcome(result: Mapping[str, Any]) -> Done:
+    """Return the outcome that a report states, or raise it."""
+    if result.get("status") == "refused":
+        # ``is_kept`` commits the handler's writes despite the refusal.
+        raise Refuse(result["code"], result["text"], is_kept=True, result=result)
+    code = result.get("code")  # reports of earlier versions have neither status nor code
+    return Done(result, status=result.get("status", "accepted"), code=code, text=result["text"] if code else None)
+
+
+async def mail_reports(
+    context: HandlerContext[Any, Any],
+    read: ParsedSubmission,
+    checked: CheckedSubmission,
+    counts: Sequence[Counts],
+    *,
+    sources: Sequence[PharmacyRegistration],
+    file_name: str,
+    contact: str = "",
+) -> None:
+    """Email each recipient their part of the report on the parsed submission ``read`` (rules 46, 47).
+
+    ``counts`` says what became of each pharmacy's records, and ``sources`` has each one's entry in the register of
+    dispensers. ``contact`` is the person who uploaded the file, if any.
+    """
+    emails = ReportEmails(context, read, checked, counts, sources, file_name)
+    recipients = await find_report_recipients(context, read, sources, uploader=contact)
+    # A sender's address in the settings is no pharmacy's contact, so its files need no query.
+    sender_address = context.programme.submitters.get(context.envelope.sender)
+    advice = await ContactAdvice.load(context, [address for address in recipients if address != sender_address])
+    for address, pharmacy_indexes in recipients.items():
+        emails.send(address, pharmacy_indexes, advice)
+
+
+def format_pharmacy_numbers(dea: str, ncpdp: str, npi: str) -> str:
+    """Return the numbers of a pharmacy as one text."""
+    identifiers = [f"{name} {value}" for name, value in (("DEA", dea), ("NCPDP", ncpdp), ("NPI", npi)) if value]
+    return " · ".join(identifiers) or "no identifier"

@@ -1,0 +1,121 @@
+"""Make a file that a portal generated from a form take effect completely or not at all (rule 49).
+
+A correction may consist of a void and a new record. Either one alone would lose the fill or double it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from dataclasses import replace
+from datetime import timedelta
+from typing import Final
+
+from handlers.context import AnyContext
+from handlers.dispensing.checks.apply_checks import CheckedSubmission
+from handlers.dispensing.checks.former_numbers import resolve_former_numbers
+from handlers.dispensing.checks.parsing import ParsedSubmission
+from handlers.dispensing.checks.register_checks import (
+    OTHER_OWNER,
+    UNKNOWN_REVISED,
+    UNKNOWN_VOIDED,
+    PharmacyRegistration,
+    load_checks_and_registrations,
+)
+from handlers.dispensing.feedback.reports import build_result, mail_reports
+from handlers.outcomes import Refuse
+from messages.asap.validation_errors import ErrorCollector, Finding, sanitize_identifier
+from store.contract import Transaction
+from store.dispensing import dispensations, submissions
+from store.dispensing.dispensations import Content
+from store.fill_rows import RecordKey
+
+_ALREADY_STORED: Final = Finding("R30", "DSP02")
+_UNKNOWN_BY_STATUS: Final = {"revise": UNKNOWN_REVISED, "void": UNKNOWN_VOIDED}
+_PORTAL_WAIT: Final = timedelta(seconds=10)
+"""A portal waits a little longer for the answer. After that, only an email reaches the person."""
+
+
+async def refuse_unless_all_apply(
+    context: AnyContext, submission: ParsedSubmission, *, file_name: str, contact: str
+) -> None:
+    """Refuse the file unless each of its records can do what its status says.
+
+    The person still has the form, so a refusal leaves no submission and no open error. ``contact`` is their email address.
+    """
+    products = {product for run in submission.runs for content in run.contents for product in content.products}
+    register_checks, registrations = await load_checks_and_registrations(context, submission.pharmacies, products)
+    errors = ErrorCollector(submission.rules, submission.report.faults, submission.report.faults_total)
+    if not await _may_close_errors(context, submission, registrations):
+        await _report_conflicts(context.tx, submission, registrations, errors)
+
+    # The remaining checks store nothing, and only a refusal uses their report.
+    as_failed = _mark_as_failed(submission, errors)
+    dry_run = CheckedSubmission(as_failed, register_checks, registrations)
+    has_rejected_records = any(counts.with_errors for counts in dry_run.report.pharmacies)
+    if submission.runs and not errors.failed and not has_rejected_records:
+        return
+
+    needs_email = _has_portal_stopped_waiting(context)
+    if needs_email:
+        await mail_reports(
+            context, as_failed, dry_run, counts=(), sources=registrations, file_name=file_name, contact=contact
+        )
+    result = build_result(dry_run.report, counts=())
+    raise Refuse("file_failed", dry_run.report.text, is_kept=needs_email, result=result)
+
+
+def _mark_as_failed(submission: ParsedSubmission, errors: ErrorCollector) -> ParsedSubmission:
+    report = replace(submission.report, form="failed", faults=errors.listed, faults_total=errors.total)
+    return replace(submission, report=report)
+
+
+def _has_portal_stopped_waiting(context: AnyContext) -> bool:
+    sent_at = context.envelope.sent_at or context.received_at
+    return context.now - sent_at > _PORTAL_WAIT
+
+
+async def _may_close_errors(
+    context: AnyContext, submission: ParsedSubmission, registrations: Sequence[PharmacyRegistration]
+) -> bool:
+    """Return whether the file has only voids, which may be meant for open errors. Those name no stored record."""
+    numbers = {pharmacy.dispenser for pharmacy in submission.pharmacies}
+    numbers.update(
+        number for registration in registrations if registration.known for number in registration.known.former_numbers
+    )
+    has_only_voids = bool(submission.runs) and all(run.status == "void" for run in submission.runs)
+    return has_only_voids and await submissions.has_open_errors(context.tx, numbers, [context.envelope.sender])
+
+
+async def _report_conflicts(
+    tx: Transaction, submission: ParsedSubmission, registrations: Sequence[PharmacyRegistration], errors: ErrorCollector
+) -> None:
+    """Fail the file for each record that cannot do what its status says."""
+    # A record may belong under one of its pharmacy's former numbers.
+    relocated = await resolve_former_numbers(tx, submission.runs, registrations)
+    targets_by_run = [relocated.get(index, run.contents) for index, run in enumerate(submission.runs)]
+    keys = {target.identity for targets in targets_by_run for target in targets if target is not None}
+    last_versions = await dispensations.lock_last_versions(tx, keys)
+    active_keys = {key for key, version in last_versions.items() if version.is_active}
+
+    for run, targets in zip(submission.runs, targets_by_run, strict=True):
+        for sent, target, line in zip(run.contents, targets, run.lines, strict=True):
+            if conflict := _find_conflict(run.status, target, active_keys):
+                errors.note(
+                    conflict,
+                    line,
+                    pharmacy=submission.pharmacies[run.pharmacy].label,
+                    prescription=sanitize_identifier(sent.prescription_number),
+                    fill_date=sent.filled_on,
+                    fails=True,
+                )
+            elif run.status == "void" and target is not None:  # Its replacement may have the same key.
+                active_keys.discard(target.identity)
+
+
+def _find_conflict(status: str, target: Content | None, active_keys: Container[RecordKey]) -> Finding | None:
+    """Return why a record cannot take effect. ``target`` is None if its key belongs to another pharmacy."""
+    if target is None:
+        return OTHER_OWNER
+    if target.identity in active_keys:
+        return _ALREADY_STORED if status == "new" else None
+    return _UNKNOWN_BY_STATUS.get(status)

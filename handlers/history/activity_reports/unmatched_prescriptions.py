@@ -1,0 +1,90 @@
+"""Mark the fills in a prescriber's activity report for which no matching search was found (rules 51, 102)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from handlers.history.contents.supplies import Dispensed
+from handlers.patients.lookup import load_patient_lookup
+from handlers.program.dates import earliest_days
+from handlers.program.policy import Policy
+from handlers.program.roles import Roles, standard_roles
+from handlers.reviews.projection import read_patient_record
+from handlers.reviews.schedules import load_scheduled_fills
+from handlers.reviews.treatments import build_course
+from handlers.rights.review_duty import find_exempt_numbers
+from messages.history_report import HistoryReport
+from store.contract import Transaction
+from store.reviews import treatments
+from store.reviews.treatments import PatientRecord, RecordKey
+
+
+class _Prescribing(NamedTuple):
+    """What one review must precede: all that a prescriber wrote for a patient on one day."""
+
+    patient_id: str
+    prescriber: str
+    written_on: str
+
+
+class _Fill(NamedTuple):
+    patient_id: str
+    record: PatientRecord
+
+    @property
+    def prescribing(self) -> _Prescribing:
+        return _Prescribing(self.patient_id, self.record.prescriber, self.record.written_on)
+
+
+async def mark_unmatched_prescriptions(
+    tx: Transaction, report: HistoryReport, fills: Sequence[Dispensed], policy: Policy, roles: Roles | None = None
+) -> HistoryReport:
+    """Return the report with the mark ``no_matching_search``. ``fills`` are the report's fills, in the same order.
+
+    ``roles`` says which prescribers are exempt from reviews. A site that has changed the standard roles must pass its own.
+    """
+    unmatched = await _find_unmatched_fills(tx, fills, policy, roles or standard_roles())
+    lines = tuple(
+        line.model_copy(update={"marks": (*line.marks, "no_matching_search")}) if fill.record.key in unmatched else line
+        for line, fill in zip(report.fills, fills, strict=True)
+    )
+    return report.model_copy(update={"fills": lines})
+
+
+async def _find_unmatched_fills(
+    tx: Transaction, fills: Sequence[Dispensed], policy: Policy, roles: Roles
+) -> set[RecordKey]:
+    """Read the missed reviews from the stored treatments, so that the report agrees with the administrators' count."""
+    records = [read_patient_record(fill.row) for fill in fills]
+    if not records:
+        return set()
+    needing_review = await _select_needing_review(tx, records, policy)
+    missed = await _load_missed_reviews(tx, needing_review, roles)
+    return {fill.record.key for fill in needing_review if fill.prescribing in missed}
+
+
+async def _select_needing_review(tx: Transaction, records: Sequence[PatientRecord], policy: Policy) -> list[_Fill]:
+    """Return the fills that required a review. A short supply or an unscheduled drug from the same day did not."""
+    lookup = await load_patient_lookup(tx, {record.patient_key for record in records})
+    patient_records = [(patient_id, record) for record in records if (patient_id := lookup.owner_of(record))]
+    needing_review = []
+    for patient_id, record, schedule in await load_scheduled_fills(tx, patient_records):
+        # A new course has no reviews yet, so it has missed each one that its fill requires.
+        if build_course(patient_id, record, schedule, policy).missed:
+            needing_review.append(_Fill(patient_id, record))
+    return needing_review
+
+
+async def _load_missed_reviews(tx: Transaction, fills: Sequence[_Fill], roles: Roles) -> set[_Prescribing]:
+    """Return the missed reviews in the treatments that these fills belong to, except those of exempt prescribers."""
+    first_fill_days = earliest_days(
+        ((fill.patient_id, fill.record.prescriber), fill.record.filled_on) for fill in fills
+    )
+    exempt_numbers = await find_exempt_numbers(tx, roles, {fill.record.prescriber for fill in fills})
+    return {
+        _Prescribing(treatment.patient_id, treatment.prescriber, written_on)
+        for treatment in await treatments.load_by_pairs(tx, since=first_fill_days)
+        if treatment.prescriber not in exempt_numbers
+        for written_on in treatment.missed.split()
+    }

@@ -1,0 +1,213 @@
+"""Describe the searches in an audit, with names in place of IDs (rule 124).
+
+A search's ``act`` says what happened: a "request" for a patient report, a report that was "released", a "refused"
+attempt, a "query" for any other view of one patient, or an audit. For a clinician's search, the audit also says whether the
+patient has fills under the clinician's own DEA number, NPI or pharmacy.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import date, datetime
+from itertools import chain
+
+from handlers.history.auditing.treating import numbers_in_fills
+from handlers.history.contents.completeness import assess_completeness
+from handlers.patients.keys import KEY_DIGITS
+from handlers.patients.names import repair_encoding
+from handlers.patients.namesakes import ParsedRecord
+from handlers.patients.persons import LoadedPatient, load_patients_with_unprojected, select_patient_records
+from handlers.patients.unprojected_records import UnprojectedRecords
+from messages.history import Animal
+from messages.history_report import AuditedAct, AuditedSearch, OwnFills, Similar
+from messages.values.operators import build_operator_id
+from store.accounts import accounts
+from store.accounts.accounts import Account
+from store.contract import Transaction
+from store.history import query_origins
+from store.history.query_origins import Origin
+from store.history.searches import Search
+from store.operations import unprocessed
+from store.reviews.reviews import Numbers
+
+
+async def audited_searches(
+    tx: Transaction, found: Sequence[Search], audited: Sequence[str] = (), *, now: datetime
+) -> tuple[AuditedSearch, ...]:
+    """Describe the searches in ``found``. ``audited`` has the patient's IDs if the audit is about a patient."""
+    users = await _load_users(tx, found)
+    origins = await query_origins.load_by_seq(tx, {search.seq for search in found})
+    if audited:  # A view may be stored under a spelling that was corrected, and that another patient really has.
+        found = [_assign_view(search, audited) for search in found]
+    patients_by_search = {search: audited or _get_patient_ids(search) for search in found if _is_clinical(search)}
+    queried_ids = [search.patient_id for search in found if search.act == "query" and search.patient_id]
+
+    has_backlog = await _has_backlog(tx, now=now)  # This comes first, because a file may be stored while we read.
+    unprojected = UnprojectedRecords(tx)  # The newest records, which are not yet indexed by patient.
+    # A patient ID begins with the patient key, under which the records are stored.
+    patient_keys = {patient_id[:KEY_DIGITS] for patient_id in chain(queried_ids, *patients_by_search.values())}
+    # This loads the persons under these keys, each with their records.
+    patients = await load_patients_with_unprojected(unprojected, patient_keys)
+    clinician_ids = set(map(_get_clinician_id, patients_by_search))
+    numbers_by_clinician = {user_id: await numbers_in_fills(tx, user_id) for user_id in sorted(clinician_ids)}
+    has_all_records = not has_backlog and unprojected.complete_to is None
+
+    own_fills = {}
+    for search, patient_ids in patients_by_search.items():
+        numbers = numbers_by_clinician[_get_clinician_id(search)]
+        records = select_patient_records(patient_ids, patients)
+        own_fills[search] = _classify_own_fills(numbers, records, has_all_records=has_all_records)
+    return tuple(
+        _add_origin(_describe_search(search, users, patients, own_fills.get(search)), search, origins[search.seq])
+        for search in found
+    )
+
+
+async def _has_backlog(tx: Transaction, *, now: datetime) -> bool:
+    """Return whether submissions wait, here or in RabbitMQ. An audit is evidence, so even the newest file counts."""
+    if await unprocessed.oldest_at(tx) is not None:
+        return True
+    # ``unsearched_from`` is about records that a search skipped, which the caller checks.
+    return (await assess_completeness(tx, unsearched_from=None, now=now)).is_doubtful
+
+
+def _assign_view(search: Search, audited: Sequence[str]) -> Search:
+    """Let a view name the audited patient."""
+    is_under_other_id = search.view and search.patient_id and search.patient_id not in audited
+    return replace(search, patient_id=audited[0]) if is_under_other_id else search
+
+
+def _add_origin(entry: AuditedSearch, search: Search, origin: Origin) -> AuditedSearch:
+    """Add who sent the request. If that was an operator, the user has attested to nothing and needs no fill to explain it."""
+    updates: dict[str, object] = {"sender": origin.sender or None}
+    if operator := search.operator or origin.operator:
+        updates |= {
+            "operator": operator,
+            "operator_id": build_operator_id(operator),
+            "is_attested": None,
+            "own_fills": None,
+        }
+    return entry.model_copy(update=updates)
+
+
+async def _load_users(tx: Transaction, searches: Sequence[Search]) -> dict[str, Account]:
+    """Return the accounts of all users whom these searches name, by ID."""
+    user_ids: set[str] = set()
+    for search in searches:
+        user_ids.update((search.requester_id, search.on_behalf_of, _get_audited_user_id(search)))
+    users = {}
+    for user_id in sorted(user_ids):
+        account = await accounts.get(tx, user_id)
+        if account:
+            users[user_id] = account
+    return users
+
+
+def _is_clinical(search: Search) -> bool:
+    """Return whether the user searched for a patient as a treating clinician."""
+    if search.act == "query":
+        return not search.case_number and not search.view  # A case number marks an investigation.
+    # A search with a ``subject`` is about a prescriber or a pharmacy, and not about a patient.
+    return search.act in ("request", "released") and search.audience == "treating" and not search.subject
+
+
+def _get_patient_ids(search: Search) -> Sequence[str]:
+    return [search.patient_id] if search.patient_id else search.patient_ids
+
+
+def _get_clinician_id(search: Search) -> str:
+    """Return the user who searched or, for a delegate, the supervisor."""
+    return search.on_behalf_of or search.requester_id
+
+
+def _classify_own_fills(numbers: Numbers, records: Sequence[ParsedRecord], *, has_all_records: bool) -> OwnFills:
+    """Return whether a patient's records have one of a user's numbers."""
+    columns = ("prescriber_dea", "prescriber_npi", "dispenser")
+    reported_numbers = {record.row[column] for record in records for column in columns}
+    if reported_numbers.intersection(numbers):
+        return "some"
+    # An NPI alone cannot prove that there are none, because many records have no NPI.
+    if records and has_all_records and (numbers.dea or numbers.others):
+        return "none"
+    return "unknown"
+
+
+def typed_names(search: Search) -> list[Similar]:
+    """Return the patient under each name that the user typed."""
+    if not search.criteria:
+        return []
+    criteria = json.loads(search.criteria)
+    born_on = date.fromisoformat(criteria["date_of_birth"])
+    return [
+        # This model is simply a person's name and birth date in a reply.
+        Similar(
+            first_name=name["first_name"],
+            middle_name=name.get("middle_name") or "",
+            last_name=name["last_name"],
+            date_of_birth=born_on,
+        )
+        for name in (criteria, *json.loads(search.other_names or "[]"))
+    ]
+
+
+def _describe_search(
+    search: Search, users: Mapping[str, Account], patients: Sequence[LoadedPatient], own_fills: OwnFills | None
+) -> AuditedSearch:
+    user = users.get(search.requester_id)
+    supervisor = users.get(search.on_behalf_of)
+    audited_user = users.get(_get_audited_user_id(search))
+    has_only_id = search.act == "query" and search.patient_id
+    names = _describe_queried_patient(search, patients) if has_only_id else typed_names(search)
+    # ``search.persons`` has the candidates that were offered, and ``search.patient_ids`` the patients who were released.
+    chosen = [person for patient_id, person in json.loads(search.persons) if patient_id in search.patient_ids]
+    # A clinician's request is refused unless the user attests that the patient is a current one.
+    is_attested = search.act == "request" and _is_clinical(search)
+    return AuditedSearch(
+        at=search.asked_at,
+        act=_classify_action(search),
+        # The state is the request's status, or the error code of a refusal.
+        outcome=search.state if search.act in ("request", "refused") else None,
+        requester=search.requester_id,
+        requester_name=user.name if user else None,
+        role=user.role if user else None,
+        on_behalf_of=search.on_behalf_of or None,
+        on_behalf_of_name=supervisor.name if supervisor else None,
+        names=tuple(names),
+        animal=Animal.model_validate_json(search.animal) if search.animal else None,
+        chosen=tuple(map(Similar.model_validate_json, chosen)),
+        # The subject is the prescriber, pharmacy or user that was asked about in place of a patient.
+        subject=audited_user.name if audited_user else search.subject or None,
+        case_number=search.case_number or None,
+        reason=search.reason or None,
+        is_attested=is_attested or None,
+        own_fills=own_fills,
+        view=search.view or None,
+    )
+
+
+def _classify_action(search: Search) -> AuditedAct:
+    if search.act != "request":
+        return search.act
+    if search.subject:  # The user listed the fills of a prescriber or a pharmacy.
+        return "activity"
+    return "copy" if search.audience == "patient" else "search"
+
+
+def _get_audited_user_id(search: Search) -> str:
+    return search.subject if search.act == "user_audit" else ""
+
+
+def _describe_queried_patient(search: Search, patients: Sequence[LoadedPatient]) -> list[Similar]:
+    """Return the patient of a query as the newest fill names them, or nothing if there is no fill."""
+    records = select_patient_records([search.patient_id], patients)
+    if not records:
+        return []
+    newest_row = records[-1].row
+    patient = Similar(
+        first_name=repair_encoding(newest_row["patient_first_name"]),
+        last_name=repair_encoding(newest_row["patient_last_name"]),
+        date_of_birth=date.fromisoformat(newest_row["patient_born_on"]),
+    )
+    return [patient]

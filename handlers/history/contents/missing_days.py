@@ -1,0 +1,132 @@
+"""Tell the reader of a patient report which days the patient's pharmacies have not reported (rule 42)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date
+from itertools import groupby
+
+from handlers.dispensing.days.coverage import (
+    MissingPeriod,
+    find_last_day_before,
+    find_last_reported_day,
+    find_missing_periods,
+    is_within,
+    iter_days,
+    summarize_periods,
+)
+from handlers.dispensing.days.deadlines import compute_overdue_cutoff, find_overdue_periods
+from handlers.program.policy import Policy
+from messages.history import Period
+from messages.history_report import CAUTION_AGE_MAX, Caution, Pharmacy
+from messages.values.typed import format_phone
+from store.contract import Transaction
+from store.dispensing import dispensers, failed_files
+from store.dispensing.dispensers import Dispenser, OverdueDispenser
+from store.dispensing.pharmacy_numbers import map_to_registered_numbers
+
+
+@dataclass(frozen=True, slots=True)
+class MissingDays:
+    """The effect of missing days on a patient report."""
+
+    pharmacies: Mapping[str, Pharmacy]
+    """The report's pharmacies by number. For one with a gap, ``reported_to`` is the day before it."""
+    cautions: tuple[Caution, ...]
+    """One caution for each pharmacy with recent days that are overdue, or whose records are awaited."""
+
+
+async def check_reported_days(
+    tx: Transaction,
+    pharmacies: Mapping[str, Pharmacy],
+    period: Period,
+    today: date,
+    policy: Policy,
+    *,
+    is_clinical: bool = False,
+    register: Mapping[str, Dispenser] | None = None,
+) -> MissingDays:
+    """Find the days of the report's period that its pharmacies have not reported, and warn of the recent ones.
+
+    If a pharmacy has not reported a phone number, a clinical reader gets that of its contact. ``register`` has the
+    pharmacies' entries, without which a number that the registry lacks has no missing days.
+    """
+    registered_numbers = map_to_registered_numbers(pharmacies, register or {})
+    cutoff = compute_overdue_cutoff("pharmacy", today, policy)
+    incomplete = await dispensers.load_incomplete(tx, set(registered_numbers.values()), cutoff)
+    histories = {number: incomplete[known] for number, known in registered_numbers.items() if known in incomplete}
+    awaited_periods = await failed_files.load_awaited_periods(tx, {one.dispenser for one in histories.values()})
+    updated = {number: pharmacy.model_copy(update={"overdue_days": 0}) for number, pharmacy in pharmacies.items()}
+    cautions: dict[str, Caution] = {}
+    for number, history in histories.items():
+        pharmacy = pharmacies[number]
+        overdue = _select_overlapping(find_overdue_periods(history, today, policy), period)
+        # A skipped day is not presented as reported, even before its deadline has passed.
+        skipped = _select_overlapping(find_missing_periods(history, history.covered_to, policy), period)
+        awaited_days = _list_days(awaited_periods[history.dispenser], period)
+        unknown_days = awaited_days | _list_days((missing.period for missing in (*overdue, *skipped)), period)
+        changes = _choose_reported_dates(pharmacy, history, skipped, today, policy) | {
+            "overdue_days": sum(len(missing.days) for missing in overdue),
+            "missing_periods": tuple(Period(from_on=run.days[0], to_on=run.days[-1]) for run in _join(unknown_days))
+            or None,
+        }
+        updated[number] = pharmacy.model_copy(update=changes)
+        phone = pharmacy.phone or (history.contact_phone if is_clinical else "")
+        if caution := _write_caution(pharmacy.name, phone, overdue, awaited_days, since=today - CAUTION_AGE_MAX):
+            cautions.setdefault(history.dispenser, caution)
+    return MissingDays(updated, tuple(cautions.values()))
+
+
+def _choose_reported_dates(
+    pharmacy: Pharmacy, history: OverdueDispenser, skipped: Sequence[MissingPeriod], today: date, policy: Policy
+) -> dict[str, object]:
+    # A pharmacy that has reported through its closing has no date, unless it skipped days.
+    last_reported_on = pharmacy.reported_to and max(
+        pharmacy.reported_to, find_last_reported_day(history, today, policy)
+    )
+    if not skipped:
+        return {"reported_to": last_reported_on}
+    return {
+        "reported_to": find_last_day_before(history, skipped[0], policy),
+        "resumed_to": last_reported_on or history.covered_to,
+    }
+
+
+def _select_overlapping(missing: Sequence[MissingPeriod], period: Period) -> list[MissingPeriod]:
+    return [one for one in missing if one.days[0] <= period.to_on and one.days[-1] >= period.from_on]
+
+
+def _list_days(periods: Iterable[tuple[date, date]], within: Period) -> set[date]:
+    return {day for first, last in periods for day in iter_days(max(first, within.from_on), min(last, within.to_on))}
+
+
+def _join(days: Iterable[date]) -> list[MissingPeriod]:
+    """Return the runs of consecutive days, oldest first."""
+    runs = groupby(enumerate(sorted(days)), lambda numbered: numbered[1].toordinal() - numbered[0])
+    return [MissingPeriod([day for _, day in run]) for _, run in runs]
+
+
+def _write_caution(
+    name: str, phone: str, overdue: Sequence[MissingPeriod], awaited_days: Iterable[date], *, since: date
+) -> Caution | None:
+    """Return the caution about the days from ``since`` on. A period that began earlier is named in full."""
+    recent = [missing for missing in overdue if missing.days[-1] >= since]
+    named_periods = [missing.period for missing in recent]
+    awaited = _join(day for day in awaited_days if day >= since and not is_within(day, named_periods))
+    sentences = []
+    if recent:
+        sentences += [
+            f"{name} has not reported for {summarize_periods(recent)}.",
+            "Any fills from those dates are not included in this report.",
+        ]
+    if awaited:
+        sentences += [
+            f"Records from {name} for {summarize_periods(awaited)} could not be processed.",
+            "Fills from those dates may be missing from this report.",
+        ]
+    if not sentences:
+        return None
+    if phone:
+        sentences.append(f"To verify, call the pharmacy at {format_phone(phone)}.")
+    return Caution(code="missing_days", text=" ".join(sentences))

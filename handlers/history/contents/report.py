@@ -1,0 +1,394 @@
+"""Build the patient report that one user gets (rules 88 to 93, 98).
+
+A report's audience is the kind of reader, and decides what else it contains. Clinical readers also get indicators,
+which are the times when a risk threshold was reached, such as a high daily opioid dose in morphine milligram
+equivalents (MME).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import date, datetime
+from functools import partial
+from typing import Final, TypeVar
+
+from handlers.history.contents import cautions, facts
+from handlers.history.contents.completeness import Completeness, assess_completeness
+from handlers.history.contents.fills import build_fill_line, is_for_animal
+from handlers.history.contents.indicators import build_indicators, build_thresholds, describe_assessment, report_policy
+from handlers.history.contents.missing_days import check_reported_days
+from handlers.history.contents.oversight import load_accesses, posted_alerts
+from handlers.history.contents.people import (
+    adjust_reporting_dates,
+    build_identities,
+    build_prescribers,
+    describe_pharmacies,
+    load_owners,
+    reported_patient,
+)
+from handlers.history.contents.supplies import Dispensed, PatientFills, load_patient_fills
+from handlers.history.contents.visibility import TREATMENT_PROGRAM_NOTICE, select_visible_fills
+from handlers.operations.held_fills import find_held_fills
+from handlers.patients.keys import Person
+from handlers.program.policy import Policy
+from handlers.reviews.assessment import RuleAssessment, Span, assess
+from handlers.reviews.clinical_alerts import sum_daily_mme
+from handlers.reviews.supply import Supply
+from messages.history import Criteria, Period
+from messages.history_report import Audience, Caution, Fact, HistoryReport, Pharmacy, Prescriber, Rule, Similar, Summary
+from store.contract import Row, Transaction
+from store.fill_rows import normalize_prescription_number, read_fill_patient
+
+Registrant = TypeVar("Registrant", Prescriber, Pharmacy)
+
+NOTICES: Final = (
+    "The program does not guarantee the accuracy or completeness of this information. It is reported by pharmacies, and "
+    "records may be incorrect, delayed or missing. Please contact the dispensing pharmacy with any questions about a record.",
+    "You may store this report in the patient's health record. Share it only with those who are treating the patient or "
+    "coordinating the patient's care. You may discuss it with the patient, but not with the patient's agent or employer. "
+    "Do not give this report to the patient. Patients can request their own copy from the program.",
+)
+"""Rules 91 and 103. Every report carries these texts."""
+_PATIENT_NOTICES: Final = (
+    NOTICES[0],
+    "This is your personal copy. If you find an error, please ask the pharmacy that reported the record to correct it.",
+    "The access history in a patient's copy never includes accesses for an open investigation. This statement appears on every "
+    "copy, and does not mean that there is an investigation.",
+)
+"""Rule 104. A patient may do what they like with their copy. The notices never vary, so that they reveal nothing."""
+_INVESTIGATOR_NOTICES: Final = (
+    NOTICES[0],
+    "Use this report only for the case for which it was requested. Do not give it to the patient or store it where others "
+    "can read it. Patients can request their own copy from the program.",
+)
+"""Rule 103 lets those who treat a patient discuss the report with them, but that advice does not suit an investigation."""
+_NOTICES_BY_AUDIENCE: Final = {
+    "patient": _PATIENT_NOTICES,
+    "investigator": (*_INVESTIGATOR_NOTICES, TREATMENT_PROGRAM_NOTICE),
+    "examiner": _INVESTIGATOR_NOTICES,
+}
+_CLINICAL_AUDIENCES: Final = frozenset({"treating", "examiner", "administrator"})
+"""The readers who see opioid doses and indicators (rule 98). An examiner is a medical examiner."""
+_RULES: Final[tuple[Rule, ...]] = ("prescribers_and_dispensers", "opioid_with_benzodiazepine", "daily_mme")
+_RULES_FOR_ANIMALS: Final[tuple[Rule, ...]] = ("prescribers_and_dispensers",)
+"""The MME conversion factors and the warning against benzodiazepines apply only to people."""
+_PRIVATE_PAY: Final = "01"
+"""The payment type of a fill that the patient paid for without insurance."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReportRequest:
+    """Whose fills are requested, by whom, and for which period."""
+
+    report_id: str
+    people: Collection[str] = ()
+    """The patient IDs whose fills the report combines. It is empty if there is a ``subject``."""
+    criteria: Criteria | None = None
+    """The name, birth date and other search criteria that the user typed."""
+    subject: str = ""
+    """The prescriber or pharmacy whose fills are listed, if the report is not about a patient."""
+    period: Period
+    audience: Audience
+    made_for: str
+    """The name of the user who gets the report."""
+    role: str
+    on_behalf_of: str | None = None
+    """The supervisor's name, if the user is a delegate."""
+    similar: tuple[Similar, ...] = ()
+    """Other persons who may be the same patient, but whose fills are not in the report."""
+    born_on: Collection[str] = ()
+    """The patients' birth dates besides the one in the criteria. Records that are not indexed yet are found by birth date."""
+    records: Sequence[Row] | None = None
+    """All of the patients' records, including the newest, if the caller has already read them."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _RiskAssessment:
+    """The result of checking a patient's fills against the risk rules."""
+
+    supplies: Sequence[Supply]
+    """The days and doses of all fills that were read, including those from before the period."""
+    span: Span
+    """The days that were assessed: the requested period, up to today."""
+    policy: Policy
+    """The policy whose thresholds were applied."""
+    results: Sequence[RuleAssessment]
+    """One result for each rule, in the order of ``_RULES``. It is empty unless the reader is clinical."""
+    gaps: Sequence[Caution]
+    """The reasons why the patient may have fills that were not assessed."""
+    is_animal: bool
+
+
+async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, *, now: datetime) -> HistoryReport:
+    """Return a patient's report, with the fields that its audience may see.
+
+    Raises:
+        Refuse: There are more fills than a report can hold.
+    """
+    today = policy.local_date(now)
+    is_clinical = request.audience in _CLINICAL_AUDIENCES
+    history = await _load_visible_fills(tx, request, policy, today)
+    # The coverage says how up to date the data is. Its ``missing_from`` is None unless the reader must be warned that the newest
+    # records may be missing.
+    coverage = await assess_completeness(tx, history.complete_to, now)
+    history = replace(history, complete_to=coverage.missing_from)
+    risk = _assess_risk(request, history, policy, today)
+
+    fills = _select_fills(history, risk)
+    # Active supplies come first, and each group stays newest first.
+    fills.sort(key=lambda fill: fill.supply.ends_on < today)
+    report = await _build_base_report(tx, request, fills, policy, now=now, coverage=coverage)
+
+    # A patient report has a single `patient`, which includes the name variants that the base report has as `patients`.
+    updates: dict[str, object] = {"patient": None, "patients": None}
+    if fills:
+        newest_fill = max(fills, key=lambda fill: fill.record.filled_on)
+        similar_persons = request.similar if is_clinical else None
+        updates["patient"] = reported_patient(newest_fill, report.patients or (), similar_persons, today)
+    if is_clinical:
+        updates |= _build_indicator_fields(request, report, fills, risk)
+    if is_clinical and not risk.is_animal:
+        updates["summary"] = report.summary.model_copy(update=_summarize_doses(request, risk, today))
+        updates["facts"] = await _collect_facts(tx, request, report, fills, risk)
+    if request.audience in ("patient", "administrator"):
+        # This lists who has accessed the patient's records.
+        updates["access"] = await load_accesses(
+            tx, request.people, policy, is_for_patient=request.audience == "patient"
+        )
+    if request.audience == "administrator":
+        # These are the alerts that users have posted about the patient.
+        updates["alerts"] = await posted_alerts(tx, request.people, policy)
+    return report.model_copy(update=updates)
+
+
+async def _load_visible_fills(tx: Transaction, request: ReportRequest, policy: Policy, today: date) -> PatientFills:
+    """Return the fills that this audience may see. Investigators get only those of the approved period (rules 97, 98)."""
+    is_investigator = request.audience == "investigator"
+    load_fills = partial(
+        load_patient_fills,
+        tx,
+        request.people,
+        born_on={request.criteria.date_of_birth.isoformat(), *request.born_on} if request.criteria else (),
+        from_on=request.period.from_on,
+        to_on=request.period.to_on,
+        policy=policy,
+        today=today,
+        with_earlier=not is_investigator,
+    )
+    history = await load_fills(rows=request.records)
+    in_period = await select_visible_fills(tx, history.supplies, request.audience)
+    if is_investigator and len(in_period) < len(history.supplies):
+        in_period = list((await load_fills(rows=[fill.row for fill in in_period])).supplies)
+    earlier = history.earlier
+    if earlier:
+        earlier = await select_visible_fills(tx, earlier, request.audience)
+    return PatientFills(supplies=in_period, complete_to=history.complete_to, earlier=earlier)
+
+
+def _assess_risk(request: ReportRequest, history: PatientFills, policy: Policy, today: date) -> _RiskAssessment:
+    """Check the fills against each risk rule, if the reader is clinical."""
+    earlier_fills = history.earlier or ()
+    supplies = [fill.supply for fill in (*history.supplies, *earlier_fills)]
+    newest_fills = (*history.supplies[:1], *earlier_fills[:1])
+    is_animal = any(map(is_for_animal, newest_fills))
+    period = request.period
+    span = Span(first_on=period.from_on, last_on=min(period.to_on, today), is_today=period.to_on >= today)
+    # A report assesses every rule, even one for which the site has turned off the emailed alerts.
+    risk_policy = report_policy(policy)
+    gaps: list[Caution] = []
+    results: list[RuleAssessment] = []
+    if request.audience in _CLINICAL_AUDIENCES:
+        gaps = cautions.about_missing(history, request.similar)
+        rules = _RULES_FOR_ANIMALS if is_animal else _RULES
+        # ``is_whole`` is False if the patient may have other fills than these.
+        results = [assess(rule, supplies, span, risk_policy, is_whole=not gaps) for rule in rules]
+    return _RiskAssessment(
+        supplies=supplies, span=span, policy=risk_policy, results=results, gaps=gaps, is_animal=is_animal
+    )
+
+
+def _select_fills(history: PatientFills, risk: _RiskAssessment) -> list[Dispensed]:
+    """Return the fills of the period, and the earlier ones that last into it or that caused an indicator."""
+    # ``times`` are the periods in which a rule's threshold was reached, and ``causes`` are the supplies behind each.
+    cause_keys = {cause.key for result in risk.results for episode in result.times for cause in episode.causes}
+    earlier = [fill for fill in history.earlier or () if risk.span.meets(fill.supply) or fill.supply.key in cause_keys]
+    return [*history.supplies, *earlier]
+
+
+def _build_indicator_fields(
+    request: ReportRequest, report: HistoryReport, fills: Sequence[Dispensed], risk: _RiskAssessment
+) -> dict[str, object]:
+    """Return the report fields that show the risk assessment and its cautions."""
+    line_numbers = {fill.record.key: number for number, fill in enumerate(fills, start=1)}
+    indicators = tuple(build_indicators(risk.results, line_numbers, risk.policy))
+    # An empty list says that no threshold was reached, so it is sent only if every rule was fully assessed.
+    is_fully_assessed = not risk.is_animal and all(result.is_complete for result in risk.results)
+    all_cautions = cautions.about_patient(
+        report, risk.results, line_numbers, risk.gaps, risk.span, is_animal=risk.is_animal
+    )
+    return {
+        "thresholds": build_thresholds(risk.policy),
+        "indicators": indicators if indicators or is_fully_assessed else None,
+        "assessments": tuple(map(describe_assessment, risk.results)),
+        "cautions": all_cautions,
+        "notices": _build_notices(request, all_cautions),
+    }
+
+
+def _summarize_doses(request: ReportRequest, risk: _RiskAssessment, today: date) -> Mapping[str, object]:
+    """Return the clinical fields of the summary. A period in the past lacks fills that may be active today."""
+    _, overlap_result, mme_result = risk.results
+    includes_today = request.period.to_on >= today
+    may_have_unassessed_supply = any(supply.may_end_on >= today for supply in mme_result.unassessed)
+    active_mme = sum_daily_mme(risk.supplies, today)
+    hides_active_mme = request.audience == "examiner" and not includes_today
+    return {
+        "active_mme": None if hides_active_mme else round(float(active_mme), 1),
+        "mme_is_complete": not risk.gaps and includes_today and not may_have_unassessed_supply,
+        "overlap_days": None if overlap_result.result == "cannot_tell" else int(overlap_result.highest),
+    }
+
+
+async def _collect_facts(
+    tx: Transaction, request: ReportRequest, report: HistoryReport, fills: Sequence[Dispensed], risk: _RiskAssessment
+) -> tuple[Fact, ...]:
+    """Return the clinical observations that no indicator covers, such as the use of several sedatives at once."""
+    _, _, mme_result = risk.results
+    observations = facts.find_drug_combinations(fills, report.fills, risk.span)
+    observations += facts.about_dose(mme_result, risk.span, risk.policy.alert_daily_mme)
+    if request.audience == "treating":
+        observations += await facts.about_animals(tx, _collect_name_variants(request, fills), risk.span)
+    return tuple(observations)
+
+
+def _collect_name_variants(request: ReportRequest, fills: Sequence[Dispensed]) -> set[Person]:
+    """Return each way in which pharmacies reported the patient or, if there are no fills, what the user typed."""
+    reported = {read_fill_patient(fill.row) for fill in fills}
+    criteria = request.criteria
+    if reported or criteria is None:
+        return {Person(*patient) for patient in reported}
+    born_on = criteria.date_of_birth.isoformat()
+    return {Person(criteria.last_name, criteria.first_name, born_on, gender="", zip=criteria.zip or "")}
+
+
+async def list_fills(
+    tx: Transaction,
+    request: ReportRequest,
+    found: Sequence[Dispensed],
+    policy: Policy,
+    *,
+    now: datetime,
+    complete_to: datetime | None = None,
+) -> HistoryReport:
+    """Return a report that lists the fills in ``found``, in that order. They may belong to many patients."""
+    coverage = await assess_completeness(tx, complete_to, now)
+    return await _build_base_report(tx, request, found, policy, now=now, coverage=coverage)
+
+
+async def _build_base_report(
+    tx: Transaction,
+    request: ReportRequest,
+    fills: Sequence[Dispensed],
+    policy: Policy,
+    *,
+    now: datetime,
+    coverage: Completeness,
+) -> HistoryReport:
+    """Return what every kind of report has: the fills, and their patients, prescribers and pharmacies."""
+    is_clinical = request.audience in _CLINICAL_AUDIENCES
+    today = policy.local_date(now)
+    # An identity is one way in which pharmacies wrote a patient's name, birth date and ZIP code.
+    identities = build_identities(sorted(fills, key=lambda fill: fill.record.filled_on, reverse=True))
+    prescribers = build_prescribers(fills)
+    register, owners = await load_owners(tx, fills)
+    pharmacies = await describe_pharmacies(tx, register, owners)
+    pharmacies = await adjust_reporting_dates(tx, pharmacies, policy, today, register=register)
+    # No deadline counts as missed while submissions from before it are still waiting in our own queue.
+    processed_before = policy.local_date(coverage.complete_to)
+    missing_days = await check_reported_days(
+        tx, pharmacies, request.period, processed_before, policy, is_clinical=is_clinical, register=register
+    )
+    line_numbers = {fill.record.key: number for number, fill in enumerate(fills, start=1)}
+    lines = tuple(
+        build_fill_line(
+            number,
+            fill,
+            identities,
+            prescribers,
+            pharmacies,
+            is_clinical=is_clinical,
+            numbers=line_numbers,
+            owner=owner,
+        )
+        for number, (fill, owner) in enumerate(zip(fills, owners, strict=True), start=1)
+    )
+    # Only the pharmacies of visible fills count, so that neither the caution nor the time reveals a treatment program.
+    held = await find_held_fills(tx, register, now)
+    held_names = {pharmacies[number].name for number in held.doubtful_numbers}
+    general_cautions = (
+        *cautions.about_fills(lines, is_pending=coverage.is_doubtful),
+        *cautions.about_animals(fills),
+        *cautions.about_cutover(policy.first_day, today),
+        *missing_days.cautions,
+        *cautions.about_held(sorted(held_names)),
+    )
+    return HistoryReport(
+        report_id=request.report_id,
+        made_at=now.astimezone(policy.zone),
+        complete_to=min(coverage.complete_to, held.since or now).astimezone(policy.zone),
+        criteria=request.criteria,
+        period=request.period,
+        made_for=request.made_for,
+        role=request.role,
+        on_behalf_of=request.on_behalf_of,
+        state=policy.state_name,
+        subject=request.subject or None,
+        patients=tuple(identities.values()),
+        summary=_summary(fills),
+        cautions=general_cautions,
+        fills=lines,
+        prescribers=_redact_prescribers(prescribers.values(), request.audience),
+        pharmacies=_redact_pharmacies(missing_days.pharmacies.values(), request.audience),
+        notices=_build_notices(request, general_cautions),
+    )
+
+
+def _build_notices(request: ReportRequest, report_cautions: Sequence[Caution]) -> tuple[str, ...]:
+    """Return a report's notices. They repeat the cautions, because a client of version 0.1.0 does not know that field."""
+    standard_notices = _NOTICES_BY_AUDIENCE.get(request.audience, NOTICES)
+    return *standard_notices, *(caution.text for caution in report_cautions)
+
+
+def _summary(fills: Sequence[Dispensed]) -> Summary:
+    return Summary(
+        prescriptions=len(
+            {(fill.record.dispenser, normalize_prescription_number(fill.record.prescription_number)) for fill in fills}
+        ),
+        fills=len(fills),
+        prescribers=len({fill.record.prescriber for fill in fills}),
+        pharmacies=len({fill.record.dispenser for fill in fills}),
+        private_pay=sum(fill.row["payment_type"] == _PRIVATE_PAY for fill in fills),
+    )
+
+
+def _redact_prescribers(prescribers: Iterable[Prescriber], audience: Audience) -> tuple[Prescriber, ...]:
+    """Remove the registration numbers from a patient's own copy."""
+    if audience != "patient":
+        return tuple(prescribers)
+    return tuple(_clear_fields(prescriber, "dea", "npi") for prescriber in prescribers)
+
+
+def _redact_pharmacies(pharmacies: Iterable[Pharmacy], audience: Audience) -> tuple[Pharmacy, ...]:
+    """Remove the reporting dates unless the reader is clinical, and the registration numbers from a patient's own copy."""
+    if audience in _CLINICAL_AUDIENCES:
+        return tuple(pharmacies)
+    hidden_fields = ["reported_to", "resumed_to"]
+    if audience == "patient":
+        hidden_fields += ["dea", "npi", "ncpdp"]
+    return tuple(_clear_fields(pharmacy, *hidden_fields) for pharmacy in pharmacies)
+
+
+def _clear_fields(registrant: Registrant, *field_names: str) -> Registrant:
+    """Return a copy of a prescriber or pharmacy with these fields set to None."""
+    return registrant.model_copy(update=dict.fromkeys(field_names))

@@ -1,0 +1,164 @@
+"""Build the encrypted reply to a request, and store an exact copy of it (rules 108–112).
+
+A handler stores the reply as a copy, which is encrypted with the site's report keys. After the commit, that copy is sealed:
+encrypted to the public key in the request (its ``answer_key``), so that only the client that asked can read it.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from typing import Any
+
+from joserfc.jwk import ECKey
+from pydantic import JsonValue
+
+from handlers.context import HandlerContext
+from handlers.history.contents.visibility import refuse_treatment_programs
+from handlers.history.disclosure.copies import encrypt_copy, open_copy
+from handlers.history.sealing import read_public_key, seal
+from handlers.outcomes import Done, Refuse
+from handlers.patients.views import record_listed_persons
+from messages.errors import Invalid, Misconfigured
+from messages.history import AnswerKey
+from messages.history_report import AnswerOutcome, HistoryAnswer
+from store.history import requests
+from store.history.requests import ReportCopy, Request
+
+
+@lru_cache(maxsize=256)  # A key is read when it is checked, and again for the reply.
+def validate_reply_key(answer_key: AnswerKey) -> ECKey:
+    """Return the key to which the answer is encrypted.
+
+    Raises:
+        Refuse: The key is not a point on the elliptic curve.
+    """
+    try:
+        return read_public_key(answer_key.model_dump())
+    except Invalid as error:
+        raise Refuse("not_valid", error.text, field="answer_key") from None
+
+
+async def store_reply(
+    context: HandlerContext[Any], request_id: str, outcome: AnswerOutcome, *, record: str = "", **content: Any
+) -> Done:
+    """Store the reply. It is sent after the commit, and only the client that asked can decrypt it.
+
+    ``record`` tells the audit trail whose data the reply contains. ``content`` has additional fields of ``HistoryAnswer``.
+    """
+    reply = HistoryAnswer(message_id=context.envelope.own_id, request_id=request_id, outcome=outcome, **content)
+    return await _store_copy(context, request_id, reply.model_dump_json(exclude_none=True), record)
+
+
+async def store_repeated_reply(
+    context: HandlerContext[Any], request: Request, *, is_unchanged: bool = False, report_id: str | None = None
+) -> Done:
+    """Answer as before, for a message that repeats a request. Only the ``message_id`` is new, unless ``is_unchanged``.
+
+    That is the request's first report or the one with ``report_id``. If it has no report, it is the last answer.
+    """
+    copies = await requests.copies(context.tx, request.request_id)
+    if not copies:
+        raise Refuse("not_answered", "The results of this request are not available yet.", field="request_id")
+    reply_json = _select_reply(copies, context.programme.report_keys, report_id)
+    saved_reply = json.loads(reply_json)
+    if request.audience == "investigator" and context.message.requester == request.requester_id:
+        _check_saved_candidates(saved_reply)
+        await _check_saved_pharmacies(context, saved_reply)
+    await record_listed_persons(context, request, request.persons, _collect_list_numbers(saved_reply))
+    if not is_unchanged:
+        reply = saved_reply | {"message_id": context.envelope.own_id}
+        reply_json = json.dumps(reply, ensure_ascii=False, separators=(",", ":"))
+    return await _store_copy(context, request.request_id, reply_json, request.record)
+
+
+def _collect_list_numbers(reply: Mapping[str, Any]) -> set[int]:
+    """Return the numbers of the candidates and similar persons in a saved reply. Early releases did not number the latter."""
+    similar_persons = reply.get("report", {}).get("patient", {}).get("similar", ())
+    return {person["no"] for person in (*reply.get("persons", ()), *similar_persons) if "no" in person}
+
+
+def _check_saved_candidates(reply: Mapping[str, Any]) -> None:
+    """Refuse a saved list of candidates. It does not say which records it came from, and they may be hidden by now (rule 98)."""
+    if reply.get("persons"):
+        text = "This request has no saved report. Retrieve the report again to get the current search results."
+        raise Refuse("report_unknown", text, field="request_id")
+
+
+async def _check_saved_pharmacies(context: HandlerContext[Any], reply: Mapping[str, Any]) -> None:
+    """Refuse a saved report with the fills of a pharmacy that was registered as a treatment program only later (rule 98)."""
+    pharmacies = reply.get("report", {}).get("pharmacies", ())
+    # A record counts under the first of these numbers that it has. A retail pharmacy may share its NPI with a program.
+    # An unregistered pharmacy that has reported no details has its number only in its name.
+    numbers = {
+        pharmacy.get("dea")
+        or pharmacy.get("npi")
+        or pharmacy.get("ncpdp")
+        or pharmacy["name"].removeprefix("Pharmacy ")
+        for pharmacy in pharmacies
+    }
+    text = "This saved report is no longer available to law enforcement. Please submit a new request (rule 98)."
+    await refuse_treatment_programs(context.tx, numbers, text, field="request_id")
+
+
+async def stored_answers(context: HandlerContext[Any], request: Request) -> list[dict[str, Any]]:
+    """Return the answers to a request that can still be opened, oldest first."""
+    replies = []
+    for copy in await requests.copies(context.tx, request.request_id):
+        with suppress(Misconfigured):
+            replies.append(json.loads(open_copy(copy, context.programme.report_keys)))
+    return replies
+
+
+def _select_reply(copies: Sequence[ReportCopy], keys: Mapping[str, bytes], report_id: str | None) -> str:
+    """Return the reply with this report. Without an ID, return the first reply with any report, or else the last reply.
+
+    A copy that cannot be decrypted may be the requested one, so no other reply is returned in its place.
+    """
+    reply_json = ""
+    refusal = None
+    for copy in copies:
+        try:
+            # This decrypts the copy. It raises ``Misconfigured`` if the copy was erased, or its key is missing or wrong.
+            reply_json = open_copy(copy, keys)
+        except Misconfigured:
+            refusal = _explain_unreadable_copy(copy)
+            if report_id is None:
+                raise refusal from None
+            continue
+        report = json.loads(reply_json).get("report")
+        if report and report_id in (None, report["report_id"]):
+            return reply_json
+    if report_id is not None:
+        raise refusal or Refuse(
+            "report_unknown", "This request does not have a report with this ID.", field="report_id"
+        )
+    return reply_json
+
+
+def _explain_unreadable_copy(copy: ReportCopy) -> Refuse:
+    if not copy.key_id:
+        return Refuse(
+            "report_erased", "The saved report was deleted at the end of its retention period.", field="request_id"
+        )
+    text = (
+        f"The saved report cannot be decrypted because the key {copy.key_id} is missing or incorrect. "
+        "Please contact the system administrator."
+    )
+    return Refuse("report_key_missing", text, field="request_id")
+
+
+async def _store_copy(context: HandlerContext[Any], request_id: str, reply_json: str, record: str) -> Done:
+    copy = encrypt_copy(reply_json, request_id, context.programme.report_keys, now=context.now)
+    await requests.store_copy(context.tx, copy, seq=context.seq)
+    return Done(record=record)
+
+
+async def sealed_answer(context: HandlerContext[Any]) -> Mapping[str, JsonValue]:
+    """Return the stored answer to a message, encrypted to its key. A repeated message gets the same one (rule 110)."""
+    copy = await requests.load_message_copy(context.tx, context.seq)
+    assert copy is not None, "the handler stored it"
+    reply_json = open_copy(copy, context.programme.report_keys)
+    return {"request_id": copy.request_id, "sealed": seal(reply_json, validate_reply_key(context.message.answer_key))}

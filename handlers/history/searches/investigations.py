@@ -1,0 +1,120 @@
+"""Requests of investigators: an administrator decides, then the investigator collects the report (rules 96, 97)."""
+
+from __future__ import annotations
+
+from datetime import date, timedelta
+
+from handlers.context import HandlerContext
+from handlers.history.activity_reports.approved_activity import approve_subject, collect_page
+from handlers.history.disclosure.answers import sealed_answer, validate_reply_key
+from handlers.history.disclosure.permission import Asker
+from handlers.history.disclosure.stored_requests import require_own_request
+from handlers.history.searches._search_replies import search_and_reply
+from handlers.outcomes import DONE, Done, Refuse
+from handlers.program.dates import format_local_datetime
+from handlers.registry import ReplyPolicy, handles
+from handlers.rights.patients import load_report_reader
+from messages.history import HistoryReportCollected, HistoryRequestDecided, Period
+from messages.values.date_display import format_date
+from store.accounts import accounts
+from store.history import approvals, requests
+from store.history.requests import Request
+
+_COLLECTED_FROM = frozenset({"approved", "choose", "no-data"})
+"""The states in which a request can be collected. In the last two, an earlier search found a list to choose from, or nobody."""
+_NOT_PENDING = Refuse("nothing_to_decide", "There is no pending request with this ID.", field="request_id")
+
+
+@handles(HistoryRequestDecided)
+async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
+    """Store the decision, and tell the investigator that there is one. The email does not say which (rule 27)."""
+    message = context.message
+    request = await requests.get(context.tx, message.request_id)
+    investigator = await accounts.get(context.tx, request.requester_id) if request else None
+    if request is None or investigator is None:
+        raise _NOT_PENDING
+    occasion = request.request_id
+    # All workers read this queue, so a take-back can overtake its approval. It then denies the request, and the approval fails.
+    if message.takes_back and request.state != "received":
+        await _take_back(context, request)
+        occasion = f"{request.request_id}:taken back"
+    else:
+        await _decide(context, request)
+    template_context = {
+        "name": investigator.name,
+        "request_id": request.request_id,
+        "asked_at_text": format_local_datetime(request.asked_at, context.policy),
+    }
+    if investigator.is_open:  # A closed account's address may be someone else's by now.
+        context.notify("history.decided", investigator.email, template_context, occasion=occasion)
+    return DONE
+
+
+async def _decide(context: HandlerContext[HistoryRequestDecided], request: Request) -> None:
+    message = context.message
+    if request.state != "received":  # A request is in this state until it is decided.
+        raise _NOT_PENDING
+    # The administrator may approve a period other than the requested one.
+    period = message.period or Period(from_on=request.from_on, to_on=request.to_on)
+    if request.subject and message.decision == "approve":
+        await approve_subject(context, request, period)
+    await requests.decide(
+        context.tx,
+        request.request_id,
+        "approved" if message.decision == "approve" else "denied",
+        period,
+        by=message.administrator,
+        reason=request.reason,
+        # This is the last day on which the investigator can collect the report.
+        collect_until=context.today + timedelta(days=context.policy.history_collect_days),
+        now=context.now,
+    )
+    await approvals.set_decision(context.tx, request.request_id, reason=message.reason or "", seq=context.seq)
+
+
+async def _take_back(context: HandlerContext[HistoryRequestDecided], request: Request) -> None:
+    """End the access that an approval gave. What was collected stays in the patients' access logs."""
+    if not await approvals.take_back(
+        context.tx, request.request_id, reason=context.message.reason or "", now=context.now
+    ):
+        raise Refuse("nothing_to_decide", "This request has no approval to take back.", field="request_id")
+
+
+# The reply has patient data. So it is built after the commit, encrypted to the requester's key by ``sealed_answer``, and sent
+# directly instead of through the outbox.
+@handles(HistoryReportCollected, reply=ReplyPolicy.private(sealed_answer))
+async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
+    """Search for the person, prescriber or pharmacy only now, and return the report of the approved period."""
+    message = context.message
+    validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
+    request = await require_own_request(context)  # Refuses a request that another user made.
+    actor, access_level = await load_report_reader(context, message.requester, on_behalf_of=None)
+    # The last page of an activity report can be collected again, in case its reply was lost.
+    is_repeat = request.state == "collected" and bool(request.subject and message.page)
+    is_open = request.state in _COLLECTED_FROM or is_repeat
+    if not is_open or request.collect_until is None or context.today > request.collect_until:
+        raise Refuse("not_approved", f"{_explain_unavailable(request, context.today)} (rule 97).", field="request_id")
+    # The approval is for an investigator's report, even if the user's role has changed since.
+    if access_level != "investigator":
+        raise Refuse("not_approved", "This report was approved for another role (rule 97).", field="requester")
+    asker = Asker(actor, access_level, Period(from_on=request.from_on, to_on=request.to_on))
+    if request.subject:
+        return await collect_page(context, asker, request)
+    if message.page not in (None, 1):
+        raise Refuse("report_unknown", "A patient report has only one page.", field="page")
+    return await search_and_reply(context, asker, request)
+
+
+def _explain_unavailable(request: Request, today: date) -> str:
+    """Return why a report cannot be collected, and how to get it if there is a way."""
+    if request.taken_back_at:
+        return "The approval of this request was taken back"
+    is_late = request.collect_until is not None and today > request.collect_until
+    if request.state == "collected":
+        text = "The status of this request is collected. To see the report again, open the saved report"
+        return f"{text}, or send the number of a page, such as page: 1" if request.subject and not is_late else text
+    if request.collect_until and is_late and request.state != "denied":
+        return (
+            f"This approval has expired. The last day to retrieve the report was {format_date(request.collect_until)}"
+        )
+    return f"The report is not available. The status of this request is {request.state}"

@@ -1,0 +1,53 @@
+"""Count a search as a review of the names under which it found no fills (rule 106)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Any
+
+from handlers.context import HandlerContext
+from handlers.history.disclosure.permission import Asker
+from handlers.history.disclosure.review_credit import keys_without_fills, record_review
+from handlers.history.disclosure.review_status import is_for_prescriber
+from handlers.patients.keys import Person
+from handlers.patients.matches import Match
+from handlers.patients.search import Search, resolve_patient_ids
+from handlers.reviews.similar_names import record_searched_names
+from messages.history import Criteria
+
+
+async def find_names_without_fills(
+    search: Search, names: Sequence[Criteria], matches: Iterable[Match]
+) -> list[Criteria]:
+    """Return the searched names that none of the matching persons has together with the searched birth date."""
+    persons = [match for match in matches if match.animal_name is None]
+    patient_ids = {search.known[match.patient_id].decided_id for match in persons}
+    without_fills = []
+    for criteria in names:
+        if not search.has_name(persons, criteria) and not await _is_merged_into(search, criteria, patient_ids):
+            without_fills.append(criteria)
+    return without_fills
+
+
+async def _is_merged_into(search: Search, criteria: Criteria, patient_ids: Collection[str]) -> bool:
+    """Return whether an administrator has merged the searched name with one of these patients."""
+    if not patient_ids:
+        return False
+    owners = await resolve_patient_ids(search.tx, [(key, criteria.zip or "") for key in keys_without_fills(criteria)])
+    return any(owner in patient_ids for owner in owners.values())
+
+
+async def remember_searched_names(context: HandlerContext[Any], asker: Asker, names: Iterable[Criteria]) -> None:
+    """Store a prescriber's spellings, because the pharmacy's may differ slightly (rule 107)."""
+    if await is_for_prescriber(context, asker):
+        people = [Person(name.last_name, name.first_name, name.date_of_birth.isoformat(), "", "") for name in names]
+        await record_searched_names(context, people)
+
+
+async def count_searched_names(context: HandlerContext[Any], asker: Asker, names: Iterable[Criteria]) -> None:
+    """Store a review of each name. It counts as soon as a pharmacy reports the first fill under that name."""
+    keys: list[str] = []
+    for criteria in names:
+        keys += keys_without_fills(criteria)
+    if keys:
+        await record_review(context, asker, dict.fromkeys(keys))
