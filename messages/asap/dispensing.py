@@ -6,7 +6,7 @@ Values that might identify a patient are described ("8 digits") instead of shown
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from messages.asap.fields import FieldChecks
 from messages.asap.positions import (
@@ -57,8 +57,11 @@ _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
 _COMPOUND_ID_PREFIX = "99999"
 _STATUSES = frozenset({"00", "01", VOID})  # new, revise, void
 _PRESCRIPTION_NUMBER_CHARS = 25  # ASAP's limit. A longer number gets only a warning.
-_IMPLAUSIBLE_AGE = 121_00_00  # 121 years, as the difference of two CCYYMMDD dates
-Found = list[Finding]
+_FILL_COUNT_MAX = 99  # The refills, the fill number and the partial fill have two digits.
+SMALL_NUMBER_MAX = 999  # The days' supply has three.
+DAYS_SUPPLY_MAX = 365
+PLAUSIBLE_AGE_MAX = 120
+_ONE_YEAR = 1_00_00  # The difference between two CCYYMMDD dates that are a year apart.
 
 
 class DispensingChecks:
@@ -73,29 +76,31 @@ class DispensingChecks:
         self.quantities = Memo(canonical_quantity)
         self.ndcs = Memo(lambda text: normalize_ndc(text, rules.ndc_digits) or "")
 
-    def dispensation(self, dsp: Sequence[str], ingredients: int) -> tuple[Finding, ...]:
+    def check_dispensation(self, dsp: Sequence[str], ingredients: int) -> tuple[Finding, ...]:
         """Return the findings in a DSP segment. ``ingredients`` is the number of the record's CDI segments."""
-        # Begin with the findings of the checks that look at one field at a time.
-        findings = list(self._fields.segment("DSP", dsp))
-        self._check_status_and_number(dsp, findings)
-        self._check_date_order(dsp, findings)
-        self._check_amounts(dsp, findings)
-        self._check_partial_fill(dsp, findings)
-        self._check_product(dsp, findings)
-        self._check_pairs(dsp, findings)
-        self._check_ingredient_count(dsp, ingredients, findings)
-        # The ``npi`` cache says whether a National Provider Identifier is valid.
-        if dsp[DSP_PHARMACIST_NPI] and not self._fields.npi[dsp[DSP_PHARMACIST_NPI].strip()]:
-            findings.append(Finding("R19.pharmacist", "DSP14", found=describe_value(dsp[DSP_PHARMACIST_NPI])))
-        return tuple(findings)
+        return (
+            *self._fields.segment("DSP", dsp),
+            *self._check_status_and_number(dsp),
+            *self._check_date_order(dsp),
+            *_check_refills(dsp),
+            *self._check_quantity("DSP09", dsp[DSP_QUANTITY]),
+            *_check_days_supply(dsp[DSP_DAYS_SUPPLY]),
+            *_check_partial_fill(dsp[DSP_PARTIAL_FILL]),
+            *self._check_product(dsp),
+            *_check_pairs(dsp),
+            *_check_ingredient_count(dsp, ingredients),
+            *self._check_pharmacist(dsp[DSP_PHARMACIST_NPI]),
+        )
 
-    def void(self, dsp: Sequence[str]) -> tuple[Finding, ...]:
+    def check_void(self, dsp: Sequence[str]) -> tuple[Finding, ...]:
         """Return the findings in the fields that identify the record of a void (rules 48, 49)."""
         identifying = [text if position in _KEY_POSITIONS else "" for position, text in enumerate(dsp)]
         names = {f"DSP{position:02}" for position in _KEY_POSITIONS}
-        return tuple(finding for finding in self.dispensation(identifying, ingredients=0) if finding.field in names)
+        return tuple(
+            finding for finding in self.check_dispensation(identifying, ingredients=0) if finding.field in names
+        )
 
-    def ingredient(self, cdi: Sequence[str], ordinal: int) -> tuple[Finding, ...]:
+    def check_ingredient(self, cdi: Sequence[str], ordinal: int) -> tuple[Finding, ...]:
         """Return the findings in one ingredient of a compound. The first has the ordinal 1."""
         findings = list(self._fields.segment("CDI", cdi))
         sequence_number = cdi[CDI_SEQUENCE_NUMBER]
@@ -103,12 +108,23 @@ class DispensingChecks:
         if sequence_number.strip() and not is_in_sequence:
             findings.append(Finding("R10.ingredients", "CDI01"))
         if cdi[CDI_PRODUCT_ID_TYPE] == NDC:
-            self._check_ndc("CDI03", cdi[CDI_PRODUCT_ID], findings)
-        if cdi[CDI_QUANTITY].strip() and not self.quantities[cdi[CDI_QUANTITY]]:
-            findings.append(Finding("R11", "CDI04", found=_describe_quantity(cdi[CDI_QUANTITY])))
+            findings += self._check_ndc("CDI03", cdi[CDI_PRODUCT_ID])
+        findings += self._check_quantity("CDI04", cdi[CDI_QUANTITY])
         return tuple(finding._replace(ingredient=ordinal - 1) for finding in findings)
 
-    def ingredients(self, dsp: Sequence[str], cdi: Sequence[Sequence[str]]) -> str:
+    def check_age(self, pat: Sequence[str], dsp: Sequence[str]) -> tuple[Finding, ...]:
+        """Compare the patient's date of birth with the date filled."""
+        born_on, filled_on = self._dates[pat[PAT_DATE_OF_BIRTH]], self._dates[dsp[DSP_DATE_FILLED]]
+        if not (born_on and filled_on):
+            return ()
+        if born_on > filled_on:
+            if born_on <= self._rules.today.isoformat():
+                return (Finding("R07", "PAT18"),)
+        elif int(dsp[DSP_DATE_FILLED]) - int(pat[PAT_DATE_OF_BIRTH]) >= (PLAUSIBLE_AGE_MAX + 1) * _ONE_YEAR:
+            return (Finding("R07.age", "PAT18"),)
+        return ()
+
+    def join_ingredient_ndcs(self, dsp: Sequence[str], cdi: Sequence[Sequence[str]]) -> str:
         """Return the NDCs of a compound's ingredients, or an empty text if the product is no compound."""
         if dsp[DSP_PRODUCT_ID_TYPE] != COMPOUND:
             return ""
@@ -117,21 +133,21 @@ class DispensingChecks:
             for ingredient in cdi
         )
 
-    def _check_status_and_number(self, dsp: Sequence[str], findings: list[Finding]) -> None:
+    def _check_status_and_number(self, dsp: Sequence[str]) -> Iterator[Finding]:
         """Check the reporting status (R01) and the prescription number (R02)."""
         # Only ASAP 4.2 allows an empty status.
         if dsp[DSP_STATUS] not in _STATUSES and (dsp[DSP_STATUS] or self._version != "4.2"):
-            findings.append(Finding("R01", "DSP01", found=show_code_or_describe(dsp[DSP_STATUS])))
+            yield Finding("R01", "DSP01", found=show_code_or_describe(dsp[DSP_STATUS]))
         if (
             not dsp[DSP_PRESCRIPTION_NUMBER].strip()
             or _CONTROL.search(dsp[DSP_PRESCRIPTION_NUMBER])
             or len(dsp[DSP_PRESCRIPTION_NUMBER]) > IDENTIFIER_CHARS_MAX
         ):
-            findings.append(Finding("R02", "DSP02"))
+            yield Finding("R02", "DSP02")
         elif len(dsp[DSP_PRESCRIPTION_NUMBER]) > _PRESCRIPTION_NUMBER_CHARS:
-            findings.append(Finding("R02.length", "DSP02", found=f"{len(dsp[DSP_PRESCRIPTION_NUMBER])} characters"))
+            yield Finding("R02.length", "DSP02", found=f"{len(dsp[DSP_PRESCRIPTION_NUMBER])} characters")
 
-    def _check_date_order(self, dsp: Sequence[str], findings: list[Finding]) -> None:
+    def _check_date_order(self, dsp: Sequence[str]) -> Iterator[Finding]:
         """Check that the prescription was written, filled and sold in this order (R05, R06)."""
         written_on, filled_on, sold_on = (
             self._dates[dsp[DSP_DATE_WRITTEN]],
@@ -141,83 +157,82 @@ class DispensingChecks:
         today = self._rules.today.isoformat()
         # A date in the future already fails check R04, and is not reported again here.
         if filled_on and filled_on < written_on <= today:
-            findings.append(Finding("R05", "DSP03"))
+            yield Finding("R05", "DSP03")
         if sold_on and sold_on < filled_on <= today:
-            findings.append(Finding("R06", "DSP17"))
+            yield Finding("R06", "DSP17")
 
-    def age(self, pat: Sequence[str], dsp: Sequence[str]) -> tuple[Finding, ...]:
-        """Compare the patient's date of birth with the date filled."""
-        born_on, filled_on = self._dates[pat[PAT_DATE_OF_BIRTH]], self._dates[dsp[DSP_DATE_FILLED]]
-        if not (born_on and filled_on):
-            return ()
-        if born_on > filled_on:
-            if born_on <= self._rules.today.isoformat():
-                return (Finding("R07", "PAT18"),)
-        elif int(dsp[DSP_DATE_FILLED]) - int(pat[PAT_DATE_OF_BIRTH]) >= _IMPLAUSIBLE_AGE:
-            return (Finding("R07.age", "PAT18"),)
-        return ()
+    def _check_quantity(self, name: str, text: str) -> Iterator[Finding]:
+        if text.strip() and not self.quantities[text]:
+            yield Finding("R11", name, found=_describe_quantity(text))
 
-    def _check_amounts(self, dsp: Sequence[str], findings: list[Finding]) -> None:
-        """Check the refills authorized and the fill number (R08), the quantity (R11), and the days' supply (R12)."""
-        refills = parse_small_number(dsp[DSP_REFILLS_AUTHORIZED], maximum=99)
-        fill = parse_small_number(dsp[DSP_FILL_NUMBER], maximum=99)
-        for name, text, number in (
-            ("DSP04", dsp[DSP_REFILLS_AUTHORIZED], refills),
-            ("DSP06", dsp[DSP_FILL_NUMBER], fill),
-        ):
-            if text.strip() and number is None:
-                findings.append(Finding("R08", name, found=show_code_or_describe(text)))
-        if refills is not None and fill is not None and fill > refills:
-            findings.append(Finding("R08.refills", "DSP06"))
-        if dsp[DSP_QUANTITY].strip() and not self.quantities[dsp[DSP_QUANTITY]]:
-            findings.append(Finding("R11", "DSP09", found=_describe_quantity(dsp[DSP_QUANTITY])))
-        days = parse_small_number(dsp[DSP_DAYS_SUPPLY], maximum=999)
-        if days is not None and days > 365:
-            findings.append(Finding("R12.year", "DSP10", found=days))
-        elif dsp[DSP_DAYS_SUPPLY].strip() and not days:
-            findings.append(Finding("R12", "DSP10", found=show_code_or_describe(dsp[DSP_DAYS_SUPPLY])))
+    def _check_pharmacist(self, npi: str) -> Iterator[Finding]:
+        if npi and not self._fields.npi[npi.strip()]:
+            yield Finding("R19.pharmacist", "DSP14", found=describe_value(npi))
 
-    def _check_partial_fill(self, dsp: Sequence[str], findings: list[Finding]) -> None:
-        # The field is optional, but it identifies the record (rule 48). An unreadable value must not count as a complete fill.
-        if dsp[DSP_PARTIAL_FILL].strip() and parse_small_number(dsp[DSP_PARTIAL_FILL], maximum=99) is None:
-            findings.append(Finding("R13.identity", "DSP13", found=show_code_or_describe(dsp[DSP_PARTIAL_FILL])))
-
-    def _check_product(self, dsp: Sequence[str], findings: list[Finding]) -> None:
+    def _check_product(self, dsp: Sequence[str]) -> Iterator[Finding]:
         """Check that the product ID is present (R14) and has the format of its type (R09)."""
         qualifier, product = dsp[DSP_PRODUCT_ID_TYPE], dsp[DSP_PRODUCT_ID]
         if not product.strip():
             if self._version == "5.0" and qualifier != CANNABIS:  # Before 5.0, the single-field checks report this.
-                findings.append(Finding("R14", "DSP08"))
+                yield Finding("R14", "DSP08")
         elif qualifier == NDC:
-            self._check_ndc("DSP08", product, findings)
+            yield from self._check_ndc("DSP08", product)
         elif qualifier == COMPOUND and not product.startswith(_COMPOUND_ID_PREFIX):
-            findings.append(self._build_ndc_finding("R09", "DSP08", product))
+            yield self._build_ndc_finding("R09", "DSP08", product)
         elif qualifier in _OTHER_CODES:
-            findings.append(Finding("R09.other_code", "DSP07", found=qualifier))
+            yield Finding("R09.other_code", "DSP07", found=qualifier)
 
-    def _check_pairs(self, dsp: Sequence[str], findings: list[Finding]) -> None:
-        for first, second in _PAIRS:
-            if bool(dsp[first]) is not bool(dsp[second]):
-                present = first if dsp[first] else second
-                findings.append(Finding("R24.pairs", f"DSP{present}"))
-
-    def _check_ndc(self, name: str, product: str, findings: list[Finding]) -> None:
+    def _check_ndc(self, name: str, product: str) -> Iterator[Finding]:
         if not product.strip():
             return
         normalized = self.ndcs[product]
         if not normalized:
-            findings.append(self._build_ndc_finding("R09", name, product))
+            yield self._build_ndc_finding("R09", name, product)
         elif normalized != product:
-            findings.append(self._build_ndc_finding("R09.hyphens", name, product))
+            yield self._build_ndc_finding("R09.hyphens", name, product)
 
     def _build_ndc_finding(self, check: str, name: str, product: str) -> Finding:
         return Finding(check, name, found=describe_value(product), expected=self._rules.ndc_digits)
 
-    def _check_ingredient_count(self, dsp: Sequence[str], ingredients: int, findings: list[Finding]) -> None:
-        if dsp[DSP_PRODUCT_ID_TYPE] == COMPOUND and not ingredients:
-            findings.append(Finding("R10", "DSP07"))
-        elif ingredients and dsp[DSP_PRODUCT_ID_TYPE] != COMPOUND:
-            findings.append(Finding("R10.ingredients", "DSP07"))
+
+def _check_refills(dsp: Sequence[str]) -> Iterator[Finding]:
+    """Check the refills authorized and the fill number (R08)."""
+    refills_text, fill_text = dsp[DSP_REFILLS_AUTHORIZED], dsp[DSP_FILL_NUMBER]
+    refills, fill = parse_small_number(refills_text, _FILL_COUNT_MAX), parse_small_number(fill_text, _FILL_COUNT_MAX)
+    if refills is None and refills_text.strip():
+        yield Finding("R08", "DSP04", found=show_code_or_describe(refills_text))
+    if fill is None and fill_text.strip():
+        yield Finding("R08", "DSP06", found=show_code_or_describe(fill_text))
+    if refills is not None and fill is not None and fill > refills:
+        yield Finding("R08.refills", "DSP06")
+
+
+def _check_days_supply(text: str) -> Iterator[Finding]:
+    days = parse_small_number(text, SMALL_NUMBER_MAX)
+    if days is not None and days > DAYS_SUPPLY_MAX:
+        yield Finding("R12.year", "DSP10", found=days)
+    elif text.strip() and not days:
+        yield Finding("R12", "DSP10", found=show_code_or_describe(text))
+
+
+def _check_partial_fill(text: str) -> Iterator[Finding]:
+    # The field is optional, but it identifies the record (rule 48). An unreadable value must not count as a complete fill.
+    if text.strip() and parse_small_number(text, _FILL_COUNT_MAX) is None:
+        yield Finding("R13.identity", "DSP13", found=show_code_or_describe(text))
+
+
+def _check_pairs(dsp: Sequence[str]) -> Iterator[Finding]:
+    for first, second in _PAIRS:
+        if bool(dsp[first]) is not bool(dsp[second]):
+            present = first if dsp[first] else second
+            yield Finding("R24.pairs", f"DSP{present}")
+
+
+def _check_ingredient_count(dsp: Sequence[str], ingredients: int) -> Iterator[Finding]:
+    if dsp[DSP_PRODUCT_ID_TYPE] == COMPOUND and not ingredients:
+        yield Finding("R10", "DSP07")
+    elif ingredients and dsp[DSP_PRODUCT_ID_TYPE] != COMPOUND:
+        yield Finding("R10.ingredients", "DSP07")
 
 
 def parse_small_number(text: str, maximum: int) -> int | None:

@@ -1,24 +1,21 @@
-"""Read and validate one ASAP record. This code runs for every record, so it is kept inline for speed.
+"""Read and validate one ASAP record. This runs for every record, so the fast path makes as few calls as it can.
 
-Most records take the fast path: one regular expression for each segment, and then a few comparisons, show that they are
+Most records take the fast path: one regular expression for each segment, and then ``QuickChecks``, show that they are
 valid. The others take the slow path, where they are normalized and go through every check. Only the slow path reports
-errors. It produces findings (failed checks), which the ledger turns into the validation errors (``Fault``) of the file
-status report.
+errors: it gives its findings (failed checks) to the ``ErrorCollector``, which returns them as ``Fault`` objects.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from datetime import date
+from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
-from messages.asap.dispensing import NDC, VOID, DispensingChecks, parse_small_number
+from messages.asap._quick_checks import QuickChecks
+from messages.asap.dispensing import NDC, SMALL_NUMBER_MAX, VOID, DispensingChecks, parse_small_number
 from messages.asap.escapes import PLACEHOLDER_PREFIX, Escapes
 from messages.asap.fields import (
-    ANIMAL,
     NO_FINDINGS,
-    PLACEHOLDERS,
     FieldChecks,
     filter_prescriber_findings,
     resolve_species,
@@ -26,43 +23,24 @@ from messages.asap.fields import (
 from messages.asap.frame import Frame
 from messages.asap.normalization import compile_padding_pattern, normalize_fields
 from messages.asap.positions import (
-    AIR_PICKUP_ID_JURISDICTION,
-    AIR_SERIAL_NUMBER,
-    AIR_SERIAL_STATE,
     DSP_DATE_FILLED,
     DSP_DATE_SOLD,
     DSP_DATE_WRITTEN,
     DSP_DAYS_SUPPLY,
-    DSP_ERX_ORDER,
-    DSP_ERX_REFERENCE,
     DSP_FILL_NUMBER,
     DSP_PARTIAL_FILL,
-    DSP_PHARMACIST_NPI,
     DSP_PRESCRIPTION_NUMBER,
     DSP_PRODUCT_ID,
     DSP_PRODUCT_ID_TYPE,
     DSP_QUANTITY,
-    DSP_REFILLS_AUTHORIZED,
-    DSP_RXNORM_CODE,
-    DSP_RXNORM_TYPE,
     DSP_STATUS,
-    PAT_ADDITIONAL_ID,
-    PAT_ADDITIONAL_ID_TYPE,
     PAT_ANIMAL_NAME,
     PAT_DATE_OF_BIRTH,
     PAT_FIRST_NAME,
-    PAT_ID,
-    PAT_ID_JURISDICTION,
-    PAT_ID_TYPE,
     PAT_LAST_NAME,
     PAT_NAMES,
     PAT_SPECIES,
-    PRE_DEA,
-    PRE_DEA_SUFFIX,
-    PRE_FIRST_NAME,
-    PRE_LAST_NAME,
     PRE_LICENSE,
-    PRE_NPI,
 )
 from messages.asap.severities import CheckRules
 from messages.asap.table import compile_segment_pattern, get_segment_fields
@@ -70,12 +48,11 @@ from messages.asap.validation_errors import ErrorCollector, Fault, Finding, Subj
 from messages.asap.values import Memo, Pharmacy, Record, Status, iso_date
 
 STATUSES: Final[dict[str, Status]] = {"00": "new", "01": "revise", "02": "void"}
-_NO_FAULTS: tuple[Fault, ...] = ()
 
-# The last fields of a Record: PRE, CDI, AIR, text, line, is_valid, faults.
-Rest = tuple[Sequence[str], tuple[Sequence[str], ...], Sequence[str], str, int, bool, tuple[Fault, ...]]
-# The fields of a segment, and the findings in them.
 Checked = tuple[Sequence[str], tuple[Finding, ...]]
+"""The fields of a segment, and the findings in them."""
+_FindingsByLine = list[tuple[int, tuple[Finding, ...]]]
+"""The findings of each segment, with the segment's number in the file."""
 
 
 class Patient(NamedTuple):
@@ -127,51 +104,32 @@ class SegmentReader:
 
 
 class RecordReader:
-    """Read and validate the records of one file.
-
-    A ``Memo`` is a dictionary that caches a function's results. ``dates`` maps an invalid date to an empty string. Dates
-    in ASAP's CCYYMMDD form are compared as strings.
-    """
+    """Read and validate the records of one file. ``dates`` maps CCYYMMDD to an ISO date, or to "" if it is invalid."""
 
     def __init__(
         self, frame: Frame, version: str, rules: CheckRules, ledger: ErrorCollector, *, may_be_padded: bool = True
     ) -> None:
-        self._rules, self._ledger, self._terminator = rules, ledger, frame.terminator
+        self._errors, self._terminator = ledger, frame.terminator
         self._escapes = Escapes(frame.separator, frame.terminator)
-        self.dates = Memo(iso_date)
-        self.checks = FieldChecks(version, rules.today, self.dates)
-        self._dispensing = DispensingChecks(version, rules, self.checks, self.dates)
         self.segments = {
             name: SegmentReader(version, name, frame.separator, frame.terminator, may_be_padded=may_be_padded)
             for name in get_segment_fields(version)
         }
-        self._air_dates = tuple(field.position for field in get_segment_fields(version)["AIR"] if field.type == "DT")
-        self._prescribers = Memo(partial(_read_prescriber, self.segments["PRE"], self.checks))
-        self._numbers = Memo(lambda text: parse_small_number(text, 999) or 0)  # It is 0 if invalid or above 999.
-        self._today = rules.today.strftime("%Y%m%d")
-        self._birth_date_cutoff = date(rules.today.year - 120, 12, 31).strftime("%Y%m%d")
+        self.dates = Memo(iso_date)
+        self._numbers = Memo(_parse_number_or_zero)
+        self.checks = FieldChecks(version, rules.today, self.dates)
+        self._dispensing = DispensingChecks(version, rules, self.checks, self.dates)
+        self._quick = QuickChecks(version, rules.today, self.checks, self._dispensing, self.dates, self._numbers)
+        self._prescribers = Memo(partial(_read_prescriber, self.segments["PRE"], self._quick, self.checks))
 
     def patient(self, text: str, line: int) -> Patient:
         """Read and check a PAT segment."""
         pat, is_clean = self.segments["PAT"].read(text)
-        last_name, first_name, born_on = pat[PAT_LAST_NAME].upper(), pat[PAT_FIRST_NAME].upper(), pat[PAT_DATE_OF_BIRTH]
-        if (
-            is_clean
-            and born_on <= self._today
-            and self.dates[born_on]
-            # Placeholders are words such as UNKNOWN or TEST that stand in for a real name.
-            and last_name not in PLACEHOLDERS
-            and first_name not in PLACEHOLDERS
-            and (pat[PAT_ID] or not pat[PAT_ID_TYPE])
-            and (pat[PAT_ADDITIONAL_ID] or not pat[PAT_ADDITIONAL_ID_TYPE])
-            # An animal must have an animal name, and a person must not.
-            and (pat[PAT_ANIMAL_NAME].strip() if pat[PAT_SPECIES] == ANIMAL else not pat[PAT_ANIMAL_NAME])
-            and (not pat[PAT_ID_JURISDICTION] or (pat[PAT_ID_TYPE] and pat[PAT_ID]))
-        ):
+        if is_clean and self._quick.accepts_patient(pat):
             return Patient(text, line, pat, NO_FINDINGS, False)  # ``is_zero`` is passed by position, for speed.
-        if last_name.strip() == "REPORT" and first_name.strip() == "ZERO":
-            return Patient(text, line, pat, NO_FINDINGS, True)
-        return Patient(text, line, pat, self.checks.patient(pat), False)
+        is_zero = pat[PAT_LAST_NAME].upper().strip() == "REPORT" and pat[PAT_FIRST_NAME].upper().strip() == "ZERO"
+        findings = NO_FINDINGS if is_zero else self.checks.patient(pat)
+        return Patient(text, line, pat, findings, is_zero)
 
     def record(
         self, pharmacy: Pharmacy, patient: Patient, texts: tuple[str, str, Sequence[str], str], line: int
@@ -184,52 +142,95 @@ class RecordReader:
         dsp, is_clean = self.segments["DSP"].read(dsp_text)
         pre, pre_findings = self._prescribers[pre_text]
         air, air_findings = self._read_additional_information(air_text)
-        pat = patient.fields
-        cdi: tuple[Sequence[str], ...] = ()
-        faults = _NO_FAULTS
-        is_valid = pharmacy.is_valid
-        has_findings = patient.findings or pre_findings or air_findings
-        if not is_clean or has_findings or cdi_texts or not self._passes_quick_checks(pat, dsp):
-            # The slow path. PRE is the segment after DSP, and is followed by the CDI segments and then by AIR.
-            ingredients = self._read_ingredients(cdi_texts, line + 2)
-            cdi = tuple(ingredients.values())
-            if dsp[DSP_STATUS] == VOID:
-                # In a void, only the fields that identify the record are checked.
-                findings_by_line = [(line, self._dispensing.void(dsp))]
-            else:
-                findings_by_line = self._run_all_checks(patient, dsp, ingredients, line)
-                # A veterinarian may give a state license instead of a DEA number or an NPI, so the species affects the
-                # prescriber's findings.
-                species = resolve_species(pat[PAT_SPECIES], pat[PAT_ANIMAL_NAME], pat[PAT_NAMES])
-                pre_findings = filter_prescriber_findings(pre_findings, species, pre[PRE_LICENSE])
-                findings_by_line += [(line + 1, pre_findings), (line + 2 + len(cdi_texts), air_findings)]
-            faults = self._add_findings(findings_by_line, dsp, pharmacy)
-            is_valid = is_valid and not any(fault.severity == "error" for fault in faults)
+
         text = self._terminator.join((patient.text, dsp_text, pre_text, *cdi_texts))
         if air_text:
             text += self._terminator + air_text
         if PLACEHOLDER_PREFIX in text:  # The stored original keeps the sender's escape sequences.
             text = self._escapes.restore_escape_sequences(text)
-        return self._assemble(pharmacy, pat, dsp, (pre, cdi, air, text, line, is_valid, faults))
 
-    def _read_ingredients(self, texts: Sequence[str], first_line: int) -> dict[int, Sequence[str]]:
-        """Return the CDI segments by line. Empty ones, which some software adds to every record, are skipped."""
-        segments = (self.segments["CDI"].read(text)[0] for text in texts)
-        return {line: fields for line, fields in enumerate(segments, start=first_line) if any(fields[1:])}
+        needs_all_checks = not is_clean or patient.findings or pre_findings or air_findings or cdi_texts
+        if not needs_all_checks and self._quick.accepts_dispensation(patient.fields, dsp):
+            return self._build_record(pharmacy, patient.fields, dsp, pre, air, text, line)
 
-    def _assemble(self, pharmacy: Pharmacy, pat: Sequence[str], dsp: Sequence[str], rest: Rest) -> Record:
+        cdi_segments = [self.segments["CDI"].read(cdi_text)[0] for cdi_text in cdi_texts]
+        findings = self._run_all_checks(patient, dsp, (pre, pre_findings), cdi_segments, air_findings, line)
+        faults = self._report(findings, dsp, pharmacy)
+        cdi = tuple(filter(_is_ingredient, cdi_segments))
+        return self._build_record(pharmacy, patient.fields, dsp, pre, air, text, line, cdi, faults)
+
+    def _read_additional_information(self, text: str) -> Checked:
+        if not text:
+            return self.segments["AIR"].blank, NO_FINDINGS
+        air, is_clean = self.segments["AIR"].read(text)
+        if is_clean and self._quick.accepts_additional(air):
+            return air, NO_FINDINGS
+        return air, self.checks.additional(air)
+
+    def _run_all_checks(
+        self,
+        patient: Patient,
+        dsp: Sequence[str],
+        prescriber: Checked,
+        cdi_segments: Sequence[Sequence[str]],
+        air_findings: tuple[Finding, ...],
+        dsp_line: int,
+    ) -> _FindingsByLine:
+        """Return all findings of a record. In a void, only the fields that identify the record are checked."""
+        if dsp[DSP_STATUS] == VOID:
+            return [(dsp_line, self._dispensing.check_void(dsp))]
+        pre_line, first_cdi_line = dsp_line + 1, dsp_line + 2
+        air_line = first_cdi_line + len(cdi_segments)
+        ingredients = [(line, cdi) for line, cdi in enumerate(cdi_segments, first_cdi_line) if _is_ingredient(cdi)]
+        findings = [
+            (patient.line, patient.findings + self._dispensing.check_age(patient.fields, dsp)),
+            (dsp_line, self._dispensing.check_dispensation(dsp, len(ingredients))),
+        ]
+        for ordinal, (line, cdi) in enumerate(ingredients, start=1):
+            findings.append((line, self._dispensing.check_ingredient(cdi, ordinal)))
+        return [
+            *findings,
+            (pre_line, _select_prescriber_findings(prescriber, patient.fields)),
+            (air_line, air_findings),
+        ]
+
+    def _report(self, findings_by_line: _FindingsByLine, dsp: Sequence[str], pharmacy: Pharmacy) -> tuple[Fault, ...]:
+        """Add the findings to the file's errors. Return the faults of those whose check is turned on."""
+        prescription = sanitize_identifier(dsp[DSP_PRESCRIPTION_NUMBER].strip())
+        filled_on = self.dates[dsp[DSP_DATE_FILLED]] or None
+        subject: Subject = "void" if dsp[DSP_STATUS] == VOID else "record"
+        faults = (
+            self._errors.note(
+                finding, line, pharmacy=pharmacy.label, prescription=prescription, fill_date=filled_on, of=subject
+            )
+            for line, findings in findings_by_line
+            for finding in findings
+        )
+        return tuple(fault for fault in faults if fault is not None)
+
+    def _build_record(
+        self,
+        pharmacy: Pharmacy,
+        pat: Sequence[str],
+        dsp: Sequence[str],
+        pre: Sequence[str],
+        air: Sequence[str],
+        text: str,
+        line: int,
+        cdi: tuple[Sequence[str], ...] = (),
+        faults: tuple[Fault, ...] = (),
+    ) -> Record:
         """Build the record. Its fields are passed by position, because keywords are slower."""
-        product = dsp[DSP_PRODUCT_ID]
-        # ``ndcs`` normalizes a National Drug Code, and is empty for an invalid one.
+        product_id = dsp[DSP_PRODUCT_ID]
         if dsp[DSP_PRODUCT_ID_TYPE] == NDC:
-            product = self._dispensing.ndcs[product] or product
-        cdi = rest[1]
-        ingredient_ndcs = self._dispensing.ingredients(dsp, cdi) if cdi else ""
+            product_id = self._dispensing.ndcs[product_id] or product_id  # An invalid code is kept as it was sent.
+        ingredient_ndcs = self._dispensing.join_ingredient_ndcs(dsp, cdi) if cdi else ""
         # The date sold of a void is not validated, so it must not count as a day that the dispenser reported (rule 42).
         sold_on = "" if dsp[DSP_STATUS] == VOID else self.dates[dsp[DSP_DATE_SOLD]]
+        has_error = any(fault.severity == "error" for fault in faults) if faults else False
         return Record(
-            pharmacy.index,  # The pharmacy's position in the file.
-            pharmacy.dispenser,  # The pharmacy's key in the database.
+            pharmacy.index,
+            pharmacy.dispenser,
             STATUSES.get(dsp[DSP_STATUS], "new"),
             dsp[DSP_PRESCRIPTION_NUMBER].strip(),
             self.dates[dsp[DSP_DATE_FILLED]],
@@ -237,91 +238,44 @@ class RecordReader:
             self._dispensing.quantities[dsp[DSP_QUANTITY]],
             self._numbers[dsp[DSP_PARTIAL_FILL]],
             self._numbers[dsp[DSP_DAYS_SUPPLY]],
-            product,
+            product_id,
             ingredient_ndcs,
             self.dates[dsp[DSP_DATE_WRITTEN]],
             sold_on,
             self.dates[pat[PAT_DATE_OF_BIRTH]],
             pat,
             dsp,
-            *rest,
+            pre,
+            cdi,
+            air,
+            text,
+            line,
+            pharmacy.is_valid and not has_error,
+            faults,
         )
 
-    def _passes_quick_checks(self, pat: Sequence[str], dsp: Sequence[str]) -> bool:
-        """Return True if fields that are valid by themselves are also consistent. False means "take the slow path"."""
-        filled, sold, days = dsp[DSP_DATE_FILLED], dsp[DSP_DATE_SOLD], self._numbers[dsp[DSP_DAYS_SUPPLY]]
-        return bool(
-            dsp[DSP_DATE_WRITTEN] <= filled <= self._today
-            and self.dates[filled]
-            and self.dates[dsp[DSP_DATE_WRITTEN]]
-            and self._birth_date_cutoff < pat[PAT_DATE_OF_BIRTH] <= filled
-            and (not sold or (filled <= sold <= self._today and self.dates[sold]))
-            and self._numbers[dsp[DSP_FILL_NUMBER]] <= self._numbers[dsp[DSP_REFILLS_AUTHORIZED]]
-            and self._dispensing.quantities[dsp[DSP_QUANTITY]]
-            and 0 < days <= 365
-            and dsp[DSP_PRODUCT_ID_TYPE] == NDC
-            and dsp[DSP_PRODUCT_ID]
-            and self._dispensing.ndcs[dsp[DSP_PRODUCT_ID]] == dsp[DSP_PRODUCT_ID]
-            and (not dsp[DSP_PHARMACIST_NPI] or self.checks.npi[dsp[DSP_PHARMACIST_NPI]])
-            # The RxNorm drug code and the electronic prescription (ERX) each have two fields: both or neither must be set.
-            and (not dsp[DSP_RXNORM_TYPE]) is (not dsp[DSP_RXNORM_CODE])
-            and (not dsp[DSP_ERX_REFERENCE]) is (not dsp[DSP_ERX_ORDER])
-        )
 
-    def _run_all_checks(
-        self,
-        patient: Patient,
-        dsp: Sequence[str],
-        cdi: Mapping[int, Sequence[str]],
-        line: int,
-    ) -> list[tuple[int, tuple[Finding, ...]]]:
-        findings_by_line = [(patient.line, (*patient.findings, *self._dispensing.age(patient.fields, dsp)))]
-        findings_by_line.append((line, self._dispensing.dispensation(dsp, len(cdi))))
-        for ordinal, (ingredient_line, ingredient) in enumerate(cdi.items(), start=1):
-            findings_by_line.append((ingredient_line, self._dispensing.ingredient(ingredient, ordinal)))
-        return findings_by_line
-
-    def _add_findings(
-        self, findings_by_line: Sequence[tuple[int, tuple[Finding, ...]]], dsp: Sequence[str], pharmacy: Pharmacy
-    ) -> tuple[Fault, ...]:
-        prescription, filled_on = (
-            sanitize_identifier(dsp[DSP_PRESCRIPTION_NUMBER].strip()),
-            self.dates[dsp[DSP_DATE_FILLED]] or None,
-        )
-        subject: Subject = "void" if dsp[DSP_STATUS] == VOID else "record"
-        faults_or_none = (
-            self._ledger.note(
-                finding, line, pharmacy=pharmacy.label, prescription=prescription, fill_date=filled_on, of=subject
-            )
-            for line, findings in findings_by_line
-            for finding in findings
-        )
-        return tuple(fault for fault in faults_or_none if fault is not None)
-
-    def _read_additional_information(self, text: str) -> Checked:
-        if not text:
-            return self.segments["AIR"].blank, NO_FINDINGS
-        air, is_clean = self.segments["AIR"].read(text)
-        if (
-            is_clean
-            and (air[AIR_SERIAL_STATE] or not air[AIR_SERIAL_NUMBER])
-            and not air[AIR_PICKUP_ID_JURISDICTION]
-            and not any(map(air.__getitem__, self._air_dates))  # Any date needs the slow path.
-        ):
-            return air, NO_FINDINGS
-        return air, self.checks.additional(air)
-
-
-def _read_prescriber(segment: SegmentReader, checks: FieldChecks, text: str) -> Checked:
+def _read_prescriber(segment: SegmentReader, quick: QuickChecks, checks: FieldChecks, text: str) -> Checked:
+    """Read and check a PRE segment. This is no method, because a ``Memo`` must not refer to its owner."""
     pre, is_clean = segment.read(text)
-    npi, dea = pre[PRE_NPI], pre[PRE_DEA]
-    if (
-        is_clean
-        and (dea or (npi and not pre[PRE_DEA_SUFFIX]))
-        and (not dea or checks.dea[dea])
-        and (not npi or checks.npi[npi])
-        and pre[PRE_LAST_NAME].upper() not in PLACEHOLDERS
-        and pre[PRE_FIRST_NAME].upper() not in PLACEHOLDERS
-    ):
+    if is_clean and quick.accepts_prescriber(pre):
         return pre, NO_FINDINGS
     return pre, checks.prescriber(pre)
+
+
+def _select_prescriber_findings(prescriber: Checked, pat: Sequence[str]) -> tuple[Finding, ...]:
+    """Return the findings that apply to this patient. For an animal, a state license can replace the other numbers."""
+    pre, findings = prescriber
+    if not findings:
+        return NO_FINDINGS
+    species = resolve_species(pat[PAT_SPECIES], pat[PAT_ANIMAL_NAME], pat[PAT_NAMES])
+    return filter_prescriber_findings(findings, species, pre[PRE_LICENSE])
+
+
+def _is_ingredient(cdi: Sequence[str]) -> bool:
+    """Return whether a CDI segment has a value. Some software adds an empty one to every record."""
+    return any(cdi[1:])
+
+
+def _parse_number_or_zero(text: str) -> int:
+    return parse_small_number(text, SMALL_NUMBER_MAX) or 0

@@ -156,14 +156,14 @@ class RecordChecks:
         """Convert the record to ASAP segments, and run the full checks of a file on them."""
         segments = to_segments(record)
         if record.status == "void":
-            return self._dispensing.void(segments.dsp)
+            return self._dispensing.check_void(segments.dsp)
         findings = [
             *self._fields.patient(segments.pat),
-            *self._dispensing.age(segments.pat, segments.dsp),
-            *self._dispensing.dispensation(segments.dsp, len(segments.cdi)),
+            *self._dispensing.check_age(segments.pat, segments.dsp),
+            *self._dispensing.check_dispensation(segments.dsp, len(segments.cdi)),
         ]
         for number, ingredient in enumerate(segments.cdi, start=1):
-            findings += self._dispensing.ingredient(ingredient, number)
+            findings += self._dispensing.check_ingredient(ingredient, number)
         # What a prescriber must provide depends on whether the patient is an animal.
         prescriber_findings = _check_prescriber(_prescriber_values(vars(record.prescriber)))
         species = resolve_species(segments.pat[_SPECIES], segments.pat[_ANIMAL_NAME], segments.pat[_NAMES])
