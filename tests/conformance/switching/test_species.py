@@ -9,7 +9,6 @@ import pytest
 from handlers.dispensing.checks import json_records, parsing
 from handlers.patients import namesakes
 from handlers.program.policy import Policy
-from messages import fill_columns
 from messages.history import Animal
 from tests.helpers.databases import change, rows
 from tests.helpers.fill_extracts import HEADER, ROW, Switch
@@ -72,7 +71,7 @@ def old_release(monkeypatch):
     """Store records as release 0.4.0 did, until ``upgrade``."""
     for module in (json_records, parsing, namesakes):
         monkeypatch.setattr(module, "resolve_species", _species_of_0_4_0)
-    monkeypatch.setattr(fill_columns, "_encode_sex_and_species", lambda *_, **__: None)
+    monkeypatch.setattr("messages.fill_columns._to_asap._encode_sex_and_species", lambda *_, **__: None)
     return monkeypatch
 
 
