@@ -16,7 +16,8 @@ from types import MappingProxyType
 from typing import Literal
 
 from messages.errors import Misconfigured
-from notifier.template_variables import ROWS_SHOWN, SHAPES, CsvAttachmentRule, Fact
+from notifier._csv_attachments import CsvAttachmentRule
+from notifier.template_variables import ROWS_SHOWN, SHAPES, Fact
 
 TEMPLATES = Path(__file__).parent / "templates"
 AUDIENCES = frozenset({"applicant", "user", "submitter", "requester", "practitioner", "administrators", "agency"})

@@ -21,20 +21,10 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from messages.errors import Malformed, Misconfigured
 from messages.files.text import decode_file
-from messages.values.role_titles import role_title
+from notifier._filters import FILTERS, TESTS
 from notifier.catalog import TEMPLATES, Template
 from notifier.styles import mail_styles
-from notifier.template_variables import (
-    ROWS_SHOWN,
-    brief,
-    format_highlights,
-    is_quotable,
-    joined,
-    listed,
-    one_line,
-    short_id,
-    without_weekday,
-)
+from notifier.template_variables import ROWS_SHOWN, one_line
 
 _TEMPLATE_ERRORS = (jinja2.TemplateError, ArithmeticError, AttributeError, LookupError, TypeError, ValueError)
 """What a site's own template may raise, because it contains expressions."""
@@ -65,19 +55,8 @@ class Composer:
         self._html_environment = _create_environment(loader, is_html=True)
         for environment in (self._text_environment, self._html_environment):
             environment.globals.update(programme, page=page, rows_shown=ROWS_SHOWN, styles=mail_styles())
-            # These filters format values. ``brief`` shortens a date to its month and day, ``joined`` joins words with "and",
-            # and ``listed`` formats a row of the daily digest.
-            environment.filters.update(
-                brief=brief,
-                highlights=format_highlights,
-                joined=joined,
-                listed=listed,
-                short_id=short_id,
-                role_title=role_title,
-                without_weekday=without_weekday,
-            )
-            # A reference is quotable if a person could read it out on the phone.
-            environment.tests.update(quotable=is_quotable)
+            environment.filters.update(FILTERS)
+            environment.tests.update(TESTS)
 
     def subject(self, template: Template, facts: Mapping[str, object]) -> str:
         """Return the subject on one line."""

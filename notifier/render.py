@@ -18,13 +18,14 @@ from pathlib import Path
 
 from messages.errors import Misconfigured, UnknownKind
 from messages.values.suggestions import advise_on_name
+from notifier._csv_attachments import build_csv_attachments
 from notifier.address import Sender, normalize_mailbox
 from notifier.catalog import LIST_VARIABLE, Template, load_catalog
 from notifier.compose import Composer
 from notifier.earlier_variables import upgrade_variables
 from notifier.mime import Attachment, build_mime_body, encode_header_text, named_mailbox, shorten_subject, wrap_text
 from notifier.pages import page_url_builder, rewrite_secret_link
-from notifier.template_variables import build_csv_attachments, one_line, validate_variables, without_optional
+from notifier.template_variables import one_line, validate_variables, without_optional
 
 _BLANK_LINES = re.compile(r"\n\s*\n+")
 _BUTTON = re.compile(r"^https?://\S+$", re.MULTILINE)

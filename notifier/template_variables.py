@@ -1,4 +1,4 @@
-"""Declare, validate and format the template variables of emails. A notice is a type of email, and a fact is one variable.
+"""Declare and validate the template variables of emails. A notice is a type of email, and a fact is one variable.
 
 ``notice.toml`` gives each fact a shape, which is its type. A trailing ``?`` makes the fact optional, and a missing one is None.
 
@@ -19,18 +19,15 @@ It gets a space after each dot, so that no mail program takes "St.Clair" or "exa
 
 from __future__ import annotations
 
-import csv
-import io
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from messages.errors import FieldFault, Invalid
-from messages.values import sentences
 from messages.values.date_display import format_date
-from notifier.mime import Attachment
 
 TEXT_CHARS_MAX = 10_000
 """No notification needs a longer text, and one message could otherwise fill a mailbox."""
@@ -38,6 +35,7 @@ ROWS_MAX = 5_000
 """A CSV file with so many rows has about 500 kB."""
 ROWS_SHOWN = 25
 """How many rows of a long list the email itself shows. Templates know it as ``rows_shown``."""
+_UNKNOWN_NAME_CHARS_MAX = 60  # An error repeats only so much of a name that a sender made up.
 
 # Control characters, hidden characters, surrogates, and characters that change the direction of text, so that a name reads as
 # another one. The joiners U+200C and U+200D stay, because Persian and Indic names need them.
@@ -49,8 +47,6 @@ _LINE_BREAKS = re.compile(r"[\t\r\n]+")
 _CARRIAGE_RETURNS = re.compile(r"\r\n?")
 _NAME_LABEL = re.compile(r"(?!file_)(?:.*[_ ])?(?:name|supervisors?)", re.IGNORECASE)
 _DOT_IN_HOST_NAME = re.compile(r"[.。．｡](?=[\w-]{2})")
-_FORMULA_PREFIXES = tuple("=+-@＝＋－＠")
-"""A spreadsheet would run a cell that begins with one of these."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +57,15 @@ class Fact:
     shape: str
     optional: bool = False
     fields: tuple[Fact, ...] = ()
+
+
+class _Place(NamedTuple):
+    """The fact that a value is for, with what its conversion needs to know."""
+
+    fact: Fact
+    path: str
+    """The fact's name in errors, such as ``facts.rows.name``."""
+    portal_url: str
 
 
 def one_line(text: str) -> str:
@@ -93,34 +98,107 @@ def validate_variables(
     Raises:
         Invalid: a fact is missing, unknown or has the wrong shape. The error names it, but not its value.
     """
-    for name in values.keys() - {fact.name for fact in declared}:
-        raise _validation_error(f"{path}.{one_line(name)[:60]}", "unknown_fact", "is not declared by the template")
-    checked: dict[str, object] = {}
-    for fact in declared:
-        value = values.get(fact.name)
-        field_path = f"{path}.{fact.name}"
-        if value is None and not fact.optional:
-            raise _validation_error(field_path, "missing_fact", "is missing")
-        checked[fact.name] = None if value is None else _convert_value(fact, value, field_path, portal_url)
-    return checked
+    if undeclared := values.keys() - {fact.name for fact in declared}:
+        name = one_line(min(undeclared))[:_UNKNOWN_NAME_CHARS_MAX]
+        raise _validation_error(f"{path}.{name}", "unknown_fact", "is not declared by the template")
+    return {
+        fact.name: _convert_value(values.get(fact.name), _Place(fact, f"{path}.{fact.name}", portal_url))
+        for fact in declared
+    }
 
 
-def _convert_value(fact: Fact, value: object, field_path: str, portal_url: str) -> object:
-    if fact.shape == "link":
-        return _convert_link(_require_text(value, field_path), field_path, portal_url)
-    if fact.shape == "rows":
-        return [_convert_row(fact, item, field_path, portal_url) for item in _require_list(value, field_path)]
-    if fact.shape == "text":
-        return _convert_labeled_line(fact.name, value, field_path)
-    if fact.shape == "texts":
-        return [_convert_labeled_line(fact.name, item, field_path) for item in _require_list(value, field_path)]
-    return _CONVERTERS[fact.shape](value, field_path)
+def _convert_value(value: object, place: _Place) -> object:
+    if value is not None:
+        return _CONVERTERS[place.fact.shape](value, place)
+    if not place.fact.optional:
+        raise _validation_error(place.path, "missing_fact", "is missing")
+    return None
 
 
-def _require_integer(value: object, field_path: str) -> int:
+def _convert_text(value: object, place: _Place) -> str:
+    return _unlink_if_name(place.fact.name, _require_line(value, place.path))
+
+
+def _convert_texts(value: object, place: _Place) -> list[str]:
+    return [_convert_text(item, place) for item in _require_list(value, place.path)]
+
+
+def _convert_prose(value: object, place: _Place) -> str:
+    return prose(_require_text(value, place.path))
+
+
+def _convert_number(value: object, place: _Place) -> int:
     if not isinstance(value, int) or isinstance(value, bool):
-        raise _validation_error(field_path, "wrong_shape", "must be a whole number")
+        raise _validation_error(place.path, "wrong_shape", "must be a whole number")
     return value
+
+
+def _convert_date(value: object, place: _Place) -> str:
+    text = _require_line(value, place.path)
+    try:
+        return format_date(date.fromisoformat(text), weekday=True)
+    except ValueError:
+        return text
+
+
+def _convert_pairs(value: object, place: _Place) -> list[tuple[str, str]]:
+    pairs = []
+    for item in _require_list(value, place.path):
+        pair = _require_list(item, place.path)
+        if len(pair) != 2:
+            raise _validation_error(place.path, "wrong_shape", "must be a list of [label, value]")
+        label, text = (_require_line(part, place.path) for part in pair)
+        pairs.append((label, _unlink_if_name(label, text)))
+    return pairs
+
+
+def _convert_rows(value: object, place: _Place) -> list[dict[str, object]]:
+    rows = []
+    for item in _require_list(value, place.path):
+        if not isinstance(item, Mapping):
+            raise _validation_error(place.path, "wrong_shape", "must be a list of objects")
+        rows.append(validate_variables(place.fact.fields, item, portal_url=place.portal_url, path=place.path))
+    return rows
+
+
+def _convert_link(value: object, place: _Place) -> str:
+    """Return the whole address. A link in a fact can only lead to the portal."""
+    url = _require_text(value, place.path)
+    if not re.fullmatch(r"[\x21-\x7e]+", url) or "\\" in url:
+        raise _validation_error(place.path, "wrong_shape", "must be a URL with only ASCII characters")
+    if url.startswith("/") and not url.startswith("//"):
+        return place.portal_url.rstrip("/") + url
+    try:
+        link = urlsplit(url)
+    except ValueError:
+        raise _validation_error(place.path, "wrong_shape", "must be a valid URL") from None
+    portal = urlsplit(place.portal_url)
+    if (link.scheme, link.netloc) != (portal.scheme, portal.netloc):
+        raise _validation_error(place.path, "foreign_link", "must be a link to the portal")
+    return url
+
+
+_CONVERTERS: Mapping[str, Callable[[object, _Place], object]] = {
+    "text": _convert_text,
+    "texts": _convert_texts,
+    "prose": _convert_prose,
+    "number": _convert_number,
+    "date": _convert_date,
+    "pairs": _convert_pairs,
+    "link": _convert_link,
+    "rows": _convert_rows,
+}
+SHAPES = frozenset(_CONVERTERS.keys() - {"rows"})
+"""The shapes that ``notice.toml`` can name. It declares rows by giving their fields instead."""
+
+
+def _unlink_if_name(label: str, line: str) -> str:
+    """Keep mail clients from turning a line into a link, if its label says that it is a person's name."""
+    return _DOT_IN_HOST_NAME.sub(r"\g<0> ", line) if _NAME_LABEL.fullmatch(label) else line
+
+
+def _require_line(value: object, field_path: str) -> str:
+    return one_line(_require_text(value, field_path))
 
 
 def _require_text(value: object, field_path: str) -> str:
@@ -133,66 +211,6 @@ def _require_text(value: object, field_path: str) -> str:
     return value
 
 
-def _convert_line(value: object, field_path: str) -> str:
-    return one_line(_require_text(value, field_path))
-
-
-def _convert_labeled_line(label: str, value: object, field_path: str) -> str:
-    """Convert one line. If its label says that it is a person's name, keep mail clients from turning it into a link."""
-    line = _convert_line(value, field_path)
-    return _DOT_IN_HOST_NAME.sub(r"\g<0> ", line) if _NAME_LABEL.fullmatch(label) else line
-
-
-def _format_date(value: object, field_path: str) -> str:
-    text = _convert_line(value, field_path)
-    try:
-        return format_date(date.fromisoformat(text), weekday=True)
-    except ValueError:
-        return text
-
-
-def brief(day: str | None) -> str:
-    """Shorten "Tuesday, December 1, 2026" to "December 1", for subjects. A missing date gives an empty string."""
-    if day is None:
-        return ""
-    parts = day.split(", ")
-    return parts[1] if len(parts) == 3 else day
-
-
-def without_weekday(day: str) -> str:
-    """Shorten "Tuesday, December 1, 2026" to "December 1, 2026", for lists and tables. Other text is unchanged."""
-    parts = day.split(", ")
-    return ", ".join(parts[1:]) if len(parts) == 3 else day
-
-
-joined = sentences.join_with_and
-
-
-_RANDOM_ID = re.compile(r"\b([0-9a-f]{8})(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}\b")
-
-
-def is_quotable(reference: str) -> bool:
-    """Return whether a person could read a reference out on the phone. Nobody does that with 32 random digits."""
-    return _RANDOM_ID.fullmatch(reference) is None
-
-
-def short_id(reference: str) -> str:
-    """Return an id with only the beginning of its random part."""
-    return _RANDOM_ID.sub(r"\1", reference)
-
-
-def format_highlights(counts: Sequence[int | None]) -> str:
-    """Format the numbers of urgent, newly late, new and (optionally) still late items, as in "1 urgent, 12 new"."""
-    labeled = zip(counts, ("urgent", "newly late", "new", "still late"), strict=False)
-    return ", ".join(f"{count:,} {label}" for count, label in labeled if count)
-
-
-def listed(row: str, noun: str = "") -> str:
-    """Format a row of the daily digest with short IDs and its noun. Only sites' copies of earlier templates use this."""
-    row = short_id(row)
-    return f"{noun} {row}" if noun and not re.fullmatch(r"and \d+ more", row) else row
-
-
 def _require_list(value: object, field_path: str) -> Sequence[object]:
     if not isinstance(value, list | tuple):
         raise _validation_error(field_path, "wrong_shape", "must be a list")
@@ -201,79 +219,5 @@ def _require_list(value: object, field_path: str) -> Sequence[object]:
     return value
 
 
-def _convert_pair(item: object, field_path: str) -> tuple[str, str]:
-    pair = _require_list(item, field_path)
-    if len(pair) != 2:
-        raise _validation_error(field_path, "wrong_shape", "must be a list of [label, value]")
-    raw_label, value = pair
-    label = _convert_line(raw_label, field_path)
-    return label, _convert_labeled_line(label, value, field_path)
-
-
-def _convert_row(fact: Fact, item: object, field_path: str, portal_url: str) -> dict[str, object]:
-    if not isinstance(item, Mapping):
-        raise _validation_error(field_path, "wrong_shape", "must be a list of objects")
-    return validate_variables(fact.fields, item, portal_url=portal_url, path=field_path)
-
-
-def _convert_link(value: str, field_path: str, portal_url: str) -> str:
-    """Return the whole address. A link in a fact can only lead to the portal."""
-    if not re.fullmatch(r"[\x21-\x7e]+", value) or "\\" in value:
-        raise _validation_error(field_path, "wrong_shape", "must be a URL with only ASCII characters")
-    if value.startswith("/") and not value.startswith("//"):
-        return portal_url.rstrip("/") + value
-    try:
-        link = urlsplit(value)
-    except ValueError:
-        raise _validation_error(field_path, "wrong_shape", "must be a valid URL") from None
-    portal = urlsplit(portal_url)
-    if (link.scheme, link.netloc) != (portal.scheme, portal.netloc):
-        raise _validation_error(field_path, "foreign_link", "must be a link to the portal")
-    return value
-
-
 def _validation_error(field_path: str, code: str, text: str) -> Invalid:
     return Invalid(f"{field_path} {text}", faults=(FieldFault(field=field_path, code=code, text=text),))
-
-
-_CONVERTERS: Mapping[str, Callable[[object, str], object]] = {
-    "prose": lambda value, field_path: prose(_require_text(value, field_path)),
-    "number": _require_integer,
-    "date": _format_date,
-    "pairs": lambda value, field_path: [_convert_pair(item, field_path) for item in _require_list(value, field_path)],
-}
-SHAPES = frozenset({*_CONVERTERS, "text", "texts", "link"})
-
-
-@dataclass(frozen=True, slots=True)
-class CsvAttachmentRule:
-    """A list variable that is attached as a CSV file if it has at least ``from_rows`` rows."""
-
-    fact: Fact
-    from_rows: int
-
-
-def build_csv_attachments(tables: Mapping[str, CsvAttachmentRule], facts: Mapping[str, object]) -> Iterator[Attachment]:
-    """Yield the CSV files of a notice (RFC 4180). The variables must be validated. Dates and numbers are not reformatted.
-
-    A cell that a spreadsheet could take for a formula, such as one with a leading minus sign, gets an apostrophe in front.
-    """
-    for name, table in tables.items():
-        rows = facts.get(table.fact.name)
-        if isinstance(rows, Sequence) and len(rows) >= table.from_rows:
-            yield Attachment(
-                name=name, media_type="text/csv", text=_format_csv([field.name for field in table.fact.fields], rows)
-            )
-
-
-def _format_csv(columns: Sequence[str], rows: Sequence[Mapping[str, object]]) -> str:
-    output = io.StringIO()
-    table = csv.writer(output)
-    table.writerow(columns)
-    table.writerows([_format_cell(row.get(name)) for name in columns] for row in rows)
-    return output.getvalue()
-
-
-def _format_cell(value: object) -> str:
-    text = "" if value is None else one_line(str(value))
-    return f"'{text}" if text.startswith(_FORMULA_PREFIXES) else text
