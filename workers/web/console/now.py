@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import timedelta
-from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from starlette.responses import Response
 
 from handlers.operations.alert_help import HELP
 from handlers.operations.operator_alerts import OperatorAlert, list_running_processes
 from handlers.operations.projection_status import read_projection_status
+from handlers.operations.status_snapshot import Snapshot
 from handlers.sweeps import sweeps
 from store.operations import queue_history
 from store.operations.flow import sum_by_outcome
-from workers.operator_tools import places
+from workers.operator_tools.places import Assessment, BrokerCounts, Place, assess, count_undecided, needs_broker_counts
 from workers.web.console._charts import PERIODS, History, load_history
-from workers.web.console._queue_rows import build_rows
+from workers.web.console._queue_rows import QueueRow, build_rows
 from workers.web.console.request_context import ConsoleContext
 from workers.web.console.safe_text import SafeText
 from workers.web.console.search import backlog_url
@@ -29,74 +30,110 @@ _CHART_LIFETIME: Final = timedelta(seconds=15)
 _BROKER_SECONDS: Final = 2.0
 _BROKER_REUSE_SECONDS: Final = 30.0
 """A silent RabbitMQ takes ten seconds to count as unreachable, so a later refresh shows that answer."""
-_ALERT_BUTTONS: Mapping[str, tuple[str, str]] = {
-    "nobody_consumes": ("View queues", "/broker"),
-    "broker_away": ("View RabbitMQ", "/broker"),
-    "queues_missing": ("View queues", "/broker"),
-    "many_failures": ("View the cause", "/failures"),
-    "failures": ("Review dead letters", "/failures"),
-    "mail_stands_still": ("View the outbox", "/outgoing"),
-    "events_stand_still": ("View the outbox", "/outgoing"),
-    "mail_held": ("Review the outbox", "/outgoing"),
-    "backlog_late": ("View the backlog", "/messages?state=received"),
-    "sweep_missed": ("View scheduled jobs", "/schedule"),
-    "paused": ("View paused components", "/broker"),
+_RECENT_HEARTBEAT: Final = timedelta(hours=1)
+"""A process that has stopped stays on the page for this long."""
+
+
+class _Button(NamedTuple):
+    label: str
+    path: str
+
+
+_JOBS_BUTTON: Final = _Button("View scheduled jobs", "/schedule")
+_ALERT_BUTTONS: Mapping[str, _Button] = {
+    "nobody_consumes": _Button("View queues", "/broker"),
+    "broker_away": _Button("View RabbitMQ", "/broker"),
+    "queues_missing": _Button("View queues", "/broker"),
+    "many_failures": _Button("View the cause", "/failures"),
+    "failures": _Button("Review dead letters", "/failures"),
+    "mail_stands_still": _Button("View the outbox", "/outgoing"),
+    "events_stand_still": _Button("View the outbox", "/outgoing"),
+    "mail_held": _Button("Review the outbox", "/outgoing"),
+    "backlog_late": _Button("View the backlog", "/messages?state=received"),
+    "sweep_missed": _JOBS_BUTTON,
+    "paused": _Button("View paused components", "/broker"),
 }
-"""The label and path of each alert's button. Other alerts link to their help page."""
+"""Other alerts link to their help page."""
+
+
+@dataclass(frozen=True, slots=True)
+class _QueueView:
+    """What both the overview and a queue's page show."""
+
+    snapshot: Snapshot
+    assessment: Assessment
+    rows: Mapping[str, QueueRow]
+    """The row of each queue, by its name."""
+
+    @property
+    def all_queues(self) -> Place:
+        """Return the stage that sums up the queues."""
+        return next(stage for stage in self.assessment.stages if stage.name == "queues")
 
 
 async def now_page(context: ConsoleContext) -> Response:
-    """Show whether the site keeps up, or one of its queues."""
-    site = context.site
-    snapshot = await site.snapshots.latest()
-    broker = places.BrokerCounts()
-    if places.needs_broker_counts(snapshot):
-        broker = await site.broker.count(_BROKER_SECONDS, reuse_seconds=_BROKER_REUSE_SECONDS)
-    assessment = places.assess(snapshot, broker)
-    hour_began_at = PERIODS["hour"].list_steps(context.now)[0]
-    peaks = await site.store.read(lambda tx: queue_history.list_peaks(tx, since=hour_began_at))
-    rates = site.rates.measure(snapshot.status)
-    rows = {row.place.name: row for row in build_rows(snapshot, assessment.queues, peaks, rates)}
-
+    """Show whether the site keeps up, or the queue that the URL names."""
+    view = await _load_queue_view(context)
     queue = context.request.query_params.get("queue", queue_history.ALL_QUEUES)
     period = context.request.query_params.get("period", "hour")
-    if period not in PERIODS or (queue and queue not in rows):
-        return await context.page("missing", "Page not found", status=404)
-    history = await _load_history(context, queue, period)
-    all_queues, *_ = assessment.stages
-    charts = history.build_charts(rows[queue].place if queue else all_queues)
-    page = partial(context.page, period=period, charts=charts, pauses=snapshot.pauses)
-    if queue:
-        return await page("queue", queue, row=rows[queue])
+    if period in PERIODS and queue == queue_history.ALL_QUEUES:
+        return await _overview_page(context, view, period)
+    if period in PERIODS and queue in view.rows:
+        return await _queue_page(context, view, queue, period)
+    return await context.page("missing", "Page not found", status=404)
 
-    status = snapshot.status
-    # ``status.seen_at`` is when the snapshot was taken, and ``process.seen_at`` is the time of the last heartbeat.
-    recent_processes = [
-        process for process in status.processes if status.seen_at - process.seen_at < timedelta(hours=1)
-    ]
-    projection = await context.site.store.read(
-        lambda tx: read_projection_status(tx, context.site.programme.policy, limit=_COUNTED_WORK_MAX)
+
+async def _queue_page(context: ConsoleContext, view: _QueueView, queue: str, period: str) -> Response:
+    row = view.rows[queue]
+    history = await _load_history(context, queue, period)
+    charts = history.build_charts(row.place)
+    return await context.page("queue", queue, row=row, period=period, charts=charts, pauses=view.snapshot.pauses)
+
+
+async def _overview_page(context: ConsoleContext, view: _QueueView, period: str) -> Response:
+    site, status = context.site, view.snapshot.status
+    history = await _load_history(context, queue_history.ALL_QUEUES, period)
+    projection = await site.store.read(
+        lambda tx: read_projection_status(tx, site.programme.policy, limit=_COUNTED_WORK_MAX)
     )
-    return await page(
+    recent_processes = [process for process in status.processes if status.seen_at - process.seen_at < _RECENT_HEARTBEAT]
+    return await context.page(
         "now",
-        assessment.sentences[0],
-        assessment=assessment,
-        rows=rows.values(),
-        undecided=places.count_undecided(snapshot),
+        title=view.assessment.sentences[0],
+        assessment=view.assessment,
+        pauses=view.snapshot.pauses,
         jobs=sweeps(),
-        goes_to=_alert_button,
+        alert_button=_render_alert_button,
         help=HELP,
-        overview=status,
-        passed=sum_by_outcome(status.passed),
-        backlog_address=backlog_url,
-        projection=list(map(SafeText, projection.describe())),
-        patients=projection.new_work.patients_to_compute,
-        running=list_running_processes(status),
-        processes=recent_processes,
+        rows=view.rows.values(),
+        period=period,
+        charts=history.build_charts(view.all_queues),
+        site_status=status,
+        undecided_count=count_undecided(view.snapshot),
+        counts_by_outcome=sum_by_outcome(status.passed),
+        backlog_url=backlog_url,
+        projection_sentences=list(map(SafeText, projection.describe())),
+        patients_to_compute=projection.new_work.patients_to_compute,
+        running_processes=list_running_processes(status),
+        recent_processes=recent_processes,
     )
+
+
+async def _load_queue_view(context: ConsoleContext) -> _QueueView:
+    site = context.site
+    snapshot = await site.snapshots.latest()
+    broker_counts = BrokerCounts()
+    if needs_broker_counts(snapshot):
+        broker_counts = await site.broker.count(_BROKER_SECONDS, reuse_seconds=_BROKER_REUSE_SECONDS)
+    assessment = assess(snapshot, broker_counts)
+    hour_began_at = PERIODS["hour"].list_steps(context.now)[0]
+    peaks = await site.store.read(lambda tx: queue_history.list_peaks(tx, since=hour_began_at))
+    rows = build_rows(snapshot, assessment.queues, peaks, site.rates.measure(snapshot.status))
+    return _QueueView(snapshot, assessment, {row.place.name: row for row in rows})
 
 
 async def _load_history(context: ConsoleContext, queue: str, period: str) -> History:
+    """Return the data of the charts, from the cache if it is recent."""
     site = context.site
     now = context.now
     loaded_at, history = site.charts.get((queue, period), (now, None))
@@ -108,16 +145,21 @@ async def _load_history(context: ConsoleContext, queue: str, period: str) -> His
     return history
 
 
-def _alert_button(alert: OperatorAlert) -> tuple[SafeText, SafeText]:
-    """Return the label and the path of an alert's button."""
-    label, path = _ALERT_BUTTONS.get(alert.name, ("Troubleshoot", f"/help/{alert.name}"))
+def _render_alert_button(alert: OperatorAlert) -> tuple[SafeText, SafeText]:
+    button = _choose_alert_button(alert)
+    return SafeText(button.label), SafeText(button.path)
+
+
+def _choose_alert_button(alert: OperatorAlert) -> _Button:
+    help_button = _Button("Troubleshoot", f"/help/{alert.name}")
     if alert.name == "paused" and alert.about in sweeps():  # A job is resumed on its own page.
-        label, path = _ALERT_BUTTONS["sweep_missed"]
+        return _JOBS_BUTTON
     if alert.name == "backlog_late" and alert.about:  # A queue or the projection is behind, and not the backlog.
-        label, path = "Troubleshoot", "/help/backlog_late"
-    if alert.about and path == "/failures":
-        path = f"{path}/{alert.about}"  # For these alerts, ``about`` is the ID of the failures' cause.
-    return SafeText(label), SafeText(path)
+        return help_button
+    button = _ALERT_BUTTONS.get(alert.name, help_button)
+    if button.path == "/failures" and alert.about:  # The alert is about one cause of failures.
+        return _Button(button.label, f"/failures/{alert.about}")
+    return button
 
 
 async def help_page(context: ConsoleContext) -> Response:

@@ -7,8 +7,10 @@ unknown result, so that an operator must choose between sending it again and nev
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import datetime
-from typing import Final
+from functools import partial
+from typing import Final, NamedTuple
 
 from starlette.responses import Response
 
@@ -29,48 +31,71 @@ CHANNELS: Final[tuple[Channel, ...]] = ("mail", "event", "answer")
 _NOUNS = {"mail": ("email", "emails"), "event": ("event", "events"), "answer": ("reply", "replies")}
 _STALLED_ALERTS: Final = ("mail_stands_still", "events_stand_still")
 
+# The names of the form's fields, and the values of its buttons.
+_BUTTON_FIELD: Final = "do"
+_CHECKED_FIELD: Final = "no"
+_LISTED_FIELD: Final = "listed"
+_SELECT_ALL_FIELD: Final = "all"
+_RETRY_BUTTON: Final = "now"
+_ACTION_BY_BUTTON: Final = {"again": SEND_AGAIN, "never": NEVER_SEND}
+
+
+class _Filter(NamedTuple):
+    """Which undecided messages to list. An empty value matches all."""
+
+    name: str
+    """The name of the template or event."""
+    state: str
+
+
+@dataclass(frozen=True, slots=True)
+class _Outbox:
+    next_due: Sequence[Row]
+    undecided: Sequence[Row]
+    undecided_groups: Sequence[Row]
+    """The number of undecided messages with each name and state, regardless of the filter."""
+
 
 async def outgoing_page(context: ConsoleContext) -> Response:
     """Show whether sending has stalled, the undecided messages, and the messages that will be sent next."""
+    query, store = context.request.query_params, context.site.store
+    chosen_filter = _Filter(name=query.get("name", ""), state=query.get("state", ""))
     snapshot = await context.site.snapshots.latest()
-    status = snapshot.status
-    # The operator can filter the undecided messages by the name of their template or event, and by their state.
-    name = context.request.query_params.get("name", "")
-    state = context.request.query_params.get("state", "")
-
-    async def read_outbox(tx: Transaction) -> tuple[Sequence[Row], Sequence[Row], list[Row]]:
-        next_due = [row for channel in CHANNELS for row in await outbox.next_due(tx, channel, limit=_DUE_MAX)]
-        undecided = await outbox.list_undecided(tx, name=name, state=state, limit=_LISTED_MAX)
-        return await outbox.count_undecided(tx), undecided, next_due
-
-    # Each group counts the undecided messages with one name and state.
-    undecided_groups, undecided, next_due = await context.site.store.read(read_outbox)
-    suppressed_address_count = await context.site.store.read(bounces.count_suppressed)
+    messages = await store.read(partial(_read_outbox, chosen_filter))
+    suppressed_address_count = await store.read(bounces.count_suppressed)
     stalled_alerts = [alert for alert in snapshot.needs if alert.name in _STALLED_ALERTS]
-    title = stalled_alerts[0].text if stalled_alerts else _describe_undecided(undecided_groups)
-    # ``status.outbox`` has a count for each channel and state, and ``seen_at`` is the time of the snapshot.
-    due = [_describe_due(group, status.seen_at) for group in status.outbox if group.state == "due"]
-    has_due_email = any(row["channel"] == "mail" for row in next_due)
-    # This is the mail server's reply to an email that it has not accepted yet.
-    mail_server_reply = status.last_reply if has_due_email else ""
-    if status.recheck_replies:
-        due.append(_describe_rechecks(len(status.recheck_replies)))
-        mail_server_reply = mail_server_reply or status.recheck_replies[0]
     return await context.page(
         "outgoing",
-        title,
-        still=stalled_alerts,
-        sent=_count_sent_emails(status),
-        due=due,
-        reply=mail_server_reply,
-        groups=undecided_groups,
-        chosen=(name, state),
-        held=undecided,
-        others=next_due,
-        can_hurry=bool(mail_server_reply),  # Whether to offer an immediate retry.
-        addressee=format_destination,  # The template calls this for each row.
-        stopped=suppressed_address_count,
+        title=stalled_alerts[0].text if stalled_alerts else _describe_undecided(messages.undecided_groups),
+        stalled_alerts=stalled_alerts,
+        sent_email_count=_count_sent_emails(snapshot.status),
+        pending_sentences=_describe_pending(snapshot.status),
+        mail_server_reply=_find_mail_server_reply(snapshot.status, messages.next_due),
+        chosen_filter=chosen_filter,
+        undecided_groups=messages.undecided_groups,
+        undecided=messages.undecided,
+        next_due=messages.next_due,
+        suppressed_address_count=suppressed_address_count,
+        format_destination=format_destination,
     )
+
+
+async def _read_outbox(chosen_filter: _Filter, tx: Transaction) -> _Outbox:
+    return _Outbox(
+        next_due=[row for channel in CHANNELS for row in await outbox.next_due(tx, channel, limit=_DUE_MAX)],
+        undecided=await outbox.list_undecided(
+            tx, name=chosen_filter.name, state=chosen_filter.state, limit=_LISTED_MAX
+        ),
+        undecided_groups=await outbox.count_undecided(tx),
+    )
+
+
+def _find_mail_server_reply(status: Status, next_due: Sequence[Row]) -> str | None:
+    """Return the mail server's reply to an email that will be tried again, if there is one."""
+    has_due_email = any(row["channel"] == "mail" for row in next_due)
+    if has_due_email and status.last_reply:
+        return status.last_reply
+    return status.recheck_replies[0] if status.recheck_replies else None
 
 
 def _describe_undecided(groups: Sequence[Row]) -> str:
@@ -81,6 +106,14 @@ def _describe_undecided(groups: Sequence[Row]) -> str:
 def _count_sent_emails(status: Status) -> int:
     """Return the number of emails that were sent in the last 24 hours."""
     return sum(traffic.number for traffic in status.passed if traffic.kind == "mail" and traffic.outcome == "sent")
+
+
+def _describe_pending(status: Status) -> list[SafeText]:
+    """Return a sentence for each channel with due messages, and one for rejected emails that will be retried."""
+    sentences = [_describe_due(group, status.seen_at) for group in status.outbox if group.state == "due"]
+    if status.recheck_replies:
+        sentences.append(_describe_rechecks(len(status.recheck_replies)))
+    return sentences
 
 
 def _describe_due(group: OutboxCount, now: datetime) -> SafeText:
@@ -99,15 +132,14 @@ def _describe_rechecks(count: int) -> SafeText:
 
 async def decide(context: ConsoleContext) -> Response:
     """Handle the page's buttons: send the selected messages again, never send them, or retry the waiting emails now."""
-    button = context.field("do")
-    if button == "now":
+    button = context.field(_BUTTON_FIELD)
+    if button == _RETRY_BUTTON:
         return await _retry_emails_now(context)
-    # The form has the numbers of all listed messages in "listed", and those of the checked ones in "no".
-    numbers = context.numbers("listed" if context.field("all") else "no")
-    decision = context.decision()
-    action = {"again": SEND_AGAIN, "never": NEVER_SEND}.get(button)
+    action = _ACTION_BY_BUTTON.get(button)
+    numbers = context.numbers(_LISTED_FIELD if context.field(_SELECT_ALL_FIELD) else _CHECKED_FIELD)
     if not numbers or action is None:
         return context.refuse("/outgoing", "No changes were made. Please select at least one message.")
+    decision = context.decision()
     if decision is None:  # The operator gave no reason for the audit trail.
         return context.refuse("/outgoing")
     results = action.perform(context.site.store, numbers, decision)
