@@ -1,40 +1,59 @@
-"""Cache the results of the slow sections of the administrators' daily digest, so that a page can show them quickly.
+"""Store what the administrators' daily digest keeps from one day to the next, such as the rows of its slow sections.
 
-A section is identified by its position in the digest. The digest's other data is stored under the positions below, which no
-section has. An offset is added to a section's own position. Databases contain these values, so they must not change.
+Each item is one JSON text under a *position*. For the section at position 7 of the digest, these are:
+
+* 7: its rows, with only the fields that earlier releases accept after a rollback.
+* 10,007: its highlights.
+* 20,007: its complete rows.
+
+Three more positions belong to the whole digest. Databases contain all these numbers, so they must not change.
 """
 
 from __future__ import annotations
 
 from datetime import date
-from typing import Final
+from typing import Final, NamedTuple
 
-from store.contract import Transaction
+from store.contract import Row, Transaction
 
-FINDINGS_POSITION: Final = -52
-"""The unusual activity that earlier daily emails found."""
 HIGHLIGHTS_OFFSET: Final = 10_000
 """The items that a section has listed before, which tell the daily email what is new."""
 COMPLETE_ROWS_OFFSET: Final = 20_000
-"""A section's rows with all their fields. Its own position has only the fields that earlier releases accept after a rollback."""
+"""A section's rows with all their fields, so that a page can show them without running the query."""
+
+FINDINGS_POSITION: Final = -52
+"""The unusual activity that earlier daily emails found."""
 ACCESS_CHECK_POSITION: Final = 30_033
 """The last check for access conflicts."""
 MISSED_EMAILS_POSITION: Final = 40_000
 """The daily emails that each section has missed because it failed."""
 
 
+class StoredItem(NamedTuple):
+    """What is stored under one position."""
+
+    digest_on: date
+    """The day of the digest that stored it."""
+    content_json: str
+
+
 async def save(tx: Transaction, position: int, on: date, rows_json: str) -> None:
-    """Store the JSON of a section, unless that of a later day is stored."""
+    """Replace the item at a position, unless it is from a later day."""
     await tx.run("sweeps.keep_section", place=position, for_date=on.isoformat(), found=rows_json)
 
 
-async def load(tx: Transaction, position: int) -> tuple[date, str] | None:
-    """Return the day and the JSON of a section, or None if no digest has stored it."""
-    row = await tx.row("sweeps.kept_section", place=position)
-    return None if row is None else (date.fromisoformat(row["for_date"]), row["found"])
+async def load(tx: Transaction, position: int) -> StoredItem | None:
+    """Return the item at a position, or None if no digest has stored one."""
+    return _read_item(await tx.row("sweeps.kept_section", place=position))
 
 
-async def load_latest(tx: Transaction, position: int, later_position: int) -> tuple[date, str] | None:
-    """Return the day and the JSON of whichever position was stored on the later day. ``later_position`` wins a tie."""
-    row = await tx.row("digest_sections.latest", place=position, later_place=later_position)
-    return None if row is None else (date.fromisoformat(row["for_date"]), row["found"])
+async def load_latest(tx: Transaction, position: int, later_position: int) -> StoredItem | None:
+    """Return the newer of the items at two positions. If both are from one day, return the one at the greater position.
+
+    This chooses a section's complete rows, unless an earlier release has stored newer rows since a rollback.
+    """
+    return _read_item(await tx.row("digest_sections.latest", place=position, later_place=later_position))
+
+
+def _read_item(row: Row | None) -> StoredItem | None:
+    return None if row is None else StoredItem(date.fromisoformat(row["for_date"]), row["found"])

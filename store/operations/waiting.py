@@ -1,10 +1,16 @@
-"""Say since when messages have been waiting in RabbitMQ or in the backlog. Reports, scheduled jobs and alerts all ask here."""
+"""Say since when messages have been waiting in RabbitMQ or in the backlog. Reports, scheduled jobs and alerts all ask here.
+
+For example, a queue was last empty at 9:00, a sample shows that it is processed up to 9:20, and the oldest message in the
+backlog arrived at 9:05. Then messages have been waiting in the queue since 9:20, in the backlog since 9:05, and overall since 9:05.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from enum import StrEnum
 from typing import Final, NamedTuple
 
 from store.contract import Transaction, parse_optional_timestamp, parse_timestamp
@@ -43,21 +49,54 @@ class Waiting:
         return [wait for wait in self.waits if wait.since < deadline or is_from_future(wait.since, now)]
 
 
-async def waiting_since(tx: Transaction, queues: Collection[str] = SUBMISSION_QUEUES) -> Waiting:
-    """Return since when messages may have been waiting in these queues.
+class _Source(StrEnum):
+    """What shows how far a queue is processed."""
 
-    The later of a queue's watermark and its checkpoint counts, because workers of an earlier release store only checkpoints.
-    """
-    has_submissions = not SUBMISSION_QUEUES.isdisjoint(queues)
-    latest: dict[tuple[str, bool], str] = {}
-    paused_queues = set()
-    for queue, source, since, is_paused in await tx.rows("waiting.times"):
-        if queue in queues or (has_submissions and source != "sample"):
-            place = queue, source == "backlog"
-            latest[place] = max(since, latest.get(place, since))
-            if is_paused:
-                paused_queues.add(queue)
-    return Waiting(sorted(QueueWait(parse_timestamp(since), *place) for place, since in latest.items()), paused_queues)
+    SAMPLE = "sample"
+    """The watermark in the queue's last sample: all messages from before it have left the queue."""
+    CHECKPOINT = "checkpoint"
+    """The last time at which a submission queue was empty."""
+    BACKLOG = "backlog"
+    """The arrival of the oldest submission that has left its queue, and waits in the database for its sender's turn."""
+
+
+class _Reading(NamedTuple):
+    """What one source says about one queue."""
+
+    queue: str
+    source: _Source
+    since: datetime
+    is_paused: bool
+
+    def concerns(self, queues: Collection[str]) -> bool:
+        """Return whether this bears on these queues. Any checkpoint and the backlog bear on both submission queues."""
+        is_about_submissions = self.source is not _Source.SAMPLE
+        asks_for_submissions = not SUBMISSION_QUEUES.isdisjoint(queues)
+        return self.queue in queues or (is_about_submissions and asks_for_submissions)
+
+
+async def waiting_since(tx: Transaction, queues: Collection[str] = SUBMISSION_QUEUES) -> Waiting:
+    """Return what may be waiting in these queues, and since when."""
+    readings = [reading for reading in await _load_readings(tx) if reading.concerns(queues)]
+    in_backlog = [reading for reading in readings if reading.source is _Source.BACKLOG]
+    in_broker = [reading for reading in readings if reading.source is not _Source.BACKLOG]
+    waits = [*_list_waits(in_broker, is_in_backlog=False), *_list_waits(in_backlog, is_in_backlog=True)]
+    return Waiting(sorted(waits), paused_queues={reading.queue for reading in readings if reading.is_paused})
+
+
+async def _load_readings(tx: Transaction) -> list[_Reading]:
+    return [
+        _Reading(row["queue"], _Source(row["source"]), parse_timestamp(row["since"]), bool(row["is_paused"]))
+        for row in await tx.rows("waiting.times")
+    ]
+
+
+def _list_waits(readings: Iterable[_Reading], *, is_in_backlog: bool) -> list[QueueWait]:
+    """Return one wait for each queue. Its latest reading counts, because workers of an earlier release store no watermarks."""
+    times_by_queue = defaultdict(list)
+    for reading in readings:
+        times_by_queue[reading.queue].append(reading.since)
+    return [QueueWait(max(times), queue, is_in_backlog) for queue, times in times_by_queue.items()]
 
 
 async def find_last_reading(tx: Transaction) -> datetime | None:

@@ -1,6 +1,9 @@
-"""Store the change records that await publishing to the journal, the newest record's ID, and the findings of recoveries.
+"""Store the database's side of the journal, which is the RabbitMQ stream from which lost commits are recovered.
 
-A box is an encrypted record.
+Triggers capture each changed row. A *change record* packs the captured changes, and stays here until the journal has it. The
+schema calls a change record a "note", and its encrypted bytes a "box".
+
+A recovery restores the records that the database lacks, applies single messages again, and stores *findings* about the rest.
 """
 
 from __future__ import annotations
@@ -8,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import date, datetime
-from typing import cast
+from typing import NamedTuple, cast
 
 from store.contract import (
     Row,
@@ -35,12 +38,22 @@ class JournalHead:
     """The number of migrations that the database has now. If it differs from ``format``, the triggers are out of date."""
 
 
+class KeptRecord(NamedTuple):
+    """A change record that the journal may not have yet."""
+
+    number: int
+    encrypted: bytes
+
+
 @dataclass(frozen=True, slots=True)
 class RecoveryFinding:
     """Something that a recovery could not restore. The text has no personal data."""
 
     code: str
     text: str
+
+
+# The newest change record
 
 
 async def head(tx: Transaction, *, lock: bool = False) -> JournalHead:
@@ -53,19 +66,20 @@ async def head(tx: Transaction, *, lock: bool = False) -> JournalHead:
 
 
 async def try_lock_head(tx: Transaction, *, server: str | None = None) -> JournalHead | None:
-    """Lock and return the newest change record.
+    """Lock and return the newest change record, or return None at once if another transaction has locked it.
 
-    Return None at once if another transaction is making change records, or if ``server`` is not the one that answers.
+    ``server`` is the database server that the caller expects. If a restart or failover has replaced it, the result is None too.
     """
     row = await tx.row("journal.free_head")
-    if row is None or server not in (None, row["server"]):
+    if row is None:
         return None
-    return _read_head(row)
+    is_other_server = server is not None and server != row["server"]
+    return None if is_other_server else _read_head(row)
 
 
 def _read_head(row: Row) -> JournalHead:
-    note_no, note_id, noted_at, format_, migrations, *_ = row
-    return JournalHead(note_no, note_id, parse_optional_timestamp(noted_at), format_, migrations)
+    noted_at = parse_optional_timestamp(row["noted_at"])
+    return JournalHead(row["note_no"], row["note_id"], noted_at, format=row["format"], migrations=row["migrations"])
 
 
 async def move_head(tx: Transaction, to: JournalHead) -> None:
@@ -74,24 +88,33 @@ async def move_head(tx: Transaction, to: JournalHead) -> None:
     await tx.run("journal.move_head", note_no=to.note_no, note_id=to.note_id, noted_at=noted_at, format=to.format)
 
 
+# Change records that await publishing
+
+
 async def has_work(tx: Transaction, confirmed: int, *, after: int = 0) -> bool:
-    """Return whether there are captured changes above the number ``after``, or records above the number ``confirmed``."""
+    """Return whether anything remains to be packed or published.
+
+    ``confirmed`` is the last change record that the journal has, and ``after`` the last captured change that is packed.
+    """
     return await tx.row("journal.has_work", confirmed=confirmed, after=after) is not None
 
 
 async def add_record(tx: Transaction, number: int, box: bytes) -> None:
-    """Keep a change record until the journal has it."""
+    """Keep an encrypted change record until the journal has it."""
     await tx.run("journal.add_note", no=number, box=box)
 
 
-async def list_records(tx: Transaction) -> list[tuple[int, bytes]]:
-    """Return the kept change records with their numbers, oldest first."""
-    return [(row["no"], row["box"]) for row in await tx.rows("journal.notes")]
+async def list_records(tx: Transaction) -> list[KeptRecord]:
+    """Return the kept change records, oldest first."""
+    return [KeptRecord(row["no"], row["box"]) for row in await tx.rows("journal.notes")]
 
 
 async def delete_records(tx: Transaction, confirmed: int) -> None:
-    """Delete the change records up to this number."""
+    """Delete the change records up to the last one that the journal has confirmed."""
     await tx.run("journal.forget_notes", confirmed=confirmed)
+
+
+# Findings of a recovery
 
 
 async def add_finding(tx: Transaction, finding: RecoveryFinding, now: datetime) -> None:
@@ -99,10 +122,27 @@ async def add_finding(tx: Transaction, finding: RecoveryFinding, now: datetime) 
     await tx.run("journal.add_finding", code=finding.code, text=finding.text, found_at=format_db_timestamp(now))
 
 
-async def record_idle_branch(tx: Transaction, ended_at: datetime) -> None:
-    """Store that the change records which the database lacks up to this time have no work.
+async def open_findings(tx: Transaction) -> list[RecoveryFinding]:
+    """Return the findings that no operator has checked."""
+    return [RecoveryFinding(row["code"], row["text"]) for row in await tx.rows("journal.open_findings")]
 
-    This is a finding that is already checked. So it raises no alert, and those records keep no process from starting.
+
+async def acknowledge_findings(tx: Transaction, now: datetime) -> int:
+    """Store that an operator has dealt with all findings. Return how many were open."""
+    return await tx.run("journal.check_findings", checked_at=format_db_timestamp(now))
+
+
+async def last_finding_at(tx: Transaction) -> datetime | None:
+    """Return when a recovery last found something missing."""
+    (row,) = await tx.rows("journal.last_finding")
+    return parse_optional_timestamp(row["found_at"])
+
+
+async def record_idle_branch(tx: Transaction, ended_at: datetime) -> None:
+    """Store that a recovery has left out only idle branches, the last of which ended at this time.
+
+    When two copies of the database both write change records, each makes a *branch*. It is idle if another branch has all of
+    its messages and audit entries, and more. Nothing is lost then, so this finding is stored as already acknowledged.
     """
     await tx.run("journal.add_idle_branch", ended_at=format_db_timestamp(ended_at))
 
@@ -113,19 +153,7 @@ async def find_idle_branch_end(tx: Transaction) -> datetime | None:
     return parse_optional_timestamp(row["ended_at"])
 
 
-async def open_findings(tx: Transaction) -> list[RecoveryFinding]:
-    """Return the findings that no operator has checked."""
-    return [RecoveryFinding(*row) for row in await tx.rows("journal.open_findings")]
-
-
-async def acknowledge_findings(tx: Transaction, now: datetime) -> int:
-    """Store that an operator has dealt with all findings. Return how many were open."""
-    return await tx.run("journal.check_findings", checked_at=format_db_timestamp(now))
-
-
-async def last_finding_at(tx: Transaction) -> datetime | None:
-    """Return when a recovery last found something missing."""
-    return parse_optional_timestamp((await tx.rows("journal.last_finding"))[0]["found_at"])
+# Applying a lost message again
 
 
 async def hold_mails_of(tx: Transaction, sender: str, message_id: str) -> int:
@@ -133,8 +161,14 @@ async def hold_mails_of(tx: Transaction, sender: str, message_id: str) -> int:
     return await tx.run("journal.hold_mails_of", sender=sender, message_id=message_id)
 
 
+async def find_awaited(tx: Transaction, sender: str, message_id: str) -> str | None:
+    """Return the prerequisite that a message is waiting for, if any."""
+    row = await tx.row("journal.awaited", sender=sender, message_id=message_id)
+    return None if row is None else cast("str | None", row["waits_for"])
+
+
 async def list_other_ids(tx: Transaction, record_id: str) -> list[str]:
-    """Return the email addresses of the account or registration with this ID, and the numbers of the dispenser."""
+    """Return what else identifies the account, registration or dispenser with this ID: its email addresses or numbers."""
     return [other_id for (other_id,) in await tx.rows("journal.other_ids", record_id=record_id)]
 
 
@@ -155,7 +189,3 @@ async def replace_first_contact(tx: Transaction, dispenser: str, address_key: st
     await tx.run("journal.replace_first_contact", dispenser=dispenser, address_key=address_key, address=new_address)
 
 
-async def find_awaited(tx: Transaction, sender: str, message_id: str) -> str | None:
-    """Return the prerequisite that a message is waiting for, if any."""
-    row = await tx.row("journal.awaited", sender=sender, message_id=message_id)
-    return None if row is None else cast("str | None", row["waits_for"])
