@@ -18,9 +18,13 @@ if TYPE_CHECKING:
 MIGRATION_LOCK: Final = 0x706D70
 """The letters "pmp". No other program should use this lock. Its holder may copy whole tables, and is never ended."""
 FROZEN_CHECK_SECONDS: Final = 5.0
+"""How often a running process calls ``end_frozen_sessions``."""
 _DECISION_SECONDS: Final = 20.0
-"""The limit for the holder of the decision lock. The frozen process may have more sessions that wait for that lock. Each can
-get it within its ``lock_timeout`` of 30 seconds, and then keeps it for 10, so the lock is free after 40 seconds."""
+"""The limit for the holder of the decision lock, which ``store/sql/decisions.sql`` takes.
+
+The server allows that holder 10 idle seconds, so a healthy one never waits this long. The frozen process may have more sessions
+in line. Each can get the lock within its ``lock_timeout`` of 30 seconds, and then keeps it for 10, so it is free after 40.
+"""
 _WRITER_SECONDS: Final = 60.0
 """The limit for other writers is that of an idle transaction, or ``statement_timeout`` if the site has raised it."""
 _CONFIRM_SECONDS: Final = 1.0
@@ -48,6 +52,13 @@ _WAITING_SESSIONS: Final = """
                 WHERE pg_locks.pid = session.pid AND granted
             ) AS locks
         )
+"""
+"""Finds the sessions that have waited too long for their client. The limit depends on the locks that a session holds:
+
+* The migration lock (``$3``): there is none.
+* The decision lock: ``_DECISION_SECONDS`` (``$1``).
+* A write lock on one of our tables: ``_WRITER_SECONDS`` (``$2``), or ``statement_timeout`` if that is longer.
+* Only other locks: there is none.
 """
 _END_IF_STILL_WAITING: Final = """
     SELECT pg_terminate_backend(pid) FROM pg_stat_activity

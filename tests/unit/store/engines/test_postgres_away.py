@@ -8,7 +8,8 @@ import asyncpg
 import pytest
 
 from messages.errors import Misconfigured, StoreAway
-from store.engines.postgres import _server_name, open_postgres
+from store.engines._postgres_errors import describe_server
+from store.engines.postgres import open_postgres
 
 
 async def test_the_error_names_the_server() -> None:
@@ -46,4 +47,4 @@ async def test_a_rejected_login_names_its_cause(error, cause, monkeypatch):
 )
 def test_the_server_name_contains_no_part_of_the_login(url: str, name: str) -> None:
     """The password may contain any characters."""
-    assert _server_name(url) == name
+    assert describe_server(url) == name
