@@ -1,6 +1,9 @@
 """Store which contacts' addresses an account has left, and what administrators have confirmed about them (rule 61).
 
 Both belong to the address, and so apply to all pharmacies that have it as a contact.
+
+A *holder* is an account that has the address, or once had it. Its *situation* is a text that is only ever compared, such as
+"suspended, barred, since …". A confirmation applies for as long as the holder's situation stays the same.
 """
 
 from __future__ import annotations
@@ -25,7 +28,7 @@ class Vacancy:
     """An account has moved away from a contact's address, and no administrator has confirmed the contact since."""
 
     moved_at: datetime | None
-    """None for a move before release 0.9.0, which leaves the mailbox the access that it had."""
+    """When it moved. It is None for a move before release 0.9.0, which leaves the mailbox the access that it had."""
 
 
 async def load_open_dispensers(tx: Transaction, today: date) -> Mapping[str, set[str]]:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, datetime
 from operator import attrgetter
 from typing import Literal, NamedTuple
@@ -77,6 +77,14 @@ class Content(NamedTuple):
         return tuple(self.ingredients.split()) if self.ingredients else (self.product_id,)
 
 
+_WARNINGS_INDEX = Content._fields.index("warnings")
+_get_version_values = attrgetter(*VERSION_COLUMNS)
+
+# For speed, ``identity`` and ``copy_with_flags`` rely on the positions of these fields.
+assert Content._fields[:6] == FillKey._fields
+assert Content._fields[_WARNINGS_INDEX:] == ("warnings", "revision", "said_at", "marks", "ingredients")
+
+
 def copy_with_flags(content: Content, flags: str, warnings: str) -> Content:
     """Return a copy of the record with these flags (the field ``marks``) and warnings.
 
@@ -84,10 +92,6 @@ def copy_with_flags(content: Content, flags: str, warnings: str) -> Content:
     """
     leading_values = content[:_WARNINGS_INDEX]
     return Content._make((*leading_values, warnings, content.revision, content.said_at, flags, content.ingredients))
-
-
-_WARNINGS_INDEX = Content._fields.index("warnings")
-_get_version_values = attrgetter(*VERSION_COLUMNS)
 
 
 @dataclass(slots=True)
@@ -170,31 +174,55 @@ async def store_imported(
         return changed_count
     batch = RecordBatch(tx, now=now)
     await batch.load((content.identity for content in contents), seq=seq)
-    confirmations: dict[RecordKey, MessageStamp] = {}
+    extract = _ExtractChanges(batch, seq, may_replace, is_archived)
     for index, content in _select_skipped_rows(contents, batch, seq):
-        key = content.identity
-        stored = batch.records[key]
-        last_message = confirmations.get(key, stored.last_message)
-        this_message = MessageStamp(content.said_at, seq)
-        effect = _classify_imported_row(content, stored, last_message, this_message, is_archived=is_archived)
-        if effect == "none":
-            continue
-        if effect == "confirms":  # Store its time, so that an extract dated between the two changes nothing.
-            confirmations[key] = this_message
-            continue
-        if effect == "replaces" and may_replace:
-            if batch.has_changed(key):  # The decision may read the stored versions.
-                await batch.save()
-            if not await may_replace(index, last_message):
-                continue
-        confirmations.pop(key, None)
-        batch.supersede(stored, build_step(content, "new" if content.state == "active" else "void", seq).version)
-        if effect != "repeats_void":  # A repeated void stores its newer time, but does not count as a change.
+        if await extract.apply_row(index, content):
             changed_count += 1
-    for key, message in confirmations.items():
-        batch.confirm(batch.records[key], message)
-    await batch.save()
+    await extract.save()
     return changed_count
+
+
+@dataclass(slots=True)
+class _ExtractChanges:
+    """What the rows of an extract do to the records that are already stored."""
+
+    batch: RecordBatch
+    seq: int
+    may_replace: Callable[[int, MessageStamp], Awaitable[bool]] | None
+    is_archived: bool
+    confirmations: dict[RecordKey, MessageStamp] = field(default_factory=dict)
+    """The records that were repeated unchanged. With this time, an extract that is dated in between changes nothing."""
+
+    async def apply_row(self, index: int, content: Content) -> bool:
+        """Apply one row, and return whether it has changed its record."""
+        key = content.identity
+        stored = self.batch.records[key]
+        last_message = self.confirmations.get(key, stored.last_message)
+        this_message = MessageStamp(content.said_at, self.seq)
+        effect = _classify_imported_row(content, stored, last_message, this_message, is_archived=self.is_archived)
+        if effect == "none":
+            return False
+        if effect == "confirms":
+            self.confirmations[key] = this_message
+            return False
+        if effect == "replaces" and not await self._is_replacement_allowed(index, key, last_message):
+            return False
+        self.confirmations.pop(key, None)
+        status: Status = "new" if content.state == "active" else "void"
+        self.batch.supersede(stored, build_step(content, status, self.seq).version)
+        return effect != "repeats_void"  # A repeated void only stores its newer time.
+
+    async def _is_replacement_allowed(self, index: int, key: RecordKey, last_message: MessageStamp) -> bool:
+        if self.may_replace is None:
+            return True
+        if self.batch.has_changed(key):  # The decision may read the stored versions.
+            await self.batch.save()
+        return await self.may_replace(index, last_message)
+
+    async def save(self) -> None:
+        for key, message in self.confirmations.items():
+            self.batch.confirm(self.batch.records[key], message)
+        await self.batch.save()
 
 
 def _select_skipped_rows(contents: Sequence[Content], batch: RecordBatch, seq: int) -> list[tuple[int, Content]]:

@@ -8,8 +8,7 @@ another number that it knows. All other pharmacies cost no statement here.
 from __future__ import annotations
 
 import json
-from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from store.contract import Transaction
@@ -18,8 +17,6 @@ from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.equivalent_keys import is_other_patient
 from store.dispensing.number_holders import FillId, StoredFill
-
-_StoredFills = defaultdict[FillId, dict[str, StoredFill]]
 
 
 class SentRecord(NamedTuple):
@@ -39,6 +36,28 @@ class _Candidate(NamedTuple):
     number: str
 
 
+class _KnownFills:
+    """The stored records of some fills, and those that the message has brought so far."""
+
+    def __init__(self, stored: dict[FillId, dict[str, StoredFill]]) -> None:
+        self._records_by_fill = stored
+
+    def find(self, content: Content, number: str) -> Mapping[str, StoredFill]:
+        """Return the records of the same fill under a number, by their quantity."""
+        return self._records_by_fill.get(_identify_fill(content, number), {})
+
+    def remember(self, record: SentRecord, number: str) -> None:
+        """Add a record, because a later one of the same message may repeat it under another number."""
+        content = record.content
+        self._records_by_fill.setdefault(_identify_fill(content, number), {})[content.quantity] = StoredFill(
+            content.quantity,
+            is_active=record.status != "void",
+            patient_last_name=content.patient_last_name,
+            patient_born_on=content.patient_born_on,
+            owner=record.dispenser.dispenser,
+        )
+
+
 def may_be_stored_elsewhere(dispenser: Dispenser, number: str) -> bool:
     """Return whether the records that a dispenser sends under this number must go through ``locate_records``."""
     return bool(dispenser.former_numbers or dispenser.shared_numbers) or number not in dispenser.numbers
@@ -51,23 +70,16 @@ async def locate_records(tx: Transaction, records: Sequence[SentRecord]) -> list
     # Otherwise two transactions could store one fill under two numbers.
     await tx.rows("dispensers.lock", dispensers=json.dumps(sorted({record.dispenser.dispenser for record in records})))
     fills = {_identify_fill(record.content, number) for record in records for number in _list_numbers(record)}
-    stored = await number_holders.load_fills(tx, fills)
+    known = _KnownFills(await number_holders.load_fills(tx, fills))
     located: list[Content | None] = []
     for record in records:
-        number = _choose_number(record, stored)
-        content = record.content
+        number = _choose_number(record, known)
         if number is None:
             located.append(None)
             continue
+        content = record.content
         located.append(content if number == content.dispenser else content._replace(dispenser=number))
-        # A later record of the same message may repeat this one under another number.
-        stored[_identify_fill(content, number)][content.quantity] = StoredFill(
-            content.quantity,
-            is_active=record.status != "void",
-            patient_last_name=content.patient_last_name,
-            patient_born_on=content.patient_born_on,
-            owner=record.dispenser.dispenser,
-        )
+        known.remember(record, number)
     return located
 
 
@@ -76,7 +88,10 @@ def _identify_fill(content: Content, number: str) -> FillId:
 
 
 def _list_numbers(record: SentRecord) -> set[str]:
-    """Return the numbers under which the record may be stored. Two current numbers make two keys, as at any pharmacy."""
+    """Return the numbers under which the record may be stored.
+
+    A record that is sent under a current number, such as the NPI, is never moved to another current one, such as the DEA number.
+    """
     dispenser, sent_under = record.dispenser, record.content.dispenser
     numbers = {*dispenser.numbers, *dispenser.shared_numbers}
     if sent_under in dispenser.current_numbers:
@@ -84,28 +99,29 @@ def _list_numbers(record: SentRecord) -> set[str]:
     return numbers | {sent_under}
 
 
-def _choose_number(record: SentRecord, stored: _StoredFills) -> str | None:
+def _choose_number(record: SentRecord, known: _KnownFills) -> str | None:
+    """Return the number under which to store a record, or None if its key is another dispenser's record."""
     content, dispenser = record.content, record.dispenser
-    same_key = stored[_identify_fill(content, content.dispenser)].get(content.quantity)
-    if same_key is not None and same_key.owner not in ("", dispenser.dispenser):
+    same_key = known.find(content, content.dispenser).get(content.quantity)
+    if same_key is not None and _belongs_to_other(same_key, dispenser):
         return None
     # A pharmacy that reported a fill under two numbers voids one of them. Repeating that void must not remove the other.
     if same_key is not None and record.status == "void":
         return content.dispenser
-    if candidates := _list_candidates(record, stored):
+    if candidates := _list_candidates(record, known):
         return max(candidates).number
     return content.dispenser
 
 
-def _list_candidates(record: SentRecord, stored: _StoredFills) -> list[_Candidate]:
+def _list_candidates(record: SentRecord, known: _KnownFills) -> list[_Candidate]:
     """Return the dispenser's records of the same fill. One with another quantity counts, so that check R32 finds the pair."""
     content, dispenser = record.content, record.dispenser
     candidates = []
     for number in _list_numbers(record):
         has_same_number = number == content.dispenser
-        for fill in stored[_identify_fill(content, number)].values():
+        for fill in known.find(content, number).values():
             has_same_quantity = fill.quantity == content.quantity
-            if fill.owner not in ("", dispenser.dispenser):
+            if _belongs_to_other(fill, dispenser):
                 continue
             if not has_same_number and is_other_patient(fill, content.patient_last_name, content.patient_born_on):
                 continue
@@ -113,3 +129,8 @@ def _list_candidates(record: SentRecord, stored: _StoredFills) -> list[_Candidat
             if has_same_quantity or has_same_number or number in dispenser.numbers:
                 candidates.append(_Candidate(has_same_quantity, fill.is_active, has_same_number, number))
     return candidates
+
+
+def _belongs_to_other(fill: StoredFill, dispenser: Dispenser) -> bool:
+    """Return whether a record is another dispenser's. One under a number that was never registered has no owner."""
+    return bool(fill.owner) and fill.owner != dispenser.dispenser

@@ -54,8 +54,9 @@ async def _move_twins(
     await batch.load((key for move in moves for key in move), seq=seq)
     for key, twin_key in moves:
         twin = batch.records[twin_key]
-        if key not in batch.records:
+        if key not in batch.records:  # A record under the pharmacy's own number has its own history, and stays.
             batch.copy(twin, key)
+        # The void keeps the extract's time, so the twin still counts as imported.
         _void_twin(batch, twin, MessageStamp(twin.last_message.at, seq))
     await batch.save()
 
@@ -73,18 +74,25 @@ async def replace_twins(tx: Transaction, contents: Sequence[Content], *, now: da
     await batch.load((twin_key for twins in twins_by_key.values() for twin_key in twins), seq=seq)
     rows_to_store = []
     for content in contents:
-        key = content.identity
         this_message = MessageStamp(content.said_at, seq)
-        twins = twins_by_key.get(key, {})
-        if not all(is_imported(twin.said.at) and twin.said <= this_message for twin in twins.values()):
-            continue
-        rows_to_store.append(content)
-        twins_by_key.pop(key, None)  # A later row with the same key must not void them again.
-        for twin_key, twin in twins.items():
-            if twin.is_active:
-                _void_twin(batch, batch.records[twin_key], this_message)
+        twins = twins_by_key.get(content.identity, {})
+        if all(_supersedes(this_message, twin) for twin in twins.values()):
+            rows_to_store.append(content)
+            _void_active_twins(batch, twins, this_message)
+            twins_by_key.pop(content.identity, None)  # A later row with the same key must not void them again.
     await batch.save()
     return rows_to_store
+
+
+def _supersedes(extract: MessageStamp, twin: LastVersion) -> bool:
+    """Return whether the last message that contained a twin was an extract, and not a newer one than this."""
+    return is_imported(twin.said.at) and twin.said <= extract
+
+
+def _void_active_twins(batch: RecordBatch, twins: Mapping[FillKey, LastVersion], message: MessageStamp) -> None:
+    for twin_key, twin in twins.items():
+        if twin.is_active:
+            _void_twin(batch, batch.records[twin_key], message)
 
 
 async def _load_other_numbers(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Sequence[str]]:
@@ -100,24 +108,21 @@ async def _load_twins(
     tx: Transaction, contents: Sequence[Content], other_numbers: Mapping[str, Sequence[str]]
 ) -> dict[RecordKey, dict[FillKey, LastVersion]]:
     """Return, by the key of each record that has twins, the key and the state of each twin."""
-    key_by_twin_key: dict[RecordKey, RecordKey] = {}
-    for content in contents:
-        for number in other_numbers.get(content.dispenser, ()):
-            # This is the record's key with the other number in place of its dispenser.
-            twin_key = (
-                number,
-                content.prescription_number,
-                content.filled_on,
-                content.fill_number,
-                content.quantity,
-                content.partial_fill,
-            )
-            key_by_twin_key[twin_key] = content.identity
+    key_by_twin_key = {
+        _build_twin_key(content, number): content.identity
+        for content in contents
+        for number in other_numbers.get(content.dispenser, ())
+    }
     twins_by_key: dict[RecordKey, dict[FillKey, LastVersion]] = {}
     stored_twins = await dispensations.lock_last_versions(tx, key_by_twin_key)
     for twin_key, twin in stored_twins.items():
         twins_by_key.setdefault(key_by_twin_key[twin_key], {})[twin_key] = twin
     return twins_by_key
+
+
+def _build_twin_key(content: Content, other_number: str) -> RecordKey:
+    _own_number, prescription_number, filled_on, fill_number, quantity, partial_fill = content.identity
+    return other_number, prescription_number, filled_on, fill_number, quantity, partial_fill
 
 
 def _void_twin(batch: RecordBatch, twin: StoredRecord, message: MessageStamp) -> None:

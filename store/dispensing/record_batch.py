@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from operator import itemgetter
 from typing import Final
@@ -79,6 +79,19 @@ class StoredRecord:
         return Version("new", *self.confirmed, self.content) if self.confirmed.at else None
 
 
+@dataclass(slots=True)
+class _Unsaved:
+    """What a batch has changed since it was last saved."""
+
+    inserted: dict[RecordKey, StoredRecord] = field(default_factory=dict)
+    changed: dict[RecordKey, StoredRecord] = field(default_factory=dict)
+    confirmed: dict[RecordKey, StoredRecord] = field(default_factory=dict)
+    versions: dict[RecordKey, list[Version]] = field(default_factory=dict)
+    """The additions to each record's history."""
+    version_rows: list[tuple[Value, ...]] = field(default_factory=list)
+    """The same as rows of the table, in the order in which they were added."""
+
+
 class RecordBatch:
     """Some stored records, with the changes that are not saved yet."""
 
@@ -86,12 +99,8 @@ class RecordBatch:
         self._tx = tx
         self._superseded_at = format_db_timestamp(now)
         self.records: dict[RecordKey, StoredRecord] = {}
-        self._inserted: dict[RecordKey, StoredRecord] = {}
-        self._changed: dict[RecordKey, StoredRecord] = {}
-        self._confirmed: dict[RecordKey, StoredRecord] = {}
-        self._version_rows: list[tuple[Value, ...]] = []
+        self._unsaved = _Unsaved()
         self._stored_versions: dict[RecordKey, list[Version]] = {}
-        self._added_versions: dict[RecordKey, list[Version]] = {}
         self._receipts: dict[int, Receipt] = {}
         self._seqs_asked_for: set[int] = set()
         self._order = MessageOrder(self._receipts)
@@ -137,7 +146,7 @@ class RecordBatch:
     async def list_earlier_versions(self, record: StoredRecord) -> list[Version]:
         """Return a record's history, including the versions that are not saved yet."""
         await self.load_histories([record])
-        return [*self._stored_versions[record.key], *self._added_versions.get(record.key, ())]
+        return [*self._stored_versions[record.key], *self._unsaved.versions.get(record.key, ())]
 
     def is_in_order(self, record: StoredRecord, message: MessageStamp) -> bool:
         """Return whether a message certainly takes effect after all versions of a record (rule 49)."""
@@ -148,18 +157,18 @@ class RecordBatch:
 
     def has_changed(self, key: RecordKey) -> bool:
         """Return whether the batch has added this record, or has given it another version, and has not saved that."""
-        return key in self._inserted or key in self._changed
+        return key in self._unsaved.inserted or key in self._unsaved.changed
 
     def insert(self, key: RecordKey, version: Version) -> None:
         """Add a record that is not stored yet."""
         basis: Status = "revise" if version.status == "revise" else "new"
         record = StoredRecord(key, version.content, version.status != "void", basis, version.said)
-        self.records[key] = self._inserted[key] = record
+        self.records[key] = self._unsaved.inserted[key] = record
         self._stored_versions[key] = []
 
     def copy(self, record: StoredRecord, key: RecordKey) -> None:
         """Add a record's current version under a key that is not stored yet."""
-        self.records[key] = self._inserted[key] = replace(record, key=key, basis="new", confirmed=_UNCONFIRMED)
+        self.records[key] = self._unsaved.inserted[key] = replace(record, key=key, basis="new", confirmed=_UNCONFIRMED)
         self._stored_versions[key] = []
 
     def supersede(self, record: StoredRecord, version: Version) -> None:
@@ -175,7 +184,7 @@ class RecordBatch:
     def mark_moved(self, record: StoredRecord) -> None:
         """Flag a voided record that lives on under another key. An export leaves it out, or its void would hit the living one."""
         record.content = {**record.content, "marks": "moved"}
-        self._changed[record.key] = record
+        self._unsaved.changed[record.key] = record
 
     def keep_duplicate(self, record: StoredRecord, version: Version) -> None:
         """Add a version to the history that does not change the record."""
@@ -189,7 +198,7 @@ class RecordBatch:
     def confirm(self, record: StoredRecord, message: MessageStamp) -> None:
         """Store that a message has repeated a record, so that an older void no longer affects it (rule 48)."""
         record.confirmed = message
-        self._confirmed[record.key] = record
+        self._unsaved.confirmed[record.key] = record
 
     async def place(
         self, record: StoredRecord, late_version: Version, *, by_seq: int, only_if_active: bool = False
@@ -209,6 +218,21 @@ class RecordBatch:
         if only_if_active and not was_active:
             return VersionResult(was_active=False, is_outdated=state.is_active and state.version is not late_version)
 
+        self._store_replay(record, state, current, new_versions, by_seq=by_seq)
+        is_other_message_in_effect = state.version.seq != late_version.seq
+        agrees_on_void = late_version.status == "void" and not state.is_active
+        return VersionResult(was_active, is_outdated=is_other_message_in_effect and not agrees_on_void)
+
+    def _store_replay(
+        self,
+        record: StoredRecord,
+        state: RecordState,
+        current: Version,
+        new_versions: Iterable[Version],
+        *,
+        by_seq: int,
+    ) -> None:
+        """Add the new versions to the history, and give the record the state that results from all of its versions."""
         is_current_replaced = state.version is not current
         if is_current_replaced:  # It enters the history first, because row numbers order the versions from one file.
             self._add_version(record.key, current, by_seq=by_seq, revision=record.revision)
@@ -216,10 +240,6 @@ class RecordBatch:
             self._add_version(record.key, version, by_seq=by_seq)
         if is_current_replaced or state.confirmed != record.confirmed:
             self._set_state(record, state)
-
-        is_other_message_in_effect = state.version.seq != late_version.seq
-        agrees_on_void = late_version.status == "void" and not state.is_active
-        return VersionResult(was_active, is_outdated=is_other_message_in_effect and not agrees_on_void)
 
     def _set_state(self, record: StoredRecord, state: RecordState) -> None:
         version = state.version
@@ -233,17 +253,17 @@ class RecordBatch:
         record.said = version.said
         record.confirmed = MessageStamp(*state.confirmed)
         record.revision += 1
-        self._changed[record.key] = record
+        self._unsaved.changed[record.key] = record
 
     def _add_version(self, key: RecordKey, version: Version, *, by_seq: int, revision: int = 0) -> None:
         """Add a version to the history. Its ``revision`` is 0 if it is not the current one."""
         status, said_at, seq = version.status, version.said_at, version.seq
-        row_number = _FIRST_UNSAVED_ROW + len(self._version_rows)
-        self._added_versions.setdefault(key, []).append(Version(status, said_at, seq, version.content, row_number))
+        row_number = _FIRST_UNSAVED_ROW + len(self._unsaved.version_rows)
+        self._unsaved.versions.setdefault(key, []).append(Version(status, said_at, seq, version.content, row_number))
         state = "voided" if status == "void" else "active"
-        is_counted = 1
+        is_counted = 1  # The audit trail counts this row. Earlier releases added versions that it did not count.
         details = (revision, state, status, said_at, seq, by_seq, self._superseded_at, is_counted)
-        self._version_rows.append((*key, *_get_version_values(version.content), *details))
+        self._unsaved.version_rows.append((*key, *_get_version_values(version.content), *details))
 
     async def save(self) -> None:
         """Write the changes since the last call.
@@ -251,19 +271,19 @@ class RecordBatch:
         Raises:
             Conflict: Another transaction has stored one of the new records in the meantime.
         """
-        new_rows = [_build_row(record) for record in self._inserted.values()]
+        unsaved = self._unsaved
+        new_rows = [_build_row(record) for record in unsaved.inserted.values()]
         if await self._tx.insert_all("dispensations.insert_version", new_rows) < len(new_rows):
             raise Conflict("Another transaction stored this record first.")
-        await self._tx.insert_all("dispensations.add_to_history", self._version_rows)
-        changed_rows = [_build_row(record) for key, record in self._changed.items() if key not in self._inserted]
+        await self._tx.insert_all("dispensations.add_to_history", unsaved.version_rows)
+        changed_rows = [_build_row(record) for key, record in unsaved.changed.items() if key not in unsaved.inserted]
         await self._tx.insert_all("dispensations.put_version", changed_rows)
         # A repetition changes no indexed column, so it is much cheaper to write by itself.
-        repeated = [(*key, *record.confirmed) for key, record in self._confirmed.items() if not self.has_changed(key)]
+        repeated = [(*key, *record.confirmed) for key, record in unsaved.confirmed.items() if not self.has_changed(key)]
         if repeated:
             await self._tx.run("dispensations.confirm", identities=json.dumps(repeated))
-        for saved in (self._inserted, self._changed, self._confirmed, self._stored_versions, self._added_versions):
-            saved.clear()
-        self._version_rows.clear()
+        self._unsaved = _Unsaved()
+        self._stored_versions.clear()
 
 
 def _choose_marks(record: StoredRecord, version: Version) -> Value:

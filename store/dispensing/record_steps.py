@@ -135,24 +135,34 @@ class _Round:
         if record is None:
             batch.insert(step.key, version)
             return StepResult("stored", is_as_sent=True)
-        is_from_this_message = record.said.seq == self._seq
-        has_same_text = record.content["original"] == version.content["original"]
-        if is_from_this_message and record.is_active and has_same_text:
+        if self._is_from_this_message(record) and record.is_active and _has_same_text(record, version):
             return StepResult("duplicates", is_as_sent=True)
         if not batch.is_in_order(record, version.said):
             placed = await batch.place(record, version, by_seq=self._seq)
             return StepResult("duplicates" if placed.was_active else "stored")
         if not record.is_active or is_imported(record.last_message.at):
-            # A void and its replacement that are sent again must not make a timely record late.
-            was_in_time = is_from_this_message and has_same_text and not record.content["marks"]
-            batch.supersede(record, _remove_late_flag(version) if was_in_time else version)
-            return StepResult("stored")
-        if not is_from_this_message:
+            return self._replace_voided_or_imported(record, version)
+        return self._record_duplicate(record, step)
+
+    def _is_from_this_message(self, record: StoredRecord) -> bool:
+        return record.said.seq == self._seq
+
+    def _replace_voided_or_imported(self, record: StoredRecord, version: Version) -> StepResult:
+        # A void and its replacement that are sent again must not make a timely record late.
+        is_resent = self._is_from_this_message(record) and _has_same_text(record, version)
+        was_in_time = is_resent and not record.content["marks"]
+        self._batch.supersede(record, _remove_late_flag(version) if was_in_time else version)
+        return StepResult("stored")
+
+    def _record_duplicate(self, record: StoredRecord, step: Step) -> StepResult:
+        """Leave an active record's content as it is, but store that a later message has repeated it, and any other text."""
+        has_same_text = _has_same_text(record, step.version)
+        if not self._is_from_this_message(record):
             if not has_same_text:
-                batch.keep_duplicate(record, version)
+                self._batch.keep_duplicate(record, step.version)
             if step.is_last_in_run:
-                batch.keep_repetition(record)
-                batch.confirm(record, version.said)
+                self._batch.keep_repetition(record)  # The previous confirmation moves to the history.
+                self._batch.confirm(record, step.version.said)
         return StepResult("duplicates", is_as_sent=has_same_text)
 
     async def _revise(self, step: Step) -> StepResult:
@@ -172,8 +182,8 @@ class _Round:
         else:
             result = await batch.place(record, version, by_seq=self._seq, only_if_active=not self._stores_unknown)
         if result.was_active:
-            return StepResult("revised", result.is_outdated, is_as_sent=is_in_order)
-        return StepResult("stored" if self._stores_unknown else None, result.is_outdated, was_voided=True)
+            return StepResult("revised", is_outdated=result.is_outdated, is_as_sent=is_in_order)
+        return StepResult("stored" if self._stores_unknown else None, is_outdated=result.is_outdated, was_voided=True)
 
     async def _void(self, step: Step) -> StepResult:
         """Void a record. The void of an unknown one is stored too, because the record may arrive later and must then be void."""
@@ -188,8 +198,8 @@ class _Round:
         else:
             result = await batch.place(record, step.version, by_seq=self._seq)
         if result.was_active:
-            return StepResult("voided", result.is_outdated)
-        return StepResult("voids_not_found", result.is_outdated, was_voided=True)
+            return StepResult("voided", is_outdated=result.is_outdated)
+        return StepResult("voids_not_found", is_outdated=result.is_outdated, was_voided=True)
 
     async def _find_target(self, step: Step) -> StoredRecord | None:
         """Return the record that a revision or void refers to: its own, or else the only one with an equivalent key."""
@@ -204,7 +214,8 @@ class _Round:
         if len(candidates) != 1:
             return own
         # A pharmacy that reported a fill under two keys voids one of them. Repeating that void must not remove the other.
-        if own and (step.key in keys or batch.has_changed(step.key)):
+        is_own_key_in_use = step.key in keys or batch.has_changed(step.key)  # ``keys`` omits moved and unsaved records.
+        if own and is_own_key_in_use:
             was_ever_active = any(version.status != "void" for version in await batch.list_earlier_versions(own))
             if was_ever_active:
                 return own
@@ -213,6 +224,10 @@ class _Round:
 
 def _is_active(record: StoredRecord | None) -> bool:
     return record is not None and record.is_active
+
+
+def _has_same_text(record: StoredRecord, version: Version) -> bool:
+    return record.content["original"] == version.content["original"]
 
 
 def _remove_late_flag(version: Version) -> Version:

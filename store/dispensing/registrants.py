@@ -28,6 +28,20 @@ class Registrant(NamedTuple):
     address: str
 
 
+class _Version(NamedTuple):
+    """A pharmacy's contact details at one time."""
+
+    registrant: Registrant
+    said_at: str
+    """When the sender created the submission. The time of an imported extract is moved back, as ``extracts.py`` explains."""
+
+    def replaces(self, stored: _Version) -> bool:
+        if self.registrant != stored.registrant:
+            return stored.said_at <= self.said_at
+        # Imported details get the newer time even if they are equal. Otherwise an import dated in between would replace them.
+        return is_imported(stored.said_at) and stored.said_at < self.said_at
+
+
 def read_registrant(pha: Sequence[str]) -> Registrant:
     """Return the contact details in a PHA segment, which describes the pharmacy in an ASAP file. ``pha[4]`` is field PHA04."""
     npi, ncpdp, dea, name, street, street_2, city, state, zip_code, phone = (text.strip() for text in pha[1:11])
@@ -45,14 +59,14 @@ def format_address(*parts: str) -> str:
 
 async def load_registrants(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Registrant]:
     """Return the contact details of the pharmacies with these numbers. Unknown numbers are left out."""
-    stored = await _load_with_times(tx, numbers)
-    return {number: registrant for number, (registrant, _said_at) in stored.items()}
+    stored = await _load_versions(tx, numbers)
+    return {number: version.registrant for number, version in stored.items()}
 
 
 async def update_registrants(
     tx: Transaction, versions: Collection[tuple[Registrant, str, int]], *, zero_reporters: Collection[str] = ()
 ) -> None:
-    """Store contact details that are new or newer. Each comes with its ``said_at`` and the sequence number of its message.
+    """Store contact details that are new or newer. Each comes with the time and the sequence number of its submission.
 
     Most files repeat the details of the previous one, and then nothing is written. So the stored time is that of the last
     change, and a file that arrives late replaces the details of any newer file that merely repeated them.
@@ -64,17 +78,17 @@ async def update_registrants(
     reported = [
         (registrant, said_at, seq) for registrant, said_at, seq in versions if registrant.name or registrant.phone
     ]
-    stored = await _load_with_times(tx, {registrant.number for registrant, _, _ in reported}) if reported else {}
+    stored = await _load_versions(tx, {registrant.number for registrant, _, _ in reported}) if reported else {}
     changed = {}
     for registrant, said_at, seq in reported:
         number = registrant.number
         earlier = stored.get(number)
-        completed = registrant
+        version = _Version(registrant, said_at)
         if earlier is not None and number in zero_reporters:
-            completed = _keep_omitted_details(registrant, earlier[0])
-        if earlier is None or _should_replace(completed, said_at, *earlier):
-            stored[number] = (completed, said_at)
-            changed[number] = (*completed, said_at, seq)
+            version = _Version(_keep_omitted_details(registrant, earlier.registrant), said_at)
+        if earlier is None or version.replaces(earlier):
+            stored[number] = version
+            changed[number] = (*version.registrant, said_at, seq)
     if changed:
         # This upsert replaces the stored details, unless those are newer.
         await tx.insert_all("registrants.put", sorted(changed.values()))
@@ -89,20 +103,9 @@ def _keep_omitted_details(reported: Registrant, stored: Registrant) -> Registran
     )
 
 
-def _should_replace(registrant: Registrant, said_at: str, stored: Registrant, stored_at: str) -> bool:
-    if registrant != stored:
-        return stored_at <= said_at
-    # Imported details get the newer time even if they are equal. Otherwise an import dated in between would replace them.
-    return is_imported(stored_at) and stored_at < said_at
-
-
-async def _load_with_times(tx: Transaction, numbers: Collection[str]) -> dict[str, tuple[Registrant, str]]:
-    """Return the stored details and their ``said_at``, by number."""
-    rows = await tx.rows("registrants.among", numbers=json.dumps(sorted(numbers)))
-    return {
-        row["number"]: (
-            Registrant(row["number"], row["dea"], row["npi"], row["name"], row["phone"], row["address"]),
-            row["said_at"],
-        )
-        for row in rows
-    }
+async def _load_versions(tx: Transaction, numbers: Collection[str]) -> dict[str, _Version]:
+    versions = {}
+    for row in await tx.rows("registrants.among", numbers=json.dumps(sorted(numbers))):
+        registrant = Registrant(row["number"], row["dea"], row["npi"], row["name"], row["phone"], row["address"])
+        versions[registrant.number] = _Version(registrant, row["said_at"])
+    return versions

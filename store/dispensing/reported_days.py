@@ -37,28 +37,28 @@ async def add(
     sales: Mapping[tuple[str, date], int] | None = None,
     unreported: Container[tuple[str, date]] = (),
 ) -> None:
-    """Store days with records, by dispenser and day, and add the numbers of their newly stored fills and sales.
+    """Store the days in ``fills``, by dispenser and day, and add their newly stored fills and sales to their totals.
 
-    The records do not report the days in ``unreported``, but a day that is already reported stays so. Voids count as
-    negative fills.
+    A day with only sales must be in ``fills`` too, with 0. Voids count as negative fills. Each day becomes a reported day, unless
+    it is in ``unreported``, which leaves that as it was.
     """
     sales = sales or {}
-    # Concurrent transactions lock the rows in the same order, so they cannot deadlock.
-    days = [
-        (dispenser, day.isoformat(), count, sales.get((dispenser, day), 0), int((dispenser, day) not in unreported))
-        for (dispenser, day), count in sorted(fills.items())
-    ]
+    days = []
+    for key, fill_count in sorted(fills.items()):  # Transactions that lock rows in the same order cannot deadlock.
+        dispenser, day = key
+        is_reported = key not in unreported
+        days.append((dispenser, day.isoformat(), fill_count, sales.get(key, 0), int(is_reported)))
     if days:
         await tx.run("reported_days.add", fills=json.dumps(days))
 
 
 async def load_voided_records(tx: Transaction, seq: int) -> Sequence[Row]:
-    """Return the number, date filled and original text of each record that a message has voided."""
+    """Return the dispenser's number, date filled and original text of each record that a message has voided."""
     return await tx.rows("reported_days.voided_records", seq=seq)
 
 
 async def load_active_records(tx: Transaction, number: str, from_on: date, to_on: date) -> Sequence[Row]:
-    """Return the date filled and original text of the active records under a number that were filled in a period."""
+    """Return the date filled and original text of the active records under a dispenser's number that were filled in a period."""
     days = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
     return await tx.rows("reported_days.active_records", dispenser=number, **days)
 
@@ -114,7 +114,10 @@ async def select_with_zero_report(tx: Transaction, days: Mapping[str, date]) -> 
 
 
 async def average_stored_fills(tx: Transaction, first_days: Mapping[str, date]) -> dict[str, float]:
-    """Return the fills per day, imported ones included, of those dispensers that have any from their first day on."""
+    """Return the fills per day, imported ones included, of those dispensers that have any from their first day on.
+
+    Each of a dispenser's numbers has an average of its own, and the highest one counts.
+    """
     asked = json.dumps([(dispenser, day.isoformat()) for dispenser, day in first_days.items()])
     averages: dict[str, float] = {}
     for row in await tx.rows("reported_days.stored_averages", periods=asked, most=_FILLS_AVERAGED_MAX):
@@ -126,15 +129,20 @@ async def average_stored_fills(tx: Transaction, first_days: Mapping[str, date]) 
 async def list_below_share(
     tx: Transaction, period: tuple[date, date], *, earlier_from: date, divisor: int, earlier_min: int, open_on: date
 ) -> list[str]:
-    """Return the open dispensers, except veterinarians, whose fills in a period are below a share of their earlier fills."""
-    dates = {"earlier_from": earlier_from, "from_on": period[0], "to_on": period[1], "open_on": open_on}
+    """Return the dispensers whose fills in a period are below 1/``divisor`` of those from ``earlier_from`` until the period.
+
+    Veterinarians are left out. So are dispensers that have closed by ``open_on``, or have fewer than ``earlier_min`` fills in
+    both periods together.
+    """
+    from_on, to_on = period
+    dates = {"earlier_from": earlier_from, "from_on": from_on, "to_on": to_on, "open_on": open_on}
     days = {name: day.isoformat() for name, day in dates.items()}
     rows = await tx.rows("reported_days.below_share", **days, divisor=divisor, earlier_min=earlier_min)
     return [row["dispenser"] for row in rows]
 
 
 def add_earlier_weeks(dispenser: str, periods: Iterable[tuple[date, date]]) -> list[tuple[str, date, date]]:
-    """Extend periods, which are given in order, by the weeks that their weekends are compared with. Join those that overlap."""
+    """Return these sorted periods, each extended by the weeks that its weekends are compared with, and joined if they overlap."""
     extended: list[tuple[str, date, date]] = []
     for first_day, last_day in periods:
         from_on = first_day - timedelta(weeks=WEEKS_COMPARED)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
-from itertools import islice
+from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from store.contract import Row, Transaction
@@ -25,6 +25,15 @@ _PADDINGS: Final = json.dumps(["0" * length for length in range(1, 25)])
 
 _Spelling = tuple[str, str, int]
 """A pharmacy's number, a prescription number and a fill number, as they are written in a key."""
+
+
+class _KeyStyle(NamedTuple):
+    """One way in which a pharmacy writes its keys."""
+
+    dispenser: str
+    """The number by which it identifies itself."""
+    zeros: str
+    """The leading zeros of the prescription number."""
 
 
 class StoredVersion(NamedTuple):
@@ -45,9 +54,9 @@ class StoredVersion(NamedTuple):
 async def load_fills(tx: Transaction, keys: Collection[RecordKey]) -> dict[RecordKey, list[StoredVersion]]:
     """Return, for each key, the active and voided records of its fill."""
     spellings_by_key = await _list_spellings(tx, keys)
-    asked = list({spelling: None for spellings in spellings_by_key.values() for spelling in spellings})
+    all_spellings = _list_distinct(spellings_by_key)
     by_spelling: dict[_Spelling, list[StoredVersion]] = defaultdict(list)
-    for row in await tx.rows("stored_fills.of_fills", fills=json.dumps(asked), most=_RECORDS_PER_NUMBER_MAX):
+    for row in await tx.rows("stored_fills.of_fills", fills=json.dumps(all_spellings), most=_RECORDS_PER_NUMBER_MAX):
         record = _read_version(row)
         content = record.content
         if content.marks != "moved":  # A moved record lives on under another key.
@@ -66,9 +75,9 @@ async def select_with_other_records(tx: Transaction, keys: Iterable[RecordKey]) 
     remaining = iter(keys)
     while page := list(islice(remaining, BATCH_RECORDS)):
         spellings_by_key = await _list_spellings(tx, page)
-        asked = list({spelling: None for spellings in spellings_by_key.values() for spelling in spellings})
-        rows = await tx.rows("stored_fills.count_records", fills=json.dumps(asked))
-        counts = {spelling: row["records"] for spelling, row in zip(asked, rows, strict=True)}
+        all_spellings = _list_distinct(spellings_by_key)
+        rows = await tx.rows("stored_fills.count_records", fills=json.dumps(all_spellings))
+        counts = {spelling: row["records"] for spelling, row in zip(all_spellings, rows, strict=True)}
         selected.update(key for key in page if sum(counts[spelling] for spelling in spellings_by_key[key]) > 1)
     return selected
 
@@ -82,29 +91,33 @@ async def _add_records_beyond_limit(tx: Transaction, fills: Mapping[RecordKey, l
             fills[record.content.identity].append(record)
 
 
+def _list_distinct(spellings_by_key: Mapping[RecordKey, list[_Spelling]]) -> list[_Spelling]:
+    return list(dict.fromkeys(chain.from_iterable(spellings_by_key.values())))
+
+
 async def _list_spellings(tx: Transaction, keys: Collection[RecordKey]) -> dict[RecordKey, list[_Spelling]]:
     """Return the spellings under which each key's fill may be stored. Most pharmacies have only ever used one."""
-    prefixes = await _load_prefixes(tx, {key[0] for key in keys})
+    styles = await _load_key_styles(tx, {dispenser for dispenser, _, _, _, _, _ in keys})
     spellings = {}
     for key in keys:
         dispenser, prescription_number, _, fill_number, _, _ = key
         unpadded = normalize_prescription_number(prescription_number)
-        others = [(number, zeros + unpadded, fill_number) for number, zeros in prefixes[dispenser]]
+        others = [(style.dispenser, style.zeros + unpadded, fill_number) for style in styles[dispenser]]
         spellings[key] = list(dict.fromkeys([(dispenser, prescription_number, fill_number), *others]))
     return spellings
 
 
-async def _load_prefixes(tx: Transaction, dispensers: Collection[str]) -> dict[str, list[tuple[str, str]]]:
-    """Return, for each of these numbers, every number and run of leading zeros with which its pharmacy has stored records."""
-    numbers_by_dispenser = {dispenser: [dispenser] for dispenser in dispensers}
+async def _load_key_styles(tx: Transaction, dispensers: Collection[str]) -> dict[str, list[_KeyStyle]]:
+    """Return, for each of these pharmacy numbers, the styles in which that pharmacy may have stored records."""
+    aliases = {dispenser: [dispenser] for dispenser in dispensers}
     for row in await tx.rows("other_numbers.in_use", numbers=json.dumps(sorted(dispensers))):
-        numbers_by_dispenser[row["number"]].append(row["other_number"])
-    paddings = {number: [""] for numbers in numbers_by_dispenser.values() for number in numbers}
+        aliases[row["number"]].append(row["other_number"])
+    paddings = {alias: [""] for alias in chain.from_iterable(aliases.values())}
     for row in await tx.rows("stored_fills.paddings", dispensers=json.dumps(sorted(paddings)), paddings=_PADDINGS):
         paddings[row["dispenser"]].append(row["zeros"])
     return {
-        dispenser: [(number, zeros) for number in numbers for zeros in paddings[number]]
-        for dispenser, numbers in numbers_by_dispenser.items()
+        dispenser: [_KeyStyle(alias, zeros) for alias in aliases[dispenser] for zeros in paddings[alias]]
+        for dispenser in aliases
     }
 
 

@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from store.contract import Transaction
+from store.contract import Transaction, Value
 from store.reviews.reviews import Numbers, read_numbers
 
 
@@ -22,6 +22,7 @@ class ReviewKey(NamedTuple):
 
     patient_key: str
     part: str
+    """The suffix that tells the patient from a namesake with the same key."""
     reviewer_id: str
     prescriber_id: str
     reviewed_on: str
@@ -42,10 +43,28 @@ async def load_keys(tx: Transaction, days: Collection[tuple[str, str]]) -> set[R
 async def insert(
     tx: Transaction, also_keys: Mapping[ReviewKey, str], accounts: Mapping[str, Reviewer], *, seq: int
 ) -> None:
-    """Store reviews, each with its ``also_key`` as in ``reviews.insert``, and with the numbers of its prescriber."""
-    rows = []
-    for (key, part, reviewer_id, prescriber_id, reviewed_on, reviewed_at), also_key in also_keys.items():
-        numbers = accounts[prescriber_id].numbers
-        prescriber = (prescriber_id, numbers.dea, numbers.npi, " ".join(numbers.others))
-        rows.append((key, also_key, part, reviewer_id, *prescriber, reviewed_on, reviewed_at, seq))
+    """Store the reviews that are the keys of ``also_keys``.
+
+    Each value is the same person's patient key in records with, or without, a known sex. The review counts for that key too.
+    """
+    rows = [
+        _build_row(review, also_key, accounts[review.prescriber_id].numbers, seq)
+        for review, also_key in also_keys.items()
+    ]
     await tx.insert_all("reviews.insert", rows)
+
+
+def _build_row(review: ReviewKey, also_key: str, prescriber_numbers: Numbers, seq: int) -> tuple[Value, ...]:
+    return (
+        review.patient_key,
+        also_key,
+        review.part,
+        review.reviewer_id,
+        review.prescriber_id,
+        prescriber_numbers.dea,
+        prescriber_numbers.npi,
+        " ".join(prescriber_numbers.others),
+        review.reviewed_on,
+        review.reviewed_at,
+        seq,
+    )

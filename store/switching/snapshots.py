@@ -12,10 +12,10 @@ that pharmacies send.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import date, datetime
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from messages.import_ import ComparedFills, ImportComparison, ImportWithdrawal, PharmacyMonth, WithdrawnFills
 from store.contract import Row, Transaction
@@ -41,6 +41,28 @@ class _Page(NamedTuple):
         return None if self.is_last else self.to_seq
 
 
+_Age = Literal["older", "same", "newer"]
+
+
+class _Extract(NamedTuple):
+    """The extract with which the stored fills are compared."""
+
+    said_at: str
+    batch_seqs: frozenset[int]
+    """These are given only for an extract that has no time of its own. It is then recognized by its batches."""
+    last_batch_seq: int
+
+    def classify(self, group: Row) -> _Age:
+        """Return whether the last extract that contained a group of fills is this one, an older one or a newer one."""
+        stored_by = MessageStamp(group["said_at"], group["seq"])
+        repeated_by = MessageStamp(group["confirmed_at"], group["confirmed_seq"])
+        last_message = max(stored_by, repeated_by)
+        is_same = last_message.seq in self.batch_seqs if self.batch_seqs else last_message.at == self.said_at
+        if is_same:
+            return "same"
+        return "older" if last_message < MessageStamp(self.said_at, self.last_batch_seq) else "newer"
+
+
 async def compare_extract(tx: Transaction, request: ImportComparison, *, seq: int) -> ComparedFills:
     """Count the imported fills of the next page by whether this extract, an older one or a newer one last contained them.
 
@@ -55,36 +77,26 @@ async def compare_extract(tx: Transaction, request: ImportComparison, *, seq: in
         first_on=min(period.first_on for period in request.periods).isoformat(),
         last_on=max(period.last_on for period in request.periods).isoformat(),
     )
-    batch_seqs = set(request.batch_seqs)  # These are given only for an extract that has no time of its own.
-    extract = MessageStamp(backdate_extract_time(request.extracted_at), max(batch_seqs, default=0))
-    counts = Counter[str]()
-    missing_rows: list[Row] = []
-    present_rows: list[Row] = []
-    for row in _select_requested_rows(rows, request):  # Each row is a group of fills, and ``fills`` is its size.
-        age = _classify_age(row, extract, batch_seqs)
-        if row["state"] == "active":
-            counts[age] += row["fills"]
-            if age == "older":
-                missing_rows.append(row)
-            else:
-                present_rows.append(row)
-        elif age == "newer":
-            counts["withdrawn_later"] += row["fills"]  # A newer extract has voided them.
-    pharmacy_months = await _count_pharmacy_months(tx, missing_rows, present_rows) if request.by_pharmacy else ()
-    return ComparedFills(**counts, pharmacy_months=pharmacy_months, next_seq=page.next_seq)
+    batch_seqs = frozenset(request.batch_seqs)
+    extract = _Extract(backdate_extract_time(request.extracted_at), batch_seqs, max(batch_seqs, default=0))
+    active = defaultdict[_Age, list[Row]](list)
+    voided = defaultdict[_Age, list[Row]](list)
+    for group in _select_requested_rows(rows, request):
+        groups_by_age = active if group["state"] == "active" else voided
+        groups_by_age[extract.classify(group)].append(group)
+    missing, present = active["older"], [*active["same"], *active["newer"]]
+    return ComparedFills(
+        older=_count_fills(missing),
+        same=_count_fills(active["same"]),
+        newer=_count_fills(active["newer"]),
+        withdrawn_later=_count_fills(voided["newer"]),
+        pharmacy_months=await _count_pharmacy_months(tx, missing, present) if request.by_pharmacy else (),
+        next_seq=page.next_seq,
+    )
 
 
-def _classify_age(row: Row, extract: MessageStamp, batch_seqs: set[int]) -> str:
-    """Return whether the last extract that contained some fills is the ``same`` as this one, ``older`` or ``newer``."""
-    # A fill is stamped by the message that stored it (``said_at``), and again by the last one that repeated it unchanged.
-    stored_by = MessageStamp(row["said_at"], row["seq"])
-    repeated_by = MessageStamp(row["confirmed_at"], row["confirmed_seq"])
-    last_message = max(stored_by, repeated_by)
-    # An extract is recognized by its batches if they are known, and otherwise by its time.
-    is_same = last_message.seq in batch_seqs if batch_seqs else last_message.at == extract.at
-    if is_same:
-        return "same"
-    return "older" if last_message < extract else "newer"
+def _count_fills(groups: Sequence[Row]) -> int:
+    return sum(group["fills"] for group in groups)
 
 
 async def _count_pharmacy_months(
@@ -98,8 +110,8 @@ async def _count_pharmacy_months(
         PharmacyMonth(
             dispenser=dispenser,
             month=month,
-            missing=sum(row["fills"] for row in missing[dispenser, month]),
-            present=sum(row["fills"] for row in present[dispenser, month]),
+            missing=_count_fills(missing[dispenser, month]),
+            present=_count_fills(present[dispenser, month]),
             last_missing_on=_find_last_day(missing[dispenser, month]),
             last_present_on=_find_last_day(present[dispenser, month]),
         )
