@@ -9,7 +9,7 @@ from store.contract import Transaction
 
 
 class BanKeys(NamedTuple):
-    """The bans that are in effect at one moment."""
+    """The bans that are in effect at one moment. The keys are texts, because the last check is stored as JSON."""
 
     decisions: frozenset[str] = frozenset()
     """When an administrator barred an account, a space, and the account's ID."""
@@ -18,17 +18,31 @@ class BanKeys(NamedTuple):
 
     def list_new_decisions(self, earlier: BanKeys) -> list[str]:
         """Return the IDs of the accounts that administrators have barred since, the latest first."""
-        return [key.split()[-1] for key in sorted(self.decisions - earlier.decisions, reverse=True)]
+        return [_read_account_id(key) for key in sorted(self.decisions - earlier.decisions, reverse=True)]
 
     def list_new_sanctions(self, earlier: BanKeys) -> list[int]:
         """Return the row numbers of the credentials that have been sanctioned since."""
-        return [int(key.split()[0]) for key in self.sanctions - earlier.sanctions]
+        return [_read_credential_no(key) for key in self.sanctions - earlier.sanctions]
+
+
+def _read_account_id(decision_key: str) -> str:
+    *_barred_at, account_id = decision_key.split()
+    return account_id
+
+
+def _read_credential_no(sanction_key: str) -> int:
+    credential_no, _status = sanction_key.split()
+    return int(credential_no)
 
 
 async def load(tx: Transaction) -> BanKeys:
     """Return the keys of all bans."""
     (row,) = await tx.rows("ban_keys.all")
-    return BanKeys(*(frozenset(row[name].split(",") if row[name] else ()) for name in BanKeys._fields))
+    return BanKeys(decisions=_split_keys(row["decisions"]), sanctions=_split_keys(row["sanctions"]))
+
+
+def _split_keys(joined_keys: str | None) -> frozenset[str]:
+    return frozenset(joined_keys.split(",") if joined_keys else ())
 
 
 async def list_holders(tx: Transaction, credential_nos: Iterable[int]) -> set[str]:

@@ -8,7 +8,9 @@ from dataclasses import dataclass
 from datetime import date, datetime
 
 from store.accounts.credentials import Kind
-from store.contract import Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
+from store.accounts.license_scopes import read_scope
+from store.contract import Row, Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
+from store.fields import build_from_row
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,22 +19,24 @@ class Sanction:
 
     kind: Kind
     key: str
+    """The number in the form in which it is compared (``credentials.match_key``)."""
     scope: str
+    """Empty if the sanction applies to all holders of the number. Otherwise it names one (``license_scopes.build_scope``)."""
     status: str
     lapses_on: date
+    """The first day on which the credential is not valid."""
     message_at: datetime | None
     """The time of the last message about the number. Unlike a list's date, it does not change every week."""
 
 
 async def list_sanctions(tx: Transaction) -> list[Sanction]:
     """Return all sanctions on file."""
-    sanctions = []
-    for row in await tx.rows("bans.sanctions"):
-        kind, colon, owner_id = row["credential"].partition(":")
-        lapses_on = date.fromisoformat(row["lapses_on"])
-        message_at = parse_optional_timestamp(row["message_at"] or None)
-        sanctions.append(Sanction(kind, row["match_key"], colon + owner_id, row["status"], lapses_on, message_at))
-    return sanctions
+    return [_read_sanction(row) for row in await tx.rows("bans.sanctions")]
+
+
+def _read_sanction(row: Row) -> Sanction:
+    scope = read_scope(row["credential"])
+    return build_from_row(Sanction, row, kind=row["credential"].removesuffix(scope), key=row["match_key"], scope=scope)
 
 
 async def list_barred_accounts(tx: Transaction) -> set[str]:

@@ -9,14 +9,20 @@ from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
-from typing import Literal
+from typing import Final, Literal
 
 from store.contract import Transaction, format_db_timestamp
 from store.fields import build_from_row, read_count, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
 Hold = Literal["pending", "held"]
-"""``handlers/accounts/holds.py`` explains these."""
+"""Why a row has not taken effect.
+
+A ``pending`` row waits for the rest of its list. A ``held`` row belongs to a list that looks wrong, and waits for an operator's
+confirmation or for another list.
+"""
+_NO_HOLD: Final = ""
+"""The stored hold of a row that is in effect."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +58,7 @@ async def get_pending(tx: Transaction) -> PendingRows | None:
 
 
 async def hold_pending(tx: Transaction, pending: PendingRows) -> None:
-    """Hold the pending rows, except those that have arrived since the summary was read."""
+    """Change the pending rows to ``held``, except those that have arrived since the summary was read."""
     await run_with_attribute_parameters(tx, "license_holds.hold_pending", pending)
 
 
@@ -80,9 +86,13 @@ async def list_first_keys(tx: Transaction, hold: Hold, *, limit: int) -> list[st
 
 
 async def move(tx: Transaction, key: str, hold: Hold, *, to: Hold | None, arrived_by: datetime | None) -> bool:
-    """Change or end one row's hold. Return False if it no longer has this hold, or if it has arrived after the given time."""
+    """Change one row's hold ``to`` another, or end it if that is None.
+
+    Return False if the row no longer has ``hold``, or if a list has replaced it after ``arrived_by``.
+    """
+    latest_arrival = arrived_by or date.max
     changed = await run_with_attribute_parameters(
-        tx, "license_holds.move", match_key=key, hold=hold, new_hold=to or "", hold_at=arrived_by or date.max
+        tx, "license_holds.move", match_key=key, hold=hold, new_hold=to or _NO_HOLD, hold_at=latest_arrival
     )
     return changed == 1
 

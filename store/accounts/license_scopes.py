@@ -1,7 +1,8 @@
-"""Store whose status a professional license has, because different boards issue the same numbers (rule 21).
+"""Keep separate statuses for the holders of one license number, because different boards issue the same numbers (rule 21).
 
-A *scope* is empty for the status that all holders of a number share. A status that was reported for one account or
-registration has a colon and that ID as its scope. A ``key`` is the ``credentials.match_key`` of a license number.
+A status's *scope* says whom it applies to. It is empty if all holders of the number share the status, and ``:a17`` if the
+status was reported for the account or registration ``a17``. The column ``credential`` has the kind followed by the scope, as in
+``license:a17``. A ``key`` is the ``credentials.match_key`` of a license number.
 """
 
 from __future__ import annotations
@@ -34,10 +35,16 @@ def get_owner_id(scope: str) -> str:
     return scope.removeprefix(":")
 
 
+def read_scope(credential: str) -> str:
+    """Return the scope in a value of the column ``credential``."""
+    _kind, colon, owner_id = credential.partition(":")
+    return colon + owner_id
+
+
 async def load_statuses(tx: Transaction, key: str) -> dict[str, str]:
     """Return the statuses that were reported for single holders of a number, by scope and the newest first."""
     rows = await tx.rows("license_scopes.list", match_key=key)
-    return {row["credential"].removeprefix("license"): row["status"] for row in rows}
+    return {read_scope(row["credential"]): row["status"] for row in rows}
 
 
 async def list_holders(tx: Transaction, key: str) -> list[LicenseHolder]:
@@ -46,5 +53,5 @@ async def list_holders(tx: Transaction, key: str) -> list[LicenseHolder]:
 
 
 async def follow(tx: Transaction, account_id: str, scope: str) -> None:
-    """Give an account the status in this scope instead of the shared one. Do nothing if its number has none there."""
+    """Make an account use the status in this scope instead of the shared one. Do nothing if its number has none there."""
     await tx.run("license_scopes.follow", account_id=account_id, scope=scope)

@@ -1,4 +1,4 @@
-"""Store how recent the information is that an account has its main credential numbers (rule 21)."""
+"""Store when each of an account's main credential numbers was last confirmed (rule 21)."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from datetime import datetime
 
 from store.accounts.credentials import Kind
 from store.contract import Transaction
-from store.fields import build_from_row, run_with_attribute_parameters
+from store.fields import read_one, run_with_attribute_parameters
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,16 +15,16 @@ class MainNumber:
     """The number on which an account's access depends, for one kind of credential."""
 
     match_key: str
+    """The number in the form in which it is compared (``credentials.match_key``)."""
     scope: str
-    """Whose status it has, as ``license_scopes`` explains."""
+    """Empty if the account has the status that all holders of the number share. Otherwise it says whose, as in ``:a17``."""
     confirmed_as_of: datetime | None
     """When a message or an approval last said that this is the account's number."""
 
 
 async def get(tx: Transaction, account_id: str, kind: Kind) -> MainNumber | None:
     """Return an account's main number of this kind, or None."""
-    row = await tx.row("credentials.held_number", account_id=account_id, credential=kind)
-    return None if row is None else build_from_row(MainNumber, row)
+    return await read_one(tx, MainNumber, "credentials.held_number", account_id=account_id, credential=kind)
 
 
 async def confirm(tx: Transaction, account_id: str, kind: Kind, *, as_of: datetime) -> None:

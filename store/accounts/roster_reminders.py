@@ -1,4 +1,8 @@
-"""Store how often each supervisor was reminded to confirm their delegates, and who has ignored all reminders (rule 23)."""
+"""Store how often each supervisor was reminded to confirm their delegates, and who has ignored all reminders (rule 23).
+
+A supervisor who ignores the last reminder is *listed* for administrators. Some of those are also a *task*, which stays open
+until an administrator marks it as done.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,7 @@ class Reminded:
 
 @dataclass(frozen=True, slots=True)
 class DoneMarks:
-    """Selects the marks with which administrators have finished tasks."""
+    """Which tasks count as done: those that an administrator has marked in this section of the digest since this time."""
 
     section: str
     since: datetime
@@ -53,9 +57,9 @@ async def count_rosters(tx: Transaction) -> int:
 
 
 async def count_reminder(tx: Transaction, supervisor_id: str, scheduled_on: date) -> bool:
-    """Count one more reminder. Return False if it was counted already."""
-    values = {"supervisor_id": supervisor_id, "last_on": scheduled_on.isoformat()}
-    return await tx.run("roster_reminders.count_reminder", **values) == 1
+    """Store that the reminder for this day was sent. Return False if it was stored already."""
+    last_on = scheduled_on.isoformat()
+    return await tx.run("roster_reminders.count_reminder", supervisor_id=supervisor_id, last_on=last_on) == 1
 
 
 async def count_delegate_searches(tx: Transaction, supervisor_id: str, since: datetime) -> int:
@@ -75,8 +79,7 @@ async def delete(tx: Transaction, supervisor_id: str) -> None:
 
 async def count_tasks(tx: Transaction, done: DoneMarks) -> int:
     """Return how many listed supervisors are open tasks."""
-    (row,) = await tx.rows("roster_reminders.count_tasks", **done.parameters)
-    return int(row["number"])
+    return await read_count(tx, "roster_reminders.count_tasks", **done.parameters)
 
 
 async def list_tasks(tx: Transaction, done: DoneMarks, *, offset: int, limit: int) -> list[Reminded]:

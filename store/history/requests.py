@@ -11,12 +11,14 @@ import json
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from messages.history import Period
 from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
 from store.fields import build_from_row, read_count, read_one, run_with_attribute_parameters
 from store.paging import PageKey, SortColumn, paged
+
+_BY_NUMBER: Final[PageKey] = {"after": SortColumn("no", starts_after=0)}
 
 
 class PatientAccess(NamedTuple):
@@ -41,6 +43,7 @@ class Request:
     audience: str
     """The kind of reader, which decides what the report shows."""
     state: str
+    """For example, an investigator's request is ``received`` until it is ``approved`` or ``denied``."""
     criteria: str = ""
     """The patient's details that were searched for, as JSON."""
     animal: str = ""
@@ -200,7 +203,7 @@ async def load_page(tx: Transaction, account_id: str, *, before: int, limit: int
 
 async def page_pending(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[Request]]:
     """Yield the requests that wait for an administrator, oldest first, page by page."""
-    async for rows in paged(tx, "history.waiting", page=page, after={"after": SortColumn("no", starts_after=0)}):
+    async for rows in paged(tx, "history.waiting", page=page, after=_BY_NUMBER):
         yield [request_from_row(row) for row in rows]
 
 
@@ -215,32 +218,27 @@ async def page_accesses(
     first_request = await tx.row("history.first_since", since=format_db_timestamp(since))
     if first_request is None:
         return
-    async for rows in paged(
-        tx, "history.looks", page=page, after={"after": SortColumn("no", starts_after=first_request["no"] - 1)}
-    ):
-        yield [
-            PatientAccess(
-                row["operator_id"] or row["requester_id"],
-                row["on_behalf_of"] or row["requester_id"],
-                patient_id,
-                bool(row["is_required"]),
-            )
-            for row in rows
-            for patient_id in json.loads(row["patient_ids"])
-        ]
+    after = {"after": SortColumn("no", starts_after=first_request["no"] - 1)}
+    async for rows in paged(tx, "history.looks", page=page, after=after):
+        yield [access for row in rows for access in _read_accesses(row)]
+
+
+def _read_accesses(row: Row) -> list[PatientAccess]:
+    requester_id = row["operator_id"] or row["requester_id"]
+    acts_for = row["on_behalf_of"] or row["requester_id"]
+    patient_ids = json.loads(row["patient_ids"])
+    return [PatientAccess(requester_id, acts_for, patient_id, bool(row["is_required"])) for patient_id in patient_ids]
 
 
 async def uncollected(tx: Transaction, *, today: date, page: int = 1000) -> AsyncIterator[Sequence[int]]:
     """Yield the row numbers of the approved requests that were not collected in time, page by page."""
-    async for rows in paged(
-        tx, "history.uncollected", page=page, after={"after": SortColumn("no", starts_after=0)}, today=today.isoformat()
-    ):
+    async for rows in paged(tx, "history.uncollected", page=page, after=_BY_NUMBER, today=today.isoformat()):
         yield [row["no"] for row in rows]
 
 
 async def iter_approved(tx: Transaction, *, page: int = 1000) -> AsyncIterator[Sequence[str]]:
     """Yield the IDs of the approved requests whose reports have not been retrieved, page by page."""
-    async for rows in paged(tx, "history.approved", page=page, after={"after": SortColumn("no", starts_after=0)}):
+    async for rows in paged(tx, "history.approved", page=page, after=_BY_NUMBER):
         yield [row["request_id"] for row in rows]
 
 

@@ -64,7 +64,7 @@ class Search:
     patient_id: str = ""
     """The patient of a query, or the patient by whom this entry was found."""
     view: str = ""
-    """As in ``AuditedSearch``."""
+    """Where the user saw the patient of a query, as a ``views.ViewKind``. It is empty for the user's own lists."""
     operator: str = ""
     """The operator of a command that read the database. Such an entry has no message, and the ``seq`` 0."""
 
@@ -82,6 +82,13 @@ class Span(NamedTuple):
     before_seq: int
 
 
+class _StartQuery(NamedTuple):
+    """Finds the time since which some of the logs have a number of entries. It has no row if they have fewer."""
+
+    statement: str
+    values: Mapping[str, str]
+
+
 async def by_user(tx: Transaction, account_id: str, span: Span, *, limit: int) -> list[Search]:
     """Return the newest entries by a user and by that user's delegates: all of them, or at least ``limit``."""
 
@@ -89,7 +96,7 @@ async def by_user(tx: Transaction, account_id: str, span: Span, *, limit: int) -
         return await _run_queries(tx, _USER_STATEMENTS, step, account_id=account_id, most=limit)
 
     user = {"account_id": account_id}
-    start_queries = [("searches.start_by", user), ("searches.start_of_releases_by", user)]
+    start_queries = [_StartQuery("searches.start_by", user), _StartQuery("searches.start_of_releases_by", user)]
     return await _read_newest(tx, span, start_queries, read, limit=limit)
 
 
@@ -123,37 +130,38 @@ async def by_patient(
 
     ``read`` returns the patient's entries in a part of the period, which it selects from ``by_key`` and ``by_birth_date``.
     """
-    start_queries = [("searches.start_born_on", {"born_on": born_on}) for born_on in birth_dates]
-    start_queries += [("searches.start_of", {"key": key}) for key in keys]
+    start_queries = [_StartQuery("searches.start_born_on", {"born_on": born_on}) for born_on in birth_dates]
+    start_queries += [_StartQuery("searches.start_of", {"key": key}) for key in keys]
     return await _read_newest(tx, span, start_queries, read, limit=limit)
 
 
 async def _read_newest(
     tx: Transaction,
     span: Span,
-    start_queries: Sequence[tuple[str, Mapping[str, str]]],
+    start_queries: Sequence[_StartQuery],
     read: Callable[[Span], Awaitable[list[Search]]],
     *,
     limit: int,
 ) -> list[Search]:
-    """Read a period backward in steps until there are enough entries, so that the cost does not depend on its length.
-
-    Each of ``start_queries`` is a statement and its values. It shortens a step if some of the logs alone have enough entries.
-    """
+    """Read a period backward in steps until there are enough entries, so that the cost does not depend on its length."""
     found: list[Search] = []
     while len(found) < limit:
-        wanted = max(limit - len(found), _STEP_MIN)
-        step = span
-        is_shortened = False
-        for statement, values in start_queries:
-            if start := await tx.row(statement, **collect_parameters(statement, step, most=wanted, **values)):
-                step = step._replace(from_at=parse_timestamp(start["asked_at"]))
-                is_shortened = True
+        step = await _find_step(tx, span, start_queries, wanted=max(limit - len(found), _STEP_MIN))
+        if step is None:
+            return found + await read(span)
         found += await read(step)
-        if not is_shortened:
-            break
         span = Span(from_at=span.from_at, to_at=step.from_at, before_seq=0)
     return found
+
+
+async def _find_step(tx: Transaction, span: Span, start_queries: Sequence[_StartQuery], *, wanted: int) -> Span | None:
+    """Return the newest part of a period that has enough entries, or None if the whole period must be read."""
+    step = None
+    for query in start_queries:  # Each query can only shorten the step.
+        parameters = collect_parameters(query.statement, step or span, most=wanted, **query.values)
+        if start := await tx.row(query.statement, **parameters):
+            step = span._replace(from_at=parse_timestamp(start["asked_at"]))
+    return step
 
 
 async def by_key(tx: Transaction, key: str, span: Span) -> list[Search]:

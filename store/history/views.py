@@ -13,7 +13,14 @@ from store.fields import collect_parameters
 from store.paging import PageKey, SortColumn, paged
 
 ViewKind = Literal["report", "candidate", "query", "similar", "match", "match_search", "alert", "request"]
-"""A ``report`` has fills, and a ``query`` is a user's own list or another system. ``AuditedSearch`` explains the other kinds."""
+"""Where the patient was seen.
+
+* ``report``: in a report with fills.
+* ``candidate``, ``similar``: among the results of a search, as a person who was not selected or who is only similar.
+* ``query``: in a user's own list, or through another system.
+* ``match``, ``match_search``: in a possible patient match, or by searching the matches for a name.
+* ``alert``, ``request``: in a patient alert, or in another user's request.
+"""
 
 _PAGE = 500
 
@@ -48,13 +55,16 @@ class NameSearch(NamedTuple):
 
 
 async def insert(tx: Transaction, view: View, patients: Iterable[tuple[str, str]], *, now: datetime, seq: int) -> None:
-    """Store the view for each patient, given as the key and the suffix of the ID. Both are empty with ``criteria``."""
+    """Store the view for each patient, given as the key and the suffix of the ID.
+
+    A view with ``criteria`` is about no stored patient. It has one pair of empty texts, and is found by the birth date.
+    """
     born_on = json.loads(view.criteria)["date_of_birth"] if view.criteria else ""
     rows = [
         collect_parameters("views.add", view, patient_key=key, part=suffix, born_on=born_on, viewed_at=now, seq=seq)
         for key, suffix in patients
     ]
-    if rows:
+    if rows:  # Each has the parameters in the order of the statement.
         await tx.insert_all("views.add", [tuple(row.values()) for row in rows])
 
 
@@ -64,7 +74,8 @@ async def load_staff_views(tx: Transaction, key: str, *, limit: int) -> Sequence
 
 
 async def iter_staff_searches(tx: Transaction, from_at: datetime, to_at: datetime) -> AsyncIterator[NameSearch]:
-    """Yield the names that administrators entered in a period to audit a patient, or to find a possible patient match."""
+    """Yield the names that administrators entered in a period: first to find a possible match, and then to audit a patient."""
+    # The first page begins at ``from_at``, and each later one after the last row of the page before.
     after: PageKey = {
         "from_at": SortColumn("asked_at", starts_after=format_db_timestamp(from_at)),
         "after": SortColumn("no", starts_after=0),
@@ -72,6 +83,7 @@ async def iter_staff_searches(tx: Transaction, from_at: datetime, to_at: datetim
     for statement in ("views.match_searches", "views.audit_searches"):
         async for rows in paged(tx, statement, page=_PAGE, after=after, to_at=format_db_timestamp(to_at)):
             for row in rows:
-                if row["criteria"]:
+                is_about_patient = bool(row["criteria"])  # The audit of a user has no criteria.
+                if is_about_patient:
                     asked_at = parse_timestamp(row["asked_at"])
                     yield NameSearch(row["requester_id"], row["criteria"], asked_at, row["operator_id"] or "")

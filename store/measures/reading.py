@@ -86,18 +86,23 @@ async def records(tx: Transaction, window: Window, ranges: Mapping[str, str]) ->
 
 
 async def find_owners(tx: Transaction, records: Sequence[PatientRecord]) -> list[str]:
-    """Return the key of each record's dispenser, whichever of its numbers the record has. It is empty if there is none."""
+    """Return the key of each record's dispenser, whichever of its numbers the record has. It is empty if there is none.
+
+    A number that has passed from one dispenser to another does not tell whose a record is, so its stored fills are looked up.
+    """
     rows = await tx.rows("measures.pharmacies", numbers=json.dumps(sorted({record.dispenser for record in records})))
-    owners = {row["number"]: row["dispenser"] for row in rows}
+    owners: dict[str, str] = {row["number"]: row["dispenser"] for row in rows}
     shared_numbers = {row["number"] for row in rows if row["other_holders"]}
     shared_fills = {_identify_fill(record) for record in records if record.dispenser in shared_numbers}
     stored_fills = await number_holders.load_fills(tx, shared_fills)
-    return [
-        stored_fills[_identify_fill(record)][record.quantity].owner
-        if record.dispenser in shared_numbers
-        else owners.get(record.dispenser, "")
-        for record in records
-    ]
+
+    def find_owner(record: PatientRecord) -> str:
+        if record.dispenser not in shared_numbers:
+            return owners.get(record.dispenser, "")
+        records_by_quantity = stored_fills[_identify_fill(record)]
+        return records_by_quantity[record.quantity].owner
+
+    return [find_owner(record) for record in records]
 
 
 def _identify_fill(record: PatientRecord) -> number_holders.FillId:

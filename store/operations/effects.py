@@ -77,11 +77,12 @@ class _Shape(NamedTuple):
 
     table: str
     columns: tuple[str, ...]
-    has_one_hash: bool = False
+    is_bulk_signed: bool = False
+    """Whether the rows were added in bulk, with one hash for each row instead of one for each column."""
 
     def compute_hashes(self, row: Row, key: bytes) -> list[str | None]:
         values = [row[column] for column in self.columns]
-        return [sign_row(values, key)] if self.has_one_hash else [keyed_hash(value, key) for value in values]
+        return [sign_row(values, key)] if self.is_bulk_signed else [keyed_hash(value, key) for value in values]
 
 
 @dataclass(slots=True)
@@ -92,10 +93,25 @@ class _ExpectedRows:
     """The signature of each row, with the label of its shape and the number of its entry."""
     labels: dict[_Shape, int] = field(default_factory=dict)
     """The shapes of these rows, numbered from 0."""
-    numbers: Counter[str] = field(default_factory=Counter)
+    bulk_counts: Counter[str] = field(default_factory=Counter)
     """For each table: the number of rows that were added in bulk."""
     unknown: Counter[str] = field(default_factory=Counter)
     """The statements that this release does not have."""
+
+    def add_row(self, insert: Insert, hashes: Mapping[str, str | None], entry_no: int) -> None:
+        """Expect the row that a statement inserted. ``hashes`` has the hash of each of its parameters."""
+        by_column = {column: hashes[parameter] for column, parameter in insert.columns.items() if parameter in hashes}
+        if by_column:
+            self._expect(_Shape(insert.table, tuple(by_column)), by_column.values(), entry_no)
+
+    def add_bulk_rows(self, insert: Insert, hashes: Mapping[str, str | None], entry_no: int) -> None:
+        """Expect the rows that a statement inserted in bulk. Entries from before release 0.11.0 have no signatures."""
+        for signature in (hashes.get(SIGNED) or "").split():
+            self._expect(_Shape(insert.table, tuple(insert.columns), is_bulk_signed=True), [signature], entry_no)
+
+    def _expect(self, shape: _Shape, hashes: Iterable[str | None], entry_no: int) -> None:
+        label = self.labels.setdefault(shape, len(self.labels))
+        self.signatures.expect((label, *hashes), label=label, number=entry_no)
 
 
 async def find_missing_rows(tx: Transaction, keys: AuditKeys) -> AsyncIterator[Missing | UnknownWrite]:
@@ -105,23 +121,28 @@ async def find_missing_rows(tx: Transaction, keys: AuditKeys) -> AsyncIterator[M
         await _read_expected_rows(tx, expected, keys.lost)
         for name, count in expected.unknown.items():
             yield UnknownWrite(name, count)
-        # A row may have been hashed with any of the audit keys.
-        first_key, *older_keys = keys.by_id.values()
-        await _confirm_rows(tx, expected, first_key)
-        for key in older_keys:
-            if not await signatures.drop_confirmed():
-                break
-            await _confirm_rows(tx, expected, key)
+        await _confirm_under_all_keys(tx, expected, keys)
         shapes = list(expected.labels)
-        async for label, entry_number in signatures.iter_unconfirmed():
+        reported_counts = Counter[str]()  # These rows were counted too, and must not be reported twice.
+        async for label, entry_no in signatures.iter_unconfirmed():
             shape = shapes[label]
-            if shape.has_one_hash:  # The row was counted too, and must not be reported twice.
-                expected.numbers[shape.table] -= 1
-            yield Missing(shape.table, number=1, entry=await tx.row("audit.entry", no=entry_number))
-        for table, expected_count in expected.numbers.items():
-            stored_count = await _count_audited_rows(tx, table)
-            if stored_count < expected_count:
-                yield Missing(table, number=expected_count - stored_count, entry=None)
+            if shape.is_bulk_signed:
+                reported_counts[shape.table] += 1
+            yield Missing(shape.table, number=1, entry=await tx.row("audit.entry", no=entry_no))
+        for table, expected_count in expected.bulk_counts.items():
+            missing_count = expected_count - reported_counts[table] - await _count_audited_rows(tx, table)
+            if missing_count > 0:
+                yield Missing(table, number=missing_count, entry=None)
+
+
+async def _confirm_under_all_keys(tx: Transaction, expected: _ExpectedRows, keys: AuditKeys) -> None:
+    """Try one audit key after another while signatures remain, because a row may have been hashed with any of them."""
+    first_key, *older_keys = keys.by_id.values()
+    await _confirm_rows(tx, expected, first_key)
+    for key in older_keys:
+        if not await expected.signatures.drop_confirmed():
+            break
+        await _confirm_rows(tx, expected, key)
 
 
 async def _count_audited_rows(tx: Transaction, table: str) -> int:
@@ -162,10 +183,10 @@ async def _read_expected_rows(tx: Transaction, expected: _ExpectedRows, lost_key
                     continue
                 bulk_rows = count_bulk_rows(hashes)
                 if bulk_rows is not None and not insert.is_upsert:
-                    expected.numbers[insert.table] += bulk_rows
+                    expected.bulk_counts[insert.table] += bulk_rows
                 if not is_key_lost:
-                    expect_rows = _expect_row if bulk_rows is None else _expect_signed_rows
-                    expect_rows(expected, insert, hashes, entry["no"])
+                    expect_rows = expected.add_row if bulk_rows is None else expected.add_bulk_rows
+                    expect_rows(insert, hashes, entry["no"])
 
 
 def _find_key_id(starts: Sequence[KeyStart], entry_number: int) -> str:
@@ -174,27 +195,6 @@ def _find_key_id(starts: Sequence[KeyStart], entry_number: int) -> str:
         if start.no <= entry_number:
             return start.key_id
     return ""
-
-
-def _expect_row(expected: _ExpectedRows, insert: Insert, hashes: Mapping[str, str | None], entry_number: int) -> None:
-    """Add the signature of the row that a statement inserted. ``hashes`` has the hash of each of its parameters."""
-    hashes_by_column = {
-        column: hashes[parameter] for column, parameter in insert.columns.items() if parameter in hashes
-    }
-    if hashes_by_column:
-        shape = _Shape(insert.table, tuple(hashes_by_column))
-        label = expected.labels.setdefault(shape, len(expected.labels))
-        expected.signatures.expect((label, *hashes_by_column.values()), label=label, number=entry_number)
-
-
-def _expect_signed_rows(
-    expected: _ExpectedRows, insert: Insert, hashes: Mapping[str, str | None], entry_number: int
-) -> None:
-    """Add the signatures of the rows that a statement inserted in bulk. Entries from before release 0.11.0 have none."""
-    for signature in (hashes.get(SIGNED) or "").split():
-        shape = _Shape(insert.table, tuple(insert.columns), has_one_hash=True)
-        label = expected.labels.setdefault(shape, len(expected.labels))
-        expected.signatures.expect((label, signature), label=label, number=entry_number)
 
 
 @cache

@@ -29,17 +29,23 @@ class IntegrityResult:
 
 
 async def last(tx: Transaction, now: datetime | None = None) -> IntegrityResult | None:
-    """Return the last result, or None if no message has arrived yet. With ``now``, results from the future are ignored."""
-    row = await tx.row(
-        "proofs.last", believed_to=_END_OF_TIME if now is None else format_db_timestamp(now + CLOCK_SKEW_MAX)
-    )
+    """Return the last result. With ``now``, results from the future are ignored.
+
+    Before the first check, return a result without faults at the time of the first message, so that the first check becomes due
+    a day later. Return None if no message has arrived either.
+    """
+    latest_plausible = _END_OF_TIME if now is None else format_db_timestamp(now + CLOCK_SKEW_MAX)
+    row = await tx.row("proofs.last", believed_to=latest_plausible)
     if row is None:
         return None
-    heads = []
-    for head_text in filter(None, row["heads"].split(",")):
-        chain, position, hash_prefix = head_text.split(":")
-        heads.append(ChainHead(int(chain), int(position), hash_prefix))
+    heads = [_parse_head(text) for text in row["heads"].split(",") if text]
     return IntegrityResult(parse_timestamp(row["ended_at"]), row["faults"], heads)
+
+
+def _parse_head(text: str) -> ChainHead:
+    """Read one head as ``format_heads`` writes it, such as ``0:285:ce6b12ab34cd56ef``."""
+    chain, position, hash_prefix = text.split(":")
+    return ChainHead(int(chain), int(position), hash_prefix)
 
 
 async def record(tx: Transaction, proof: IntegrityResult) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import AsyncIterator, Callable
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from store.contract import Row, Transaction
 from store.operations import audit
@@ -12,38 +12,59 @@ from store.paging import SortColumn, paged
 
 MessageTable = Literal["dead_letters", "waiting_messages"]
 """The two tables that hold sealed message bodies: dead letters and deferred messages."""
-_QUERIES = {
-    "dead_letters": ("key_uses.dead_letters", "key_uses.dead_letters_body"),
-    "waiting_messages": ("key_uses.waiting_messages", "key_uses.waiting_messages_body"),
-}
-"""For each table, the statement that lists its messages and the one that reads a body."""
 _PAGE = 2000
+
+
+class _Queries(NamedTuple):
+    messages: str
+    body: str
+
+
+_QUERIES = {
+    "dead_letters": _Queries("key_uses.dead_letters", "key_uses.dead_letters_body"),
+    "waiting_messages": _Queries("key_uses.waiting_messages", "key_uses.waiting_messages_body"),
+}
+
+
+class SealedMessage(NamedTuple):
+    """A stored message, and the ID of the key that seals it."""
+
+    kind: str
+    key_id: str
+    body: bytes
 
 
 async def iter_messages(
     tx: Transaction, table: MessageTable, wants_body: Callable[[str], bool]
-) -> AsyncIterator[tuple[str, str, bytes]]:
-    """Yield the kind, sealing key ID and body of each message. The body is empty unless ``wants_body`` accepts the kind."""
-    list_statement, body_statement = _QUERIES[table]
-    async for page in paged(tx, list_statement, page=_PAGE, after={"after": SortColumn("no", starts_after=0)}):
-        for row in page:
-            body_row = await tx.row(body_statement, no=row["no"]) if wants_body(row["kind"]) else None
-            yield row["kind"], _read_key_id(row), body_row["body"] if body_row else b""
+) -> AsyncIterator[SealedMessage]:
+    """Yield each message. Its body is empty unless ``wants_body`` accepts its kind."""
+    async for row in _iter_rows(tx, table):
+        body = await _load_body(tx, table, row["no"]) if wants_body(row["kind"]) else b""
+        yield SealedMessage(row["kind"], _read_key_id(row), body)
 
 
 async def sealed_bodies(tx: Transaction, table: MessageTable, key_id: str, *, limit: int) -> list[bytes]:
     """Return the oldest bodies that a key seals."""
-    list_statement, body_statement = _QUERIES[table]
     bodies: list[bytes] = []
-    async for page in paged(tx, list_statement, page=_PAGE, after={"after": SortColumn("no", starts_after=0)}):
-        for row in page:
-            if len(bodies) >= limit:
-                return bodies
-            if _read_key_id(row) == key_id:
-                bodies += [
-                    body_row["body"] for body_row in await tx.rows(body_statement, no=row["no"]) if body_row["body"]
-                ]
+    async for row in _iter_rows(tx, table):
+        if len(bodies) >= limit:
+            break
+        if _read_key_id(row) == key_id and (body := await _load_body(tx, table, row["no"])):
+            bodies.append(body)
     return bodies
+
+
+async def _iter_rows(tx: Transaction, table: MessageTable) -> AsyncIterator[Row]:
+    async for page in paged(
+        tx, _QUERIES[table].messages, page=_PAGE, after={"after": SortColumn("no", starts_after=0)}
+    ):
+        for row in page:
+            yield row
+
+
+async def _load_body(tx: Transaction, table: MessageTable, no: int) -> bytes:
+    row = await tx.row(_QUERIES[table].body, no=no)
+    return row["body"] if row else b""
 
 
 def _read_key_id(message: Row) -> str:

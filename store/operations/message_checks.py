@@ -2,7 +2,7 @@
 
 Each message must have the rows that its state requires, and an audit entry with its outcome. Each audit entry that names a
 message must have that message. For example, if the inbox says "done" but the only entry says "refused", the message violates the
-rule ``not_in_trail``. ``overview.reconcile`` puts the name of each rule into words.
+rule ``not_in_trail``. ``_violations.py`` puts the name of each rule into words.
 """
 
 from __future__ import annotations

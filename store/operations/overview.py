@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from bisect import insort
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from types import MappingProxyType
-from typing import NamedTuple
 
 from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
 from store.fields import build_from_row
 from store.operations import (
-    effects,
     failures,
     flow,
     integrity_checks,
@@ -23,12 +19,12 @@ from store.operations import (
     sweep_progress,
     unprocessed,
 )
+from store.operations._violations import Violation, check_audited_rows, list_misplaced, list_trail_differences
 from store.operations.audit import AuditKeys
 from store.operations.clocks import CLOCK_SKEW_MAX, is_from_future
 from store.operations.failures import Failure
 from store.operations.flow import Process, SlotCount
 from store.operations.integrity_checks import IntegrityResult
-from store.operations.message_checks import Offender, Offenders
 from store.operations.queue_samples import QueueSample
 from store.operations.sweep_progress import Progress
 from store.operations.unprocessed import SenderBacklog
@@ -167,18 +163,6 @@ class MessageTotals:
 
 
 @dataclass(frozen=True, slots=True)
-class Violation:
-    """A consistency rule that is violated."""
-
-    rule: str
-    text: str
-    count: int
-    """The number of offending rows."""
-    places: tuple[str, ...]
-    """Descriptions of the first of them."""
-
-
-@dataclass(frozen=True, slots=True)
 class Reconciliation:
     """Whether every received message is in exactly one place."""
 
@@ -211,40 +195,6 @@ class Reconciliation:
     def is_clean(self) -> bool:
         """Return whether no message is lost or in two places."""
         return self.sums_agree and not self.offences
-
-
-class _Rule(NamedTuple):
-    """The two halves of the sentence that reports a violation."""
-
-    subject: str
-    problem: str
-
-
-_VIOLATIONS: Mapping[str, _Rule] = MappingProxyType(
-    {
-        "state_unknown": _Rule("message", "has an invalid state"),
-        "waiting_not_deferred": _Rule("message", "is pending, but no retry is scheduled"),
-        "deferred_not_waiting": _Rule("message", "has a scheduled retry even though it is complete"),
-        "deferred_orphan": _Rule("waiting message", "is not in the inbox"),
-        "dead_without_letter": _Rule("message", "failed, but has no open dead letter"),
-        "letter_not_dead": _Rule("dead letter", "is unresolved even though its message did not fail"),
-        "letter_twice": _Rule("dead letter", "duplicates another unresolved dead letter for the same message"),
-        "letter_orphan": _Rule("dead letter", "belongs to a message that is not in the inbox"),
-        "discarded_without_letter": _Rule(
-            "message", "was discarded, but no dead letter records who discarded it and why"
-        ),
-        "outbox_orphan": _Rule("outgoing message", "belongs to a message that is not in the inbox"),
-        "backlog_without_body": _Rule("stored message", "is in the backlog, but its body is missing"),
-        "not_in_trail": _Rule("message", "is complete, but is missing from the audit trail"),
-        "only_in_trail": _Rule("message", "is in the audit trail, but not in the database"),
-        "only_in_trail_refused": _Rule("message", "was rejected and is in the audit trail, but not in the database"),
-        "row_missing": _Rule("table", "has a missing or modified row that is recorded in the audit trail"),
-        "write_unknown": _Rule(
-            "statement",
-            "is in the audit trail, but this release does not recognize it and cannot check its rows",
-        ),
-    }
-)
 
 
 async def is_ready(tx: Transaction) -> bool:
@@ -382,9 +332,9 @@ async def reconcile(tx: Transaction, keys: AuditKeys | None = None, *, places_ma
     deleted_by_state = await retention.count_deleted(tx)  # The messages that were deleted because of their age.
     # Without configured keys, ``AuditKeys()`` has the empty key with which every audit trail begins.
     violations = (
-        *_list_misplaced(findings.misplaced),
-        *_list_trail_differences(findings.unlike_trail, deleted_by_state.get("refused", 0)),
-        *await _check_audited_rows(tx, keys or AuditKeys(), places_max),
+        *list_misplaced(findings.misplaced),
+        *list_trail_differences(findings.unlike_trail, deleted_by_state.get("refused", 0)),
+        *await check_audited_rows(tx, keys or AuditKeys(), places_max),
     )
     return Reconciliation(
         inbox=dict(sorted(findings.inbox.items())),
@@ -394,52 +344,3 @@ async def reconcile(tx: Transaction, keys: AuditKeys | None = None, *, places_ma
         retired=sum(deleted_by_state.values()),
         backlog=sum(backlog.count for backlog in await unprocessed.summarize_by_sender(tx)),
     )
-
-
-async def _check_audited_rows(tx: Transaction, keys: AuditKeys, examples_max: int) -> list[Violation]:
-    """Check that every row that the audit trail shows as inserted still exists unchanged."""
-    unknown_writes = []
-    missing_rows: list[effects.Missing] = []
-    missing_count = 0
-    async for problem in effects.find_missing_rows(tx, keys):
-        if isinstance(problem, effects.UnknownWrite):
-            unknown_writes.append(problem)
-        else:
-            missing_count += problem.number
-            insort(missing_rows, problem, key=_rank_missing_row)
-            del missing_rows[examples_max:]
-    violations = []
-    if unknown_writes:
-        examples = tuple(f"statement {write.name} ({write.number} in total)" for write in unknown_writes[:examples_max])
-        violations.append(
-            Violation("write_unknown", _VIOLATIONS["write_unknown"].problem, len(unknown_writes), examples)
-        )
-    if missing_count:
-        examples = tuple(f"table {missing}" for missing in missing_rows)
-        violations.append(Violation("row_missing", _VIOLATIONS["row_missing"].problem, missing_count, examples))
-    return violations
-
-
-def _rank_missing_row(missing: effects.Missing) -> tuple[int, str]:
-    """Put the totals of tables first, and then the single rows from the oldest to the newest."""
-    return (missing.entry["no"] if missing.entry else 0), missing.table
-
-
-def _list_misplaced(offenders_by_rule: Mapping[str, Offenders]) -> Iterator[Violation]:
-    for rule, offenders in sorted(offenders_by_rule.items()):
-        places = tuple(_describe_offender(rule, offender) for offender in offenders.examples)
-        yield Violation(rule, _VIOLATIONS[rule].problem, offenders.count, places)
-
-
-def _list_trail_differences(offenders_by_rule: Mapping[str, Offenders], refused_retired: int) -> Iterator[Violation]:
-    """Yield the differences from the audit trail. Refused messages that were deleted because of their age do not count."""
-    for rule, offenders in sorted(offenders_by_rule.items()):
-        number = offenders.count - (refused_retired if rule == "only_in_trail_refused" else 0)
-        if number > 0:
-            places = tuple(f"message {offender.message_id}" for offender in offenders.examples[:number])
-            yield Violation(rule, _VIOLATIONS[rule].problem, number, places)
-
-
-def _describe_offender(rule: str, offender: Offender) -> str:
-    id_suffix = f" ({offender.message_id})" if offender.message_id else ""
-    return f"{_VIOLATIONS[rule].subject} {offender.number}{id_suffix}"

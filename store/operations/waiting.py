@@ -1,7 +1,7 @@
 """Say since when messages have been waiting in RabbitMQ or in the backlog. Reports, scheduled jobs and alerts all ask here.
 
 For example, a queue was last empty at 9:00, a sample shows that it is processed up to 9:20, and the oldest message in the
-backlog arrived at 9:05. Then messages have been waiting in the queue since 9:20, in the backlog since 9:05, and overall since 9:05.
+backlog arrived at 9:05. Then the wait is since 9:20 in the queue, since 9:05 in the backlog, and since 9:05 overall.
 """
 
 from __future__ import annotations
@@ -65,7 +65,8 @@ class _Reading(NamedTuple):
 
     queue: str
     source: _Source
-    since: datetime
+    since: str
+    """A timestamp as it is stored, which sorts by time."""
     is_paused: bool
 
     def concerns(self, queues: Collection[str]) -> bool:
@@ -86,7 +87,7 @@ async def waiting_since(tx: Transaction, queues: Collection[str] = SUBMISSION_QU
 
 async def _load_readings(tx: Transaction) -> list[_Reading]:
     return [
-        _Reading(row["queue"], _Source(row["source"]), parse_timestamp(row["since"]), bool(row["is_paused"]))
+        _Reading(row["queue"], _Source(row["source"]), row["since"], bool(row["is_paused"]))
         for row in await tx.rows("waiting.times")
     ]
 
@@ -96,7 +97,7 @@ def _list_waits(readings: Iterable[_Reading], *, is_in_backlog: bool) -> list[Qu
     times_by_queue = defaultdict(list)
     for reading in readings:
         times_by_queue[reading.queue].append(reading.since)
-    return [QueueWait(max(times), queue, is_in_backlog) for queue, times in times_by_queue.items()]
+    return [QueueWait(parse_timestamp(max(times)), queue, is_in_backlog) for queue, times in times_by_queue.items()]
 
 
 async def find_last_reading(tx: Transaction) -> datetime | None:

@@ -117,55 +117,67 @@ def decide_notifications(
     When the daily dose rises by half, that is an alert of its own, under the later day. The latest alert is decided first. So
     if both are found together, only the rise is emailed, and the earlier alert becomes quiet.
     """
-    previous = [_complete_legacy_alert(alert, risks) for alert in stored]
-    previous.sort(key=lambda alert: alert.notice.noticed_on)
-    # No alert is raised on the days of these any more, so each can pass its state on to one alert of another day.
-    moved = [alert for alert in previous if alert.raised_on not in risks]
-    new_days = risks.keys() - {alert.raised_on for alert in previous}
-    notices = {}
-    for raised_on, risk in sorted(risks.items(), reverse=True):
-        same_day = [alert for alert in previous if alert.raised_on == raised_on]
-        covering = [alert for alert in previous if _covers(alert, risk, risks, new_days, today)]
-        predecessor = next((alert for alert in (*same_day, *moved) if alert in covering), None)
-        if predecessor is not None:
-            notice = _inherit_state(predecessor, risk)
-            moved = [alert for alert in moved if alert is not predecessor]
-        elif covering:  # Another alert's email already says it all.
-            notice = covering[0].notice._replace(is_quiet=1)
-        else:
-            stored_notice = same_day[0].notice if same_day else None
-            notice = _decide_unannounced(risk, stored_notice, today)
-        notices[raised_on] = notice._replace(
+    known = _KnownAlerts(stored, risks, today)
+    return {raised_on: known.decide(raised_on) for raised_on in sorted(risks, reverse=True)}
+
+
+class _KnownAlerts:
+    """The stored alerts, and those that have been decided so far. Their emails can cover a risk."""
+
+    def __init__(self, stored: Collection[StoredAlert], risks: Mapping[date, Risk], today: date) -> None:
+        self._risks = risks
+        self._today = today
+        completed = (_complete_legacy_alert(alert, risks) for alert in stored)
+        self._alerts = sorted(completed, key=lambda alert: alert.notice.noticed_on)
+        # No alert is raised on the days of these any more, so each can pass its state on to one alert of another day.
+        self._moved = [alert for alert in self._alerts if alert.raised_on not in risks]
+        self._new_days = risks.keys() - {alert.raised_on for alert in self._alerts}
+
+    def decide(self, raised_on: date) -> NotificationState:
+        """Return the state of one day's alert. From then on, its email can cover the alerts that are still to be decided."""
+        risk = self._risks[raised_on]
+        notice = self._choose_state(raised_on, risk)
+        notice = notice._replace(
             continued_on=risk.continued_on.isoformat(),
             last_on=risk.last_on.isoformat(),
             # After a correction has lowered the dose, a later rise is measured from the corrected dose.
             notified_mme_tenths=min(notice.notified_mme_tenths, risk.mme_tenths),
         )
-        # From here on, this alert's email can cover the earlier alerts that are still to be decided.
-        previous.append(StoredAlert(raised_on, notices[raised_on]))
-    return notices
+        self._alerts.append(StoredAlert(raised_on, notice))
+        return notice
 
+    def _choose_state(self, raised_on: date, risk: Risk) -> NotificationState:
+        same_day = [alert for alert in self._alerts if alert.raised_on == raised_on]
+        covering = [alert for alert in self._alerts if self._covers(alert, risk)]
+        predecessor = next((alert for alert in (*same_day, *self._moved) if alert in covering), None)
+        if predecessor is not None:
+            self._moved = [alert for alert in self._moved if alert is not predecessor]
+            return _inherit_state(predecessor, risk)
+        if covering:  # Another alert's email already says it all.
+            return covering[0].notice._replace(is_quiet=1)
+        return _decide_unannounced(risk, same_day[0].notice if same_day else None, self._today)
 
-def _covers(
-    alert: StoredAlert, risk: Risk, risks: Mapping[date, Risk], new_days: Collection[date], today: date
-) -> bool:
-    """Return whether the email of a stored alert, sent or still due, says all there is to say about a risk."""
-    notice = alert.notice
-    own_risk = risks.get(alert.raised_on)
-    if own_risk is not None and own_risk.persons.isdisjoint(risk.persons):
-        return False
-    if notice.is_unsent and not _is_email_due(notice, risk.window_days, today):
-        return False
-    if not _is_same_period(alert.raised_on, date.fromisoformat(notice.last_on), risk):
-        return False
-    # A corrected record has taken the alert away, and the risk begins only after its last day. So it rests on other fills.
-    if own_risk is None and notice.last_on < risk.first_on.isoformat():
-        return False
-    current_day = alert.raised_on
-    if own_risk is None and new_days:  # A late or voided record has moved it to the nearest day without a stored alert.
-        current_day = min(new_days, key=lambda day: (abs(day - alert.raised_on), day))
-    reference_dose = risk.find_reference_dose(current_day, notice.notified_mme_tenths)
-    return not is_news(risk, notified_mme_tenths=reference_dose, was_certain=bool(notice.was_certain))
+    def _covers(self, alert: StoredAlert, risk: Risk) -> bool:
+        """Return whether the email of a stored alert, sent or still due, says all there is to say about a risk."""
+        notice = alert.notice
+        own_risk = self._risks.get(alert.raised_on)
+        if own_risk is not None and own_risk.persons.isdisjoint(risk.persons):
+            return False
+        if notice.is_unsent and not _is_email_due(notice, risk.window_days, self._today):
+            return False
+        if not _is_same_period(alert.raised_on, date.fromisoformat(notice.last_on), risk):
+            return False
+        # A corrected record has taken the alert away, and the risk begins only after its last day. So it rests on other fills.
+        if own_risk is None and notice.last_on < risk.first_on.isoformat():
+            return False
+        reference_dose = risk.find_reference_dose(self._find_current_day(alert), notice.notified_mme_tenths)
+        return not is_news(risk, notified_mme_tenths=reference_dose, was_certain=bool(notice.was_certain))
+
+    def _find_current_day(self, alert: StoredAlert) -> date:
+        """Return an alert's day. If a late or voided record has moved it, that is the nearest day without a stored alert."""
+        if alert.raised_on in self._risks:
+            return alert.raised_on
+        return min(self._new_days, key=lambda day: (abs(day - alert.raised_on), day), default=alert.raised_on)
 
 
 def _inherit_state(alert: StoredAlert, risk: Risk) -> NotificationState:

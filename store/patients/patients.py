@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from store.contract import Transaction, parse_timestamp
+from store.contract import Row, Transaction, parse_timestamp
 from store.fields import build_from_row, run_with_attribute_parameters
 
 SYSTEM: Final = "the system"
@@ -40,9 +40,17 @@ class Decision:
 
 @dataclass(frozen=True, slots=True)
 class PastDecision:
-    """An entry in the history of a key. ``act`` is "merged", "undone", "split", "told_apart" or "rejoined"."""
+    """An entry in the history of a key."""
 
     act: str
+    """What happened to the key:
+
+    * ``merged``: It was merged into another patient.
+    * ``undone``: That merge was undone as a whole.
+    * ``split``: Its patient was taken out of a merge.
+    * ``told_apart``: It was found to be shared by two people. The functions here call this a split key.
+    * ``rejoined``: That finding was undone.
+    """
     from_patient_id: str
     decided_at: datetime
     seq: int
@@ -67,6 +75,13 @@ class Move(NamedTuple):
     def is_automatic(self) -> bool:
         """Whether the system made the merge."""
         return self.seq < 0
+
+
+class ResolvedPatient(NamedTuple):
+    """Who a person is after all merges and splits."""
+
+    is_key_shared: bool
+    patient_id: str
 
 
 async def find_patient_id(tx: Transaction, key: str) -> str:
@@ -167,20 +182,28 @@ async def undo_merges(
     moves = await tx.rows("patients.moved", merge_seq=merge_seq, patient_id=patient)
     affected: set[str] = set()
     # Keys that were patients themselves are restored first, so that their aliases can then point to them.
-    for move in sorted(moves, key=lambda row: bool(row["patient_key"] != row["from_patient_id"])):
-        key = move["patient_key"]
-        original_id = move["from_patient_id"]
-        current_id = await find_patient_id(tx, key)
-        restored_id = key if key == original_id else await find_patient_id(tx, original_id)
-        # Marks the entry as undone.
-        await tx.run("patients.undo", patient_key=key, no=move["no"], undone_seq=decision.seq)
-        if key == restored_id:
-            await tx.run("patients.unpoint", patient_key=key)  # The key is no longer an alias.
-        else:
-            await tx.run("patients.point", patient_key=key, patient_id=restored_id)
-        await record_decision(tx, action, key, was=current_id, becomes=restored_id, decision=decision)
-        affected |= {key, current_id, restored_id}
+    for move in sorted(moves, key=_was_alias):
+        affected |= await _undo_move(tx, move, action, decision)
     return affected
+
+
+def _was_alias(move: Row) -> bool:
+    return bool(move["patient_key"] != move["from_patient_id"])
+
+
+async def _undo_move(tx: Transaction, move: Row, action: str, decision: Decision) -> set[str]:
+    """Give one key back to its earlier patient. Return the key, and its patient IDs before and after."""
+    key = move["patient_key"]
+    current_id = await find_patient_id(tx, key)
+    restored_id = await find_patient_id(tx, move["from_patient_id"]) if _was_alias(move) else key
+    # This marks the move as undone, and all later moves of the key too.
+    await tx.run("patients.undo", patient_key=key, no=move["no"], undone_seq=decision.seq)
+    if key == restored_id:
+        await tx.run("patients.unpoint", patient_key=key)  # The key is no longer an alias.
+    else:
+        await tx.run("patients.point", patient_key=key, patient_id=restored_id)
+    await record_decision(tx, action, key, was=current_id, becomes=restored_id, decision=decision)
+    return {key, current_id, restored_id}
 
 
 async def lock_decisions(tx: Transaction) -> None:
@@ -203,14 +226,14 @@ async def record_decision(tx: Transaction, act: str, key: str, *, was: str, beco
     )
 
 
-async def resolve(tx: Transaction, key: str, part: str) -> tuple[bool, str]:
+async def resolve(tx: Transaction, key: str, part: str) -> ResolvedPatient:
     """Return whether two people share a key, and the current patient ID of the person with the suffix ``part``."""
     person_id = key + part
     # ``one_means`` and ``key_means`` are the patients into which the person and the key were merged, if they were.
     (row,) = await tx.rows("sharing.named", key=key, one=person_id)
     if row["is_apart"] == 1:
-        return True, row["one_means"] or person_id
-    return False, row["key_means"] or key
+        return ResolvedPatient(is_key_shared=True, patient_id=row["one_means"] or person_id)
+    return ResolvedPatient(is_key_shared=False, patient_id=row["key_means"] or key)
 
 
 async def load_split_keys(tx: Transaction, keys: Iterable[str]) -> Mapping[str, bool]:

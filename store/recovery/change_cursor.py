@@ -1,5 +1,7 @@
 """Find the number up to which all captured changes are taken, so that no statement reads that part of the table again.
 
+A trigger captures each changed row under a number. The change is *taken* when it is packed into a change record and deleted.
+
 While a backup's snapshot is open, PostgreSQL keeps every deleted row. Without a cursor, each commit would pass over all
 changes since the backup began. The highest number that was taken is no such cursor, because a transaction that is still
 running may commit a lower one.
@@ -40,15 +42,21 @@ async def advance(store: Store, cursor: ChangeCursor) -> ChangeCursor:
     current = await store.read(_observe)
     has_gone_back = current.note_no < cursor.note_no or current.issued_to < cursor.issued_to
     if has_gone_back or current.server != cursor.server:
-        return current
-    if current.writers & cursor.writers:
+        return current  # Start again at 0.
+    may_still_commit_lower_number = not current.writers.isdisjoint(cursor.writers)
+    if may_still_commit_lower_number:
         return cursor
-    if cursor.taken_to == cursor.issued_to:
-        return replace(current, taken_to=cursor.taken_to)
+    return replace(current, taken_to=await _find_taken_to(store, cursor))
+
+
+async def _find_taken_to(store: Store, cursor: ChangeCursor) -> int:
+    """Return how far the changes that a cursor has seen are taken, now that its writers have ended."""
+    has_seen_nothing_new = cursor.taken_to == cursor.issued_to
+    if has_seen_nothing_new:
+        return cursor.taken_to
     # This needs its own transaction, whose snapshot is later than the end of the writers.
     waiting = await store.read(lambda tx: tx.row("journal.first_change", after=cursor.taken_to))
-    taken_to = cursor.issued_to if waiting is None else min(cursor.issued_to, waiting["no"] - 1)
-    return replace(current, taken_to=taken_to)
+    return cursor.issued_to if waiting is None else min(cursor.issued_to, int(waiting["no"]) - 1)
 
 
 async def _observe(tx: Transaction) -> ChangeCursor:

@@ -1,5 +1,7 @@
 """Store what is needed to notice that the journal has a commit that this database lacks, as after a failover.
 
+The journal has each commit as a change record, with a number and a random ID.
+
 A database that has lost its newest change records gives their numbers to new ones. So the number of a record does not
 show whether the database has it, and the database also remembers the random IDs of its recent records.
 """
@@ -14,6 +16,8 @@ from store.recovery import journal
 
 _IDS_KEPT = 100_000
 """A few megabytes. A server that was cut off would have to fall this many commits behind before its records went unnoticed."""
+_NO_OFFSET = -1
+"""``comparison.advance`` compares this in place of NULL."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,14 +82,20 @@ async def has_used_number(tx: Transaction, number: int) -> bool:
 
 
 async def advance(tx: Transaction, began_with: Comparison, next_offset: int) -> None:
-    """Store that nothing before this offset is lost, unless the server has changed since the comparison began."""
+    """Store that nothing before this offset is lost, and forget old IDs. Do nothing if the server has changed meanwhile."""
     if (await read(tx)).server != began_with.server:
         return
-    began_at_offset = -1 if began_with.next_offset is None else began_with.next_offset
-    if await tx.run(
+    began_at_offset = _NO_OFFSET if began_with.next_offset is None else began_with.next_offset
+    has_advanced = await tx.run(
         "comparison.advance", began_at_offset=began_at_offset, next_offset=next_offset, server=began_with.server
-    ):
-        await tx.run("comparison.forget", before_no=(await journal.head(tx)).note_no - _IDS_KEPT)
+    )
+    if has_advanced:
+        await _forget_old_ids(tx)
+
+
+async def _forget_old_ids(tx: Transaction) -> None:
+    newest = await journal.head(tx)
+    await tx.run("comparison.forget", before_no=newest.note_no - _IDS_KEPT)
 
 
 async def record_loss(tx: Transaction, lost: LostCommit) -> None:

@@ -7,14 +7,16 @@ from datetime import datetime
 
 from store.contract import Transaction, format_db_timestamp, parse_optional_timestamp
 
+_NO_ID = ""
+
 
 @dataclass(frozen=True, slots=True)
 class StoreIdentity:
     """What a store knows of itself. The default is that of a store which does not exist."""
 
-    store_id: str = ""
+    store_id: str = _NO_ID
     is_created: bool = True
-    """Whether it has no ID and was created only because none was found. It may stand in for one whose disk is missing."""
+    """Whether it is a placeholder without an ID, made only because no store was found. The real one's disk may be missing."""
     is_used: bool = False
     """It has received a message."""
     began_at: datetime | None = None
@@ -23,21 +25,29 @@ class StoreIdentity:
 
 async def get(tx: Transaction) -> StoreIdentity:
     """Return the identity of the store."""
-    if await tx.row("age.has_table", name="inbox") is None:
+    if not await _has_table(tx, "inbox"):
         return StoreIdentity()
     is_used = await tx.row("identity.is_used") is not None
-    row = await tx.row("identity.get") if await tx.row("age.has_table", name="store_identity") else None
+    without_id = StoreIdentity(is_created=False, is_used=is_used)
+    if not await _has_table(tx, "store_identity"):  # The schema is that of an earlier release.
+        return without_id
+    row = await tx.row("identity.get")
     if row is None:
-        return StoreIdentity(is_created=False, is_used=is_used)
+        return without_id
     store_id, began_at = row
+    is_placeholder = store_id == _NO_ID
     return StoreIdentity(
-        store_id, is_created=not store_id, is_used=is_used, began_at=parse_optional_timestamp(began_at)
+        store_id, is_created=is_placeholder, is_used=is_used, began_at=parse_optional_timestamp(began_at)
     )
+
+
+async def _has_table(tx: Transaction, name: str) -> bool:
+    return await tx.row("age.has_table", name=name) is not None
 
 
 async def flag_as_created(tx: Transaction) -> None:
     """Store that the tables were made because none were found, unless the store has an ID by now."""
-    await tx.run("identity.propose", store_id="")
+    await tx.run("identity.propose", store_id=_NO_ID)
 
 
 async def propose(tx: Transaction, store_id: str) -> str:

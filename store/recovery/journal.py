@@ -187,5 +187,3 @@ async def has_credential_status(tx: Transaction, credential: Mapping[str, Value]
 async def replace_first_contact(tx: Transaction, dispenser: str, address_key: str, new_address: str) -> None:
     """Replace the first contact of a dispenser, if it has this address."""
     await tx.run("journal.replace_first_contact", dispenser=dispenser, address_key=address_key, address=new_address)
-
-

@@ -1,6 +1,7 @@
-"""Store which drugs have changed, until the catch-up has queued their patients.
+"""Store which drugs have changed, until a search has queued their patients for a recount.
 
-No index finds a drug's records, because it would slow down intake. So the catch-up reads the patient index once, in pages.
+No index finds a drug's records, because it would slow down intake. So the search reads the patient index once, in pages, by month
+and patient key. ``numbers`` are NDCs, or the leading parts that identify a product or a labeler.
 """
 
 from __future__ import annotations
@@ -16,9 +17,11 @@ class DrugRecount(NamedTuple):
     """Where the search for the changed drugs' patients resumes."""
 
     requests: int
-    """How often it was requested. It shows whether another drug changed during a step."""
+    """How often the search was started (the column ``turn``). It shows whether another drug changed during a step."""
     month: int
+    """The month that is being read, such as 202612, or 0 at the start."""
     after_key: str
+    """The last patient key that was read in that month."""
 
 
 async def add(tx: Transaction, numbers: Collection[str]) -> None:
@@ -30,7 +33,10 @@ async def add(tx: Transaction, numbers: Collection[str]) -> None:
 async def find_recount(tx: Transaction) -> DrugRecount | None:
     """Return where the search resumes, or None if no drug has changed."""
     row = await tx.row("changed_drugs.position")
-    return None if row is None else DrugRecount(row["turn"], *json.loads(row["resumes_at"]))
+    if row is None:
+        return None
+    month, after_key = json.loads(row["resumes_at"])
+    return DrugRecount(requests=row["turn"], month=month, after_key=after_key)
 
 
 async def select_changed(tx: Transaction, numbers: Collection[str]) -> set[str]:
@@ -46,5 +52,6 @@ async def advance(tx: Transaction, recount: DrugRecount) -> bool:
 
 async def finish(tx: Transaction, recount: DrugRecount) -> None:
     """End the search, unless another drug has changed in the meantime."""
-    if await advance(tx, recount):
+    is_still_current = await advance(tx, recount)  # This also locks the row, so that ``add`` must wait.
+    if is_still_current:
         await tx.run("changed_drugs.clear")

@@ -1,5 +1,8 @@
 """Store which prescriptions a pharmacy has moved to another spelling of the same person (rules 104, 105).
 
+For example, a pharmacy corrects JON to JOHN, which changes the patient key. The correction is *followed* if JOHN inherits what
+was stored under JON's key until then, such as reviews.
+
 The projection computes these rows from the versions of the records. ``handlers/patients/corrections.py`` has the rule.
 """
 
@@ -36,7 +39,7 @@ class Correction(NamedTuple):
         return self.dispenser, self.prescription_number
 
     def covers(self, patient_id: str, stored_at: str) -> bool:
-        """Return whether something that was stored under an ID at a time follows this correction."""
+        """Return whether the patient inherits something that was stored under this ID at this time."""
         former_ids = [self.former_key + part for part in ("", *self.former_parts.split())]
         return patient_id in former_ids and stored_at <= self.followed_until
 
@@ -60,14 +63,14 @@ async def load_by_former_keys(tx: Transaction, keys: Collection[str]) -> list[Co
 
 
 async def load_followed(tx: Transaction, keys: Iterable[str]) -> list[Correction]:
-    """Return the corrections that bring something along to these keys."""
+    """Return the corrections through which these keys inherit from a former one."""
     return [Correction._make(row) for key in keys for row in await tx.rows("corrections.followed_to", patient_key=key)]
 
 
 async def replace(tx: Transaction, former_key: str, corrections: Iterable[Correction]) -> None:
     """Replace all corrections of a former key."""
     await tx.run("corrections.drop", former_key=former_key)
-    await tx.insert_all("corrections.add", sorted(correction[:] for correction in corrections))
+    await tx.insert_all("corrections.add", [tuple(correction) for correction in sorted(corrections)])
 
 
 async def drop_between(tx: Transaction, keys: Collection[str]) -> None:

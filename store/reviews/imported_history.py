@@ -1,8 +1,8 @@
-"""Let the projection work on an import without holding up today's fills.
+"""Queue the patients of an import for a recount, so that the projection can work on it without holding up today's fills.
 
-A batch is a message of ``pmp import`` that stores or voids fills, or stores reviews. The patients of a batch are queued instead
-of recounted at once. Like those of the catch-up, they are stale patients with 0 marks, so a new fill makes one today's work.
-Unlike those, they have a first day to recount.
+A *batch* is a message of ``pmp import`` that stores or voids fills, or stores reviews. The projection does not recount a batch's
+patients at once. It queues each with the first day to recount, and takes up that queue after the patients with new fills. A
+queued patient who gets a new fill joins those.
 """
 
 from __future__ import annotations
@@ -13,6 +13,9 @@ from collections.abc import Collection, Mapping, Sequence
 from store.contract import Row, Transaction
 from store.reviews.treatments import RecountMark
 
+_NO_MARKS = 0
+"""Each new fill adds a mark to its patient, and patients with marks are recounted first."""
+
 
 async def load_batch_seqs(tx: Transaction, *, after: int, limit: int) -> list[int]:
     """Return the sequence numbers of the next batches."""
@@ -20,7 +23,7 @@ async def load_batch_seqs(tx: Transaction, *, after: int, limit: int) -> list[in
 
 
 async def find_next_submission(tx: Transaction, *, first: int, upto: int) -> int | None:
-    """Return the sequence number of the first message in a range that may have brought a pharmacy's records, or None."""
+    """Return the sequence number of the first message from ``first`` to ``upto`` that may have a pharmacy's records."""
     row = await tx.row("imported_history.next_submission", first=first, upto=upto)
     return None if row is None else int(row["seq"])
 
@@ -32,7 +35,8 @@ async def load_by_birth_dates(tx: Transaction, days: Collection[str], *, after: 
 
 async def queue_patients(tx: Transaction, days: Mapping[str, str]) -> None:
     """Queue patient keys, each with the first day to recount. Only the projection may call this, between two of its recounts."""
-    await tx.insert_all("imported_history.queue_patient", [(key, 0, day) for key, day in sorted(days.items())])
+    rows = [(key, _NO_MARKS, first_day) for key, first_day in sorted(days.items())]
+    await tx.insert_all("imported_history.queue_patient", rows)
 
 
 async def load_queued(tx: Transaction, *, limit: int) -> list[RecountMark]:

@@ -14,9 +14,16 @@ from store.reviews.treatments import PatientRecord
 
 _PAGE_RECORDS = 2000
 """Comparing so many takes about 40 milliseconds."""
+_FIRST_MESSAGE = Position(seq=1)
 _ENTRY_ORDER = {
-    name: SortColumn(name, starts_after=-1 if name in ("month", "fill_number", "partial_fill") else "")
-    for name in ("month", "patient_key", *FillKey._fields)
+    "month": SortColumn("month", starts_after=-1),
+    "patient_key": SortColumn("patient_key", starts_after=""),
+    "dispenser": SortColumn("dispenser", starts_after=""),
+    "prescription_number": SortColumn("prescription_number", starts_after=""),
+    "filled_on": SortColumn("filled_on", starts_after=""),
+    "fill_number": SortColumn("fill_number", starts_after=-1),
+    "quantity": SortColumn("quantity", starts_after=""),
+    "partial_fill": SortColumn("partial_fill", starts_after=-1),
 }
 
 
@@ -24,19 +31,19 @@ class ComparedFills(NamedTuple):
     """One page of active records."""
 
     indexed_count: int
-    """How many of them are plainly in the index."""
+    """How many of them the index has under the patient key that is stored for their spelling of the name."""
     doubtful: Sequence[Row]
-    """The others."""
+    """The others. SQL cannot compute a patient key, so one with an unusual spelling may still be in the index."""
 
 
 async def compare_fills(tx: Transaction, *, upto: int) -> AsyncIterator[ComparedFills]:
     """Look up the active records of the messages up to ``upto`` in the index."""
-    position = Position(1)
+    position = _FIRST_MESSAGE
     while position.seq <= upto:
         span = await spans.next_span(tx, position, upto=upto, limit=_PAGE_RECORDS)
         doubtful = await tx.rows("index_check.doubtful_fills", **span.parameters)
         (active,) = await tx.rows("index_check.active_fills", **span.parameters)
-        yield ComparedFills(active["number"] - len(doubtful), doubtful)
+        yield ComparedFills(indexed_count=active["number"] - len(doubtful), doubtful=doubtful)
         position = span.end
 
 

@@ -10,7 +10,8 @@ PostgreSQL may commit a smaller number after a greater one. So the projection ta
 the transactions that are running at that time (``Horizon``), and reads up to this number only when those have ended.
 
 A message may take effect long after it was received, because it was deferred or replayed. Such a message is called late.
-Its number is stored, and it is read when it has an outcome.
+Its number is stored, and it is read when it has an outcome. A late message is *parked* while no attempt at it is running, so
+that patient reports need not look for its records.
 """
 
 from __future__ import annotations
@@ -127,13 +128,13 @@ async def mark_read(tx: Transaction, upto: int, *, late: Sequence[int]) -> None:
     """Store that all messages up to ``upto`` are read, except the late ones."""
     await tx.run("stream.pass_to", upto=upto)
     await tx.insert_all("stream.keep_late", [(seq,) for seq in late])
-    if late:
+    if late:  # Unlike ``park``, this skips the messages that are being attempted.
         await tx.run("stream.park", seqs=json.dumps(late))
     await tx.run("unread.forget_read")  # Searches no longer need the temporary index of these messages' patients.
 
 
 async def park(tx: Transaction, seq: int) -> None:
-    """Store that a late message is still without effect after another attempt. Patient reports skip it until it is done."""
+    """Store that a late message is still without effect after the attempt that is ending."""
     await tx.run("stream.set_parked", is_parked=1, seq=seq)
 
 
@@ -155,7 +156,7 @@ async def start_rebuild(tx: Transaction) -> None:
     follows the projection's cursor, so it has missed whatever the projection has missed, and the catch-up repeats it.
     """
     await tx.run("stream.forget_every_late")
-    await tx.run("stream.begin_again")
+    await tx.run("stream.begin_again")  # This resets ``passed_seq``, sets ``rebuild_to``, and increases ``turn``.
     (newest,) = await tx.rows("stream.newest")
     await catch_up.repeat_search(tx, newest_seq=newest["seq"])
 
