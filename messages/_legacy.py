@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from messages.asap.validation_errors import Fault, Finding
 from messages.events import _declared_by
 from messages.message import kinds
 from messages.values.typed import _PHONE, _ZIP, PHONE_ADVICE, normalize_zip, read_phone_with_remark
+
+Found = list[Finding]
+Rest = tuple[Sequence[str], tuple[Sequence[str], ...], Sequence[str], str, int, bool, tuple[Fault, ...]]
 
 
 def read_phone(text: str) -> str:
