@@ -1,0 +1,110 @@
+"""Expand the placeholders in ``store/sql/*.sql``.
+
+Statements do not repeat a fill's columns, but use these placeholders, in which ``d``, ``r`` and ``k`` can be any table
+alias. A list of columns can have an alias too, as in ``{d.fill}``.
+
+* ``{fill}``, ``{fill_key}``, ``{fill_patient}``: all of the fill's leading columns, those of its key, or those of its patient.
+* ``{fill_key = parameters}``: each column of the key equals the parameter of the same name.
+* ``{d.fill_key = r.fill_key}``: two rows have the same key.
+* ``{d.fill_key = k.value}``: a row has the key that the JSON array ``k.value`` holds.
+* ``{seq in span}``, ``{v.superseded_by_seq in span}``: by this column, a row lies in the span (``store/reviews/spans.py``).
+
+``{current_numbers}`` is the numbers that the prescriber of the review ``r`` has today, each after a space. A review counts for
+these too, because they may have been added or corrected since.
+
+``{is_undecided}``, ``{quota}`` and others are the states of an outgoing message (``store/outbox_replies.py``).
+
+These placeholders let both engines share a statement:
+
+* ``ndc {in texts :ndcs}``, ``seq {in integers :seqs}``: the value is an item of the JSON array in that parameter.
+* ``FROM {texts :ndcs} AS asked``: a row for each item of such an array, which is in ``asked.value``.
+* ``CAST(applicant AS {json})``: the type from which ``->>`` reads a field.
+* ``{for_update}``: PostgreSQL locks the selected rows. SQLite has only one writer, so it needs no lock.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Literal, get_type_hints
+
+from store.fill_rows import FILL_COLUMN_NAMES, PATIENT_COLUMN_NAMES, FillKey
+from store.outbox_replies import SQL_FRAGMENTS
+
+_Engine = Literal["sqlite", "postgres"]
+
+_COLUMN_LIST_PLACEHOLDER = re.compile(r"\{(?P<prefix>\w+\.|)(?P<group>fill|fill_key|fill_patient)\}")
+_KEY_CONDITION_PLACEHOLDER = re.compile(
+    r"\{(?P<prefix>\w+\.|)fill_key = (?:parameters|(?P<other_table>\w+)\.fill_key|(?P<json_array>\w+\.value))\}"
+)
+_SPAN_PLACEHOLDER = re.compile(r"\{(?P<prefix>\w+\.|)(?P<column>\w+) in span\}")
+_ARRAY_PLACEHOLDER = re.compile(r"\{in (?P<item_type>texts|integers) (?P<parameter>:\w+)\}")
+_TEXTS_PLACEHOLDER = re.compile(r"\{texts (:\w+)\}")
+_COLUMN_GROUPS = {"fill": FILL_COLUMN_NAMES, "fill_key": FillKey._fields, "fill_patient": PATIENT_COLUMN_NAMES}
+_INTEGER_KEY_COLUMNS = frozenset(name for name, field_type in get_type_hints(FillKey).items() if field_type is int)
+# Parsing the form is slow, so that is left out for the usual review, which was stored with a DEA number and an NPI.
+_CURRENT_NUMBERS = """
+    coalesce((SELECT ' ' || number_key FROM held_credentials WHERE account_id = r.prescriber_id AND credential = 'dea'), '')
+    || CASE WHEN r.prescriber_dea <> '' AND r.prescriber_npi <> '' THEN '' ELSE coalesce((
+        SELECT coalesce(' ' || (CAST(applicant AS {json}) ->> 'npi'), '')
+            || upper(coalesce(' ' || (CAST(applicant AS {json}) ->> 'institution_dea_number') || '-'
+                || ltrim(rtrim(replace(CAST(applicant AS {json}) ->> 'institution_dea_suffix', ' ', ''), '-'), '-'), ''))
+        FROM registrations WHERE registration_id = r.prescriber_id), '') END"""
+
+
+def expand_placeholders(sql: str, engine: _Engine) -> str:
+    """Replace the placeholders, which the module's docstring lists."""
+    sql = sql.replace("{current_numbers}", _CURRENT_NUMBERS)
+    for name, fragment in SQL_FRAGMENTS.items():
+        sql = sql.replace(name, fragment)
+    sql = sql.replace("{json}", "TEXT" if engine == "sqlite" else "jsonb")
+    sql = sql.replace("{for_update}", "" if engine == "sqlite" else "FOR UPDATE")
+    sql = _TEXTS_PLACEHOLDER.sub(lambda placeholder: _format_items(placeholder[1], engine), sql)
+    sql = _ARRAY_PLACEHOLDER.sub(lambda placeholder: _format_array_condition(placeholder, engine), sql)
+    sql = _SPAN_PLACEHOLDER.sub(lambda placeholder: _format_span_condition(placeholder, engine), sql)
+    sql = _COLUMN_LIST_PLACEHOLDER.sub(_format_column_list, sql)
+    return _KEY_CONDITION_PLACEHOLDER.sub(lambda placeholder: _format_key_condition(placeholder, engine), sql)
+
+
+def _format_items(parameter: str, engine: _Engine) -> str:
+    return f"json_each({parameter})" if engine == "sqlite" else f"jsonb_array_elements_text(CAST({parameter} AS jsonb))"
+
+
+def _format_array_condition(placeholder: re.Match[str], engine: _Engine) -> str:
+    item_type, parameter = placeholder.groups()
+    items = _format_items(parameter, engine)
+    if engine == "sqlite":
+        return f"IN (SELECT value FROM {items})"  # noqa: S608 - a name in our own SQL files
+    selection = items if item_type == "texts" else f"value::bigint FROM {items}"
+    return f"= ANY (ARRAY(SELECT {selection}))"
+
+
+def _format_column_list(placeholder: re.Match[str]) -> str:
+    columns = _COLUMN_GROUPS[placeholder["group"]]
+    return ", ".join(placeholder["prefix"] + column for column in columns)
+
+
+def _format_key_condition(placeholder: re.Match[str], engine: _Engine) -> str:
+    comparisons = []
+    for index, column in enumerate(FillKey._fields):
+        if placeholder["other_table"]:
+            value = f"{placeholder['other_table']}.{column}"
+        elif placeholder["json_array"]:
+            value = f"{placeholder['json_array']} ->> {index}"
+            if engine == "postgres" and column in _INTEGER_KEY_COLUMNS:  # PostgreSQL's ->> always returns text.
+                value = f"CAST({value} AS bigint)"
+        else:
+            value = f":{column}"
+        comparisons.append(f"{placeholder['prefix']}{column} = {value}")
+    return " AND ".join(comparisons)
+
+
+def _format_span_condition(placeholder: re.Match[str], engine: _Engine) -> str:
+    prefix, column = placeholder.groups()
+    position = f"({prefix}{column}, {prefix}patient_born_on, {prefix}prescription_number)"
+    condition = (
+        f"{position} >= (:from_seq, :from_born_on, :from_number) AND {position} < (:to_seq, :to_born_on, :to_number)"
+    )
+    if engine == "sqlite":
+        return condition
+    # PostgreSQL greatly overestimates the rows between two row values, and would read the whole table for each span.
+    return f"{condition} AND {prefix}{column} BETWEEN :from_seq AND :to_seq"
