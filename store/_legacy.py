@@ -26,7 +26,7 @@ from store.dispensing.dispensers import Dispenser, load_incomplete, load_submitt
 from store.dispensing.drugs import Drug, DrugEntry, _by_number, encode_entry, resolve_drug
 from store.dispensing.equivalent_keys import (
     EquivalentRecord,
-    _has_key,
+    _build_stored_key,
     _load_equivalents,
     is_other_patient,
     read_key_columns,
@@ -711,8 +711,8 @@ async def find_equivalent(
     """
     candidates = []
     is_key_stored = False
-    for record in await _load_equivalents(tx, key):
-        if _has_key(record, key):
+    for own_key, record in await _load_equivalents(tx, [read_key_columns(key)]):
+        if _build_stored_key(record, own_key) == own_key:
             is_key_stored = True
         elif not is_other_patient(record, last_name, born_on):
             candidates.append(record)

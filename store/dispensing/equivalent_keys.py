@@ -10,7 +10,7 @@ import json
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from store.contract import Transaction, Value
 from store.dispensing.number_holders import StoredFill
@@ -39,8 +39,8 @@ class EquivalentRecord:
 async def load_equivalent_keys(tx: Transaction, keys: Sequence[RecordKey]) -> dict[RecordKey, list[RecordKey]]:
     """Return the keys of the stored records that are equivalent to each of these keys, including the key itself."""
     equivalent_keys = defaultdict(list)
-    for key, record in await _load_all_equivalents(tx, keys):
-        equivalent_keys[key].append((record.dispenser, record.prescription_number, *key[2:]))
+    for key, record in await _load_equivalents(tx, keys):
+        equivalent_keys[key].append(_build_stored_key(record, key))
     return equivalent_keys
 
 
@@ -48,19 +48,17 @@ async def list_other_spellings(
     tx: Transaction, key: Mapping[str, Value], *, last_name: str, born_on: str
 ) -> list[EquivalentRecord]:
     """Return the stored records of the same patient whose keys are equivalent to ``key``, but not equal to it."""
+    own = read_key_columns(key)
     return [
         record
-        for record in await _load_equivalents(tx, key)
-        if not _has_key(record, key) and not is_other_patient(record, last_name, born_on)
+        for _, record in await _load_equivalents(tx, [own])
+        if _build_stored_key(record, own) != own and not is_other_patient(record, last_name, born_on)
     ]
 
 
-def _has_key(record: EquivalentRecord, key: Mapping[str, Value]) -> bool:
-    return (record.dispenser, record.prescription_number) == (key["dispenser"], key["prescription_number"])
-
-
-async def _load_equivalents(tx: Transaction, key: Mapping[str, Value]) -> list[EquivalentRecord]:
-    return [record for _key, record in await _load_all_equivalents(tx, [read_key_columns(key)])]
+def _build_stored_key(record: EquivalentRecord, equivalent_key: RecordKey) -> RecordKey:
+    _dispenser, _prescription_number, filled_on, fill_number, quantity, partial_fill = equivalent_key
+    return record.dispenser, record.prescription_number, filled_on, fill_number, quantity, partial_fill
 
 
 def read_key_columns(key: Mapping[str, Any]) -> FillKey:
@@ -68,13 +66,13 @@ def read_key_columns(key: Mapping[str, Any]) -> FillKey:
     return FillKey._make(key[name] for name in FillKey._fields)
 
 
-async def _load_all_equivalents(tx: Transaction, keys: Sequence[RecordKey]) -> list[tuple[RecordKey, EquivalentRecord]]:
-    asked = [(*key, _list_spellings(key[1]), index) for index, key in enumerate(keys)]
+async def _load_equivalents(tx: Transaction, keys: Sequence[RecordKey]) -> list[tuple[RecordKey, EquivalentRecord]]:
+    asked = [(*key, _list_paddings(FillKey._make(key).prescription_number), index) for index, key in enumerate(keys)]
     rows = await tx.rows("other_numbers.equivalents", asked=json.dumps(asked)) if keys else ()
     return [(keys[index], EquivalentRecord(*values)) for index, *values in rows]
 
 
-def _list_spellings(prescription_number: str) -> list[str]:
+def _list_paddings(prescription_number: str) -> list[str]:
     """Return the number with each possible count of leading zeros. Only a number made of digits is ever padded."""
     if not prescription_number.isdecimal():
         return [prescription_number]
@@ -83,21 +81,26 @@ def _list_spellings(prescription_number: str) -> list[str]:
     return sorted(padded | {prescription_number})
 
 
+class _Patient(NamedTuple):
+    last_name: str
+    born_on: str
+
+    def differs_from(self, other: _Patient) -> bool:
+        """Return whether both the name and the date of birth differ. A revision may correct one, and a void may omit both."""
+        if not (self.born_on and other.born_on):
+            return False
+        return self.born_on != other.born_on and self.last_name.casefold() != other.last_name.casefold()
+
+
 def is_other_patient(record: EquivalentRecord | StoredFill, last_name: str, born_on: str) -> bool:
-    """Return whether both the name and the date of birth differ. A revision may correct one of them."""
-    return _differ_in_both(last_name, born_on, record.patient_last_name, record.patient_born_on)
+    """Return whether a stored record is clearly not about this patient."""
+    return _Patient(last_name, born_on).differs_from(_Patient(record.patient_last_name, record.patient_born_on))
 
 
 def names_other_patient(content: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
-    """Compare the columns of two versions as ``is_other_patient`` does."""
-    return _differ_in_both(*_get_patient(content), *_get_patient(other))
+    """Return whether the columns of two versions are clearly about different patients."""
+    return _read_patient(content).differs_from(_read_patient(other))
 
 
-def _get_patient(content: Mapping[str, Any]) -> tuple[str, str]:
-    return content["patient_last_name"], content["patient_born_on"]
-
-
-def _differ_in_both(last_name: str, born_on: str, other_last_name: str, other_born_on: str) -> bool:
-    if not (born_on and other_born_on):
-        return False
-    return born_on != other_born_on and last_name.casefold() != other_last_name.casefold()
+def _read_patient(content: Mapping[str, Any]) -> _Patient:
+    return _Patient(content["patient_last_name"], content["patient_born_on"])
