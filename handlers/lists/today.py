@@ -1,7 +1,7 @@
 """Define the list behind the administrators' Dashboard: the current state of their daily email (rule 11).
 
 The list has the first rows of every section, or else one page of one section. Reading it neither sends nor changes the email.
-``handlers/digest.py`` explains the sections.
+``handlers.digest`` explains the sections.
 """
 
 from __future__ import annotations

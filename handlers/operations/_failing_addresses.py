@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from typing import Final, NamedTuple
 
 from handlers.digest import TASK_DAYS, DigestContext, DigestEntry
@@ -50,7 +50,7 @@ class _Failure(NamedTuple):
 
 
 async def list_address_tasks(context: DigestContext) -> list[DigestEntry]:
-    """Return a task for each account whose address fails, and count the addresses of neither an account nor a pharmacy."""
+    """Return a task for each account whose address fails, and count the addresses whose owner is unknown."""
     failures = await _load_failures(context)
     entries = [await _describe_account(context, failure) for failure in failures if failure.address.account_id]
     others = [failure for failure in failures if not failure.address.account_id and not failure.dispenser_keys]
@@ -75,12 +75,12 @@ async def _load_failures(context: DigestContext) -> list[_Failure]:
     suppressed_keys = {address.address_key for address in suppressed}
     still_sent = [address for address in forwarded if address.address_key not in suppressed_keys]
     dispensers_by_address = await contact_access.load_open_dispensers(context.tx, context.today)
-    _, period_end = context.since_last
+    period_end = context.since_last.end
     return [
         _Failure(address, problem, sorted(dispensers_by_address.get(address.address_key, ())))
         for problem, addresses in ((_SUPPRESSED, suppressed), (_FORWARDED, still_sent))
         for address in addresses
-        if context.includes_today or address.since_at < period_end
+        if context.is_dashboard or address.since_at < period_end
     ]
 
 
@@ -95,7 +95,7 @@ async def _describe_contact(context: DigestContext, failure: _Failure) -> Digest
     address = failure.address.address_key
     first_key, *other_keys = failure.dispenser_keys
     pharmacy = (await dispensers.load_histories(context.tx, [first_key]))[first_key]
-    name_in_text = "" if context.includes_today else pharmacy.name  # The Dashboard has the name in the link.
+    name_in_text = "" if context.is_dashboard else pharmacy.name  # The Dashboard has the name in the link.
     text = ", ".join(filter(None, (name_in_text, pharmacy.contact_phone, failure.problem.text.format(address))))
     text += await _mention_pharmacies(context, other_keys)
     task = _build_task(context, failure, f"(contact) {address}", text)
@@ -104,29 +104,37 @@ async def _describe_contact(context: DigestContext, failure: _Failure) -> Digest
 
 async def _count_others(context: DigestContext, failures: Sequence[_Failure]) -> list[DigestEntry]:
     """Return one row for each problem. The email counts only the new addresses, because the row names nobody to call."""
-    period_start, _ = context.while_new
-    listed = [failure for failure in failures if context.includes_today or failure.address.since_at >= period_start]
-    if not listed:
+    new_since = context.while_new.start
+    shown = [failure for failure in failures if context.is_dashboard or failure.address.since_at >= new_since]
+    if not shown:
         return []
-    # No open pharmacy uses these addresses, so one that was ever a contact has been replaced, or its pharmacy has closed.
-    contacts = await contact_access.load_open_dispensers(context.tx, date.min)
-    former_contacts = {*contacts, *await contact_changes.load_removed_addresses(context.tx)}
-    needed = [failure for failure in listed if failure.address.address_key not in former_contacts]
+    former_contacts = await _load_former_contacts(context)
+    in_use = [failure for failure in shown if failure.address.address_key not in former_contacts]
     entries = []
     for problem in (_SUPPRESSED, _FORWARDED):
-        if times := [failure.address.since_at for failure in needed if failure.problem == problem]:
-            count = format_count(len(times), "address", "addresses")
-            entries.append(
-                DigestEntry(
-                    f"{count} belonging to a pharmacy, applicant, or other contact{problem.others_suffix}",
-                    task=f"(others){problem.task_suffix}",
-                    newest=format_db_timestamp(max(times)),
-                    number=len(times),
-                    new_number=sum(since_at >= period_start for since_at in times),
-                    since=context.policy.local_date(min(times)),
-                )
-            )
+        if times := [failure.address.since_at for failure in in_use if failure.problem == problem]:
+            entries.append(_describe_others(context, problem, times))
     return entries
+
+
+async def _load_former_contacts(context: DigestContext) -> set[str]:
+    """Return every address that was ever a pharmacy's contact. One that no open pharmacy uses needs no task."""
+    ever_open = await contact_access.load_open_dispensers(context.tx, date.min)
+    return {*ever_open, *await contact_changes.load_removed_addresses(context.tx)}
+
+
+def _describe_others(context: DigestContext, problem: _Problem, failing_since: Sequence[datetime]) -> DigestEntry:
+    """Count addresses whose owner we do not know. It may still be a pharmacy, if the address is not its registered contact."""
+    addresses = format_count(len(failing_since), "address", "addresses")
+    new_since = context.while_new.start
+    return DigestEntry(
+        f"{addresses} belonging to a pharmacy, applicant, or other contact{problem.others_suffix}",
+        task=f"(others){problem.task_suffix}",
+        newest=format_db_timestamp(max(failing_since)),
+        number=len(failing_since),
+        new_number=sum(since_at >= new_since for since_at in failing_since),
+        since=context.policy.local_date(min(failing_since)),
+    )
 
 
 def _build_task(context: DigestContext, failure: _Failure, subject: str, text: str) -> DigestEntry:

@@ -9,26 +9,39 @@ from typing import Final
 from handlers.operations.operator_alerts import OperatorAlert
 from store.contract import Transaction
 from store.messaging import held_messages
+from store.messaging.held_messages import UnfinishedSubmission
 from store.operations.waiting import USUAL_WAIT_MAX
 
 _EFFECT: Final = "Patient reports warn that fills from the sender's pharmacies may be missing."
+_RETRY_SERVICE: Final = "waiting"
+"""The name by which an operator pauses the retries."""
 
 
-async def add_held_fills(tx: Transaction, alerts: list[OperatorAlert], now: datetime) -> list[OperatorAlert]:
+async def escalate_held_fills(tx: Transaction, alerts: list[OperatorAlert], now: datetime) -> list[OperatorAlert]:
     """Make the alert that names the cause urgent, or add one if there is none."""
     failure = await held_messages.find_warned_failure(tx, retried_since=now - USUAL_WAIT_MAX)
     if failure is None:
         return alerts
-    candidates = [alert for alert in alerts if (alert.name, alert.about) == ("many_failures", failure.cause)]
-    if failure.is_dead_letter:
-        candidates += [alert for alert in alerts if alert.name == "failures"]
-    else:
-        same_cause = {("retries_overdue", ""), ("paused", "waiting"), ("failures", failure.cause)}
-        candidates += [alert for alert in alerts if (alert.name, alert.about) in same_cause]
-    if not candidates:
+    cause = _find_cause_alert(alerts, failure)
+    if cause is None:
         text = f"A failed submission is waiting for its next attempt ({failure.code})"
         detail = f"{_EFFECT} Check why it failed, and that retries are not paused."
         return [*alerts, OperatorAlert("failures", "now", text, detail, "pmp status")]
-    cause = candidates[0]
     urgent = replace(cause, urgency="now", detail=f"{cause.detail} {_EFFECT}")
     return [urgent if alert is cause else alert for alert in alerts]
+
+
+def _find_cause_alert(alerts: list[OperatorAlert], failure: UnfinishedSubmission) -> OperatorAlert | None:
+    """Return the alert that explains a failed submission best. That is one about many failures with the same cause."""
+    for alert in alerts:
+        if alert.name == "many_failures" and alert.about == failure.cause:
+            return alert
+    if failure.is_dead_letter:
+        return next((alert for alert in alerts if alert.name == "failures"), None)
+    return next((alert for alert in alerts if _explains_retry(alert, failure)), None)
+
+
+def _explains_retry(alert: OperatorAlert, failure: UnfinishedSubmission) -> bool:
+    are_retries_paused = alert.name == "paused" and alert.about == _RETRY_SERVICE
+    has_same_cause = alert.name == "failures" and alert.about == failure.cause
+    return alert.name == "retries_overdue" or are_retries_paused or has_same_cause

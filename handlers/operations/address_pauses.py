@@ -1,4 +1,8 @@
-"""End the suppressions whose evidence is out of date. The relay does this every few minutes."""
+"""End the suppressions whose evidence is out of date. The relay does this every few minutes.
+
+A *suppression* marks an address as not working. After each of its failures, the address gets no emails for a while, which is a
+*pause*. The suppression ends when an email that was sent after a pause has not bounced.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ from store.messaging import address_pauses, bounces
 from store.messaging.address_pauses import PAUSE_MAX
 
 _RESUME_INTERVAL_MAX = timedelta(hours=1)
-"""A site with a few old suppressions tries them all on the first day."""
+"""The longest time between the ends of two old pauses, so that a site with only a few tries them all on the first day."""
 
 
 async def schedule_earlier_suppressions(tx: Transaction, now: datetime) -> None:
@@ -19,10 +23,13 @@ async def schedule_earlier_suppressions(tx: Transaction, now: datetime) -> None:
     Most of these addresses are dead. They are spread over up to 30 days, or else they would all bounce in the same week, and
     again after every pause.
     """
-    pauses = await address_pauses.list_without_end(tx)
-    for position, pause in enumerate(pauses):
-        interval = min(PAUSE_MAX / len(pauses), _RESUME_INTERVAL_MAX)
-        ends_at = pause.ends_at if pause.ends_at > now else now + position * interval
+    old_pauses = await address_pauses.list_without_end(tx)
+    if not old_pauses:
+        return
+    spacing = min(PAUSE_MAX / len(old_pauses), _RESUME_INTERVAL_MAX)
+    for position, pause in enumerate(old_pauses):
+        regular_end = pause.ends_at  # This is computed from the failure, and is not stored yet.
+        ends_at = regular_end if regular_end > now else now + position * spacing
         await address_pauses.begin(tx, pause, ends_at=ends_at)
 
 

@@ -41,4 +41,6 @@ def _load_help() -> Mapping[str, AlertHelp]:
 
 
 HELP: Final = _load_help()
-"""The help text by alert name. Its keys are the complete list of operator alerts."""
+"""The help text by alert name."""
+ALERT_NAMES: Final = frozenset(HELP)
+"""The names of all operator alerts. An alert exists only if it has a help text."""

@@ -1,8 +1,11 @@
 """Decide from the evidence whether a rejected or bounced email is the fault of the site (this installation) or of its address.
 
 The site is at fault if the mail server accepts nobody, if a large share of the recipients begin to fail, if several begin
-to block us, or if the status names our own address or quota. Such failures are a *wave*. Only onsets are counted, so addresses
-that have been dead for months never add up to a wave, and one that has worked since the last outage is new evidence.
+to block us, or if the status names our own address or quota. Such failures are a *wave*.
+
+Only *onsets* are counted: the first failure of an address that was not failing already. So addresses that have been dead for
+months never add up to a wave. For example, if 1,000 reminders go out and 30 addresses that worked last month bounce with one
+status, that is a wave. If the same 30 have bounced every week, it is not.
 """
 
 from __future__ import annotations
@@ -24,18 +27,18 @@ _DAY = timedelta(days=1)
 _EARLIEST = datetime(2000, 1, 1, tzinfo=UTC)
 
 _WAVE_RECIPIENTS_MIN = 6
-"""A practice that closes can take five mailboxes with it."""
+"""The smallest wave. A practice that closes can take five mailboxes with it."""
 _BLOCKED_RECIPIENTS_MIN = 5
-"""Fewer recipients who begin to block us on one day are a closed practice or their own spam filters."""
-_SHARE_OF_BUSIEST_DAY = 0.02
-"""Addresses that were in use do not die at this rate, but a hospital's mail server can fail for that many."""
-_SHARE_OF_SAME_PERIOD = 0.25
-"""Even addresses that got no email for years do not fail at this rate."""
+"""The smallest block. Fewer recipients who begin to refuse us on one day are a closed practice or their own spam filters."""
+_SUDDEN_SHARE_MIN = 0.02
+"""Onsets of addresses in use are a wave at this share of the busiest day's emails. One hospital can have that many."""
+_ATTEMPTED_SHARE_MIN = 0.25
+"""Any onsets are a wave at this share of the same period's emails. Even long unused addresses do not fail at this rate."""
 _BOUNCE_DAYS_MAX = 6
 BOUNCE_DELAY_MAX = timedelta(days=_BOUNCE_DAYS_MAX)
 """Mail servers give up after five days, so Monday's reminders can bounce on Saturday."""
-_PATIENCE = timedelta(days=2)
-"""An address that still fails after a weekend is at fault. Otherwise outdated addresses would be a wave forever."""
+_BLAME_AFTER = timedelta(days=2)
+"""An address may be blamed once it has failed for longer than a weekend. Otherwise outdated ones would be a wave forever."""
 WAVE_MEMORY = timedelta(days=14)
 """After this time, an address's part in a wave says nothing about its next failure. Weekly emails must fall within it."""
 _DISABLED_OR_FULL = ("2.1", "2.2")  # RFC 3463 §3.3
@@ -65,11 +68,12 @@ async def find_site_fault(
     if finding := await _check_block(tx, failure) or await _check_nobody_accepted(tx, failure):
         return finding
     if is_about_sender_alone(failure.status):
-        return Finding("sender", failure.failed_at, failure.__eq__)
+        return _build_single_finding("sender", failure)
     if failure.onset is not None:
         return await _check_large_share(tx, failure)
-    if earlier and earlier[0].cause is not None and await _is_wave_still_likely(tx, failure):
-        return Finding("continued", failure.failed_at, failure.__eq__)
+    was_last_excused = bool(earlier) and earlier[0].cause is not None
+    if was_last_excused and await _is_wave_still_likely(tx, failure):
+        return _build_single_finding("continued", failure)
     return None
 
 
@@ -101,36 +105,53 @@ async def _check_nobody_accepted(tx: Transaction, failure: Failure) -> Finding |
 
 
 async def _check_large_share(tx: Transaction, failure: Failure) -> Finding | None:
+    """Compare the onsets with this failure's status with the number of emails that we have sent."""
     day = _surround(failure.failing_since, _DAY)
-    week = Period(day.since, day.until + BOUNCE_DELAY_MAX)
-    recipients = await mail_failures.count_recipients(tx, failure.status, week, limit=_WAVE_RECIPIENTS_MIN)
-    if recipients < _WAVE_RECIPIENTS_MIN:
+    if not await _has_enough_recipients(tx, failure.status, day):
         return None  # This spares most failures the counting of a week's emails.
     # Emails in progress count too. Otherwise the first few unknown mailboxes of a large mailing would be a wave.
     in_progress = await outbox.count_emails_in_progress(tx, failure.failed_at)
-    needed = _compute_share(await _count_busiest_day(tx, failure.failed_at) + in_progress, _SHARE_OF_BUSIEST_DAY)
-    if await mail_failures.count_sudden_onsets(tx, failure.status, day, limit=needed) >= needed:
+    if await _have_many_stopped_working(tx, failure, day, in_progress):
         return _build_finding("large_share", failure.status, day)
     for period in (day, _surround(failure.failing_since, _HOUR)):
-        emails = await outbox.count_sent_emails(tx, period.since, period.until) + in_progress
-        needed = _compute_share(emails, _SHARE_OF_SAME_PERIOD)
-        if await mail_failures.count_attempted_onsets(tx, failure.status, period, limit=needed) >= needed:
+        if await _have_many_attempts_failed(tx, failure.status, period, in_progress):
             return _build_finding("large_share", failure.status, period)
     return None
 
 
-async def _count_busiest_day(tx: Transaction, until: datetime) -> int:
-    day_ends = [until - days * _DAY for days in range(-1, _BOUNCE_DAYS_MAX)]
-    return max([await outbox.count_sent_emails(tx, end - _DAY, end) for end in day_ends])
+async def _has_enough_recipients(tx: Transaction, status: str, sent: Period) -> bool:
+    """Return whether enough addresses for a wave have failed in the time in which a period's emails can bounce."""
+    bounced = Period(sent.since, sent.until + BOUNCE_DELAY_MAX)
+    return await mail_failures.count_recipients(tx, status, bounced, limit=_WAVE_RECIPIENTS_MIN) >= _WAVE_RECIPIENTS_MIN
+
+
+async def _have_many_stopped_working(tx: Transaction, failure: Failure, period: Period, in_progress: int) -> bool:
+    """Apply the low threshold, which ignores addresses whose last email was long ago."""
+    emails = await _count_busiest_day(tx, failure.failed_at) + in_progress
+    needed = _compute_wave_size(emails, _SUDDEN_SHARE_MIN)
+    return await mail_failures.count_sudden_onsets(tx, failure.status, period, limit=needed) >= needed
+
+
+async def _have_many_attempts_failed(tx: Transaction, status: str, period: Period, in_progress: int) -> bool:
+    """Apply the high threshold, which counts every address that we tried to reach in the period."""
+    emails = await outbox.count_sent_emails(tx, period.since, period.until) + in_progress
+    needed = _compute_wave_size(emails, _ATTEMPTED_SHARE_MIN)
+    return await mail_failures.count_attempted_onsets(tx, status, period, limit=needed) >= needed
+
+
+async def _count_busiest_day(tx: Transaction, failed_at: datetime) -> int:
+    """Return the most emails of one day, among the day after a failure and those before it whose emails could still bounce."""
+    day_starts = [failed_at - days * _DAY for days in range(_BOUNCE_DAYS_MAX + 1)]
+    return max([await outbox.count_sent_emails(tx, start, start + _DAY) for start in day_starts])
 
 
 async def _is_wave_still_likely(tx: Transaction, failure: Failure) -> bool:
     """Return whether it is too early to blame an address that began to fail in a wave, or too few emails were delivered."""
-    if failure.failed_at < failure.failing_since + _PATIENCE:
+    if failure.failed_at < failure.failing_since + _BLAME_AFTER:
         return True
     since = max(failure.failing_since, failure.failed_at - WAVE_MEMORY)
     emails = await outbox.count_sent_emails(tx, since, failure.failed_at)
-    needed = int(emails * _SHARE_OF_SAME_PERIOD) + 1
+    needed = int(emails * _ATTEMPTED_SHARE_MIN) + 1
     day = _surround(failure.failed_at, _DAY)
     return await mail_failures.count_recipients(tx, failure.status, day, limit=needed) >= needed
 
@@ -140,17 +161,24 @@ async def keeps_failing(tx: Transaction, failures: Sequence[Failure], failures_m
 
     ``failures`` begins with the newest. They may be months apart, because some users get few emails.
     """
-    newest = failures[0]
+    span = _find_failure_span(failures, failures_max)
+    if span is None:
+        return False
+    newest, oldest = span[0], span[-1]
+    bounce_count = sum(not failure.is_rejection for failure in span)
+    sent_times = await mail_failures.list_sent_times(tx, newest.address_key, newest.failed_at, limit=bounce_count + 1)
+    has_received_one = sum(sent_at > oldest.failed_at for sent_at in sent_times) > bounce_count
+    any_delivered_at = await mail_failures.find_delivery(tx, "after", oldest.failed_at - BOUNCE_DELAY_MAX)
+    return not has_received_one and any_delivered_at is not None
+
+
+def _find_failure_span(failures: Sequence[Failure], count_min: int) -> Sequence[Failure] | None:
+    """Return the fewest recent failures that are enough in number and in duration to blame an address."""
+    began_by = failures[0].failed_at - _BLAME_AFTER
     for count, oldest in enumerate(failures, start=1):
-        if count >= failures_max and oldest.failed_at <= newest.failed_at - _PATIENCE:
-            bounce_count = sum(not failure.is_rejection for failure in failures[:count])
-            sent_times = await mail_failures.list_sent_times(
-                tx, newest.address_key, newest.failed_at, limit=bounce_count + 1
-            )
-            has_received = sum(sent_at > oldest.failed_at for sent_at in sent_times) > bounce_count
-            delivered_at = await mail_failures.find_delivery(tx, "after", oldest.failed_at - BOUNCE_DELAY_MAX)
-            return not has_received and delivered_at is not None
-    return False
+        if count >= count_min and oldest.failed_at <= began_by:
+            return failures[:count]
+    return None
 
 
 def is_about_mailbox(status: str | None) -> bool:
@@ -163,17 +191,15 @@ def is_about_mailbox(status: str | None) -> bool:
 
 
 async def count_wave_recipients(tx: Transaction, state: Status) -> dict[str, int]:
-    """Return the number of affected recipients for each status that has caused a wave in the last day, or a block.
-
-    ``state`` is not a bounce status, but a snapshot of the system's activity, which was taken at ``seen_at``.
-    """
+    """Return the number of affected recipients for each status that has caused a wave in the last day, or a block."""
+    now = state.seen_at
     recipients = {
         excused.status or UNDEFINED_STATUS: excused.recipients
-        for excused in await mail_failures.list_excused(tx, state.seen_at - _DAY)
+        for excused in await mail_failures.list_excused(tx, now - _DAY)
         # A few dead addresses are caught in every outage. Their retries must not prolong its alert.
         if excused.has_finding or excused.recipients >= _WAVE_RECIPIENTS_MIN
     }
-    for status, number in (await count_blocked_recipients(tx, state.seen_at)).items():
+    for status, number in (await count_blocked_recipients(tx, now)).items():
         recipients[status] = max(number, recipients.get(status, 0))
     return {status: min(number, COUNTED_MAX) for status, number in recipients.items() if number}
 
@@ -183,9 +209,14 @@ def _build_finding(cause: Cause, status: str, period: Period) -> Finding:
     return Finding(cause, period.since, lambda other: other.status == status and other.failing_since in period)
 
 
+def _build_single_finding(cause: Cause, failure: Failure) -> Finding:
+    """Return a finding that excuses only this failure."""
+    return Finding(cause, failure.failed_at, lambda other: other == failure)
+
+
 def _surround(moment: datetime, distance: timedelta) -> Period:
     return Period(moment - distance, moment + distance)
 
 
-def _compute_share(emails: int, share: float) -> int:
+def _compute_wave_size(emails: int, share: float) -> int:
     return max(ceil(emails * share), _WAVE_RECIPIENTS_MIN)

@@ -1,10 +1,14 @@
-"""The sections of the administrators' daily digest that cover the license list, failures and the audit trail."""
+"""The sections of the administrators' daily digest that cover the license list, failures and the audit trail.
+
+They are in the order of the email. The first argument is a section's place among those of all features. It is also stored, so
+it never changes, and neither does a ``key``.
+"""
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from datetime import datetime, timedelta
+from datetime import timedelta
 
 from handlers.digest import (
     DigestContext,
@@ -14,27 +18,18 @@ from handlers.digest import (
     first_rows,
     follow_up_section,
     format_on_demand,
-    format_times,
     query_rows,
 )
 from handlers.operations import license_lists, unverified_registrations
 from handlers.operations._failing_addresses import list_address_tasks, list_contact_tasks
-from handlers.operations._section_alerts import SECTION_UNAVAILABLE
-from handlers.operations.alert_checks import UPLOAD_ALERTS
-from handlers.operations.alert_keys import COMPONENT_FAILS, describe_component, parse_alert_key
-from handlers.operations.component_failures import is_confirmed, select_current
-from handlers.program.dates import format_count
+from handlers.operations._failure_rows import describe_dead_letters, describe_unsent_emails, list_failing_components
 from messages.values.date_display import format_date
 from store.accounts import license_holds
 from store.accounts.license_lists import count_awaiting, load_awaiting
 from store.contract import format_db_timestamp
-from store.operations import audit, failures, flow, overview, queue_samples
-from store.operations.failures import Failure
-from store.operations.flow import Process
-from store.operations.overview import FailureGroup, OutboxCount
+from store.operations import audit, overview
 
 _FORWARD = "Please forward this list to your system administrator."
-_UNSENT_STATE_TEXTS = {"held": "on hold", "refused": "rejected"}
 _ENDED_SANCTION_LISTED_FOR = timedelta(days=30)
 """By then, four more weekly lists have confirmed the end of a sanction."""
 
@@ -140,20 +135,25 @@ async def unconfirmed_expirations(context: DigestContext) -> SectionRows:
     )
 
 
+@follow_up_section(79, "Failing system components", _FORWARD, key="failing")
+async def failing(context: DigestContext) -> list[DigestEntry]:
+    """Return the components that are failing now. An unavailable section has its own notice."""
+    return await list_failing_components(context)
+
+
 @follow_up_section(80, "Messages that could not be processed", _FORWARD, key="dead-letters")
 async def dead_letters(context: DigestContext) -> list[DigestEntry]:
     """Return the open dead letters by cause."""
-    _, period_end = context.since_last
-    causes = await overview.group_dead_letters(context.tx, period_end)
-    return [_describe_cause(cause, context) for cause in causes]
+    causes = await overview.group_dead_letters(context.tx, context.since_last.end)
+    return [describe_dead_letters(cause, context) for cause in causes]
 
 
 @follow_up_section(81, "Emails that were not sent", _FORWARD, key="mails-not-left")
 async def mails_not_left(context: DigestContext) -> list[DigestEntry]:
     """Return how many emails are held, and how many were refused since the last business day."""
-    period_start, period_end = context.while_new
-    counts = await overview.count_unsent_emails(context.tx, refused_since=period_start, refused_until=period_end)
-    return [_describe_unsent_emails(emails, context) for emails in counts]
+    period = context.while_new
+    counts = await overview.count_unsent_emails(context.tx, refused_since=period.start, refused_until=period.end)
+    return [describe_unsent_emails(emails, context) for emails in counts]
 
 
 @follow_up_section(
@@ -184,70 +184,6 @@ async def addresses_marked(context: DigestContext) -> list[DigestEntry]:
 async def bouncing_contacts(context: DigestContext) -> list[DigestEntry]:
     """Return the pharmacies with a contact whose emails bounce, unless the contact's account is listed instead."""
     return await list_contact_tasks(context)
-
-
-def _describe_cause(cause: FailureGroup, context: DigestContext) -> DigestEntry:
-    text = f"{format_count(cause.count, 'message')} of type {cause.kind} failed with error {cause.code}"
-    text += _format_age(cause, context)
-    since = context.policy.local_date(cause.oldest_at)
-    newest = format_db_timestamp(cause.newest_at)
-    return DigestEntry(text, task=cause.cause, newest=newest, number=cause.count, since=since)
-
-
-def _describe_unsent_emails(emails: OutboxCount, context: DigestContext) -> DigestEntry:
-    state = _UNSENT_STATE_TEXTS.get(emails.state, emails.state)
-    text = f"{format_count(emails.count, 'email')} {state}{_format_age(emails, context)}"
-    since = context.policy.local_date(emails.oldest_at) if emails.oldest_at else None
-    return DigestEntry(text, task=emails.state, newest=emails.newest_at, number=emails.count, since=since)
-
-
-def _format_age(group: FailureGroup | OutboxCount, context: DigestContext) -> str:
-    return "" if context.includes_today else f" (oldest: {context.ago(group.oldest_at or context.now)})"
-
-
-@follow_up_section(79, "Failing system components", _FORWARD, key="failing")
-async def failing(context: DigestContext) -> list[DigestEntry]:
-    """Return the components that are failing now. An unavailable section has its own notice."""
-    since, _ = context.since_last
-    processes = await flow.list_processes(context.tx, since=since)
-    now = _estimate_time(context, processes)
-    relay_delay = failures.measure_relay_delay(await queue_samples.load(context.tx), now)
-    stored = await failures.list_lasting(context.tx, after=since, relay_delay=relay_delay)
-    return [
-        _describe_failure(failure, context)
-        for failure in select_current(stored, processes, now)
-        if _is_task(failure, now, relay_delay)
-    ]
-
-
-def _estimate_time(context: DigestContext, processes: Sequence[Process]) -> datetime:
-    """Return the current time. The email's job sees the beginning of its day, so it takes that day's last heartbeat."""
-    if context.includes_today:
-        return context.now
-    heartbeats = [
-        process.seen_at for process in processes if context.policy.local_date(process.seen_at) == context.today
-    ]
-    return max([context.now, *heartbeats])
-
-
-def _is_task(failure: Failure, now: datetime, relay_delay: timedelta) -> bool:
-    """Return False for a health check that raises no alert, such as that of a stopped process."""
-    alert = parse_alert_key(failure.part).alert
-    if alert == SECTION_UNAVAILABLE:
-        return False
-    return alert == COMPONENT_FAILS or alert in UPLOAD_ALERTS or is_confirmed(failure, now, relay_delay)
-
-
-def _describe_failure(failure: Failure, context: DigestContext) -> DigestEntry:
-    since = context.policy.local_date(failure.since_at)
-    component = describe_component(failure.part)
-    job = component.removeprefix("scheduled job ")
-    subject = f"The component “{component}”" if job == component else f"The scheduled job “{job}”"
-    text = f"{subject} has failed {format_times(failure.failures)} since {format_date(since)}"
-    text += f" (error: {failure.error.removesuffix('.')})"
-    return DigestEntry(
-        text, task=failure.part, newest=format_db_timestamp(failure.since_at), since=since, is_urgent=True
-    )
 
 
 @digest_section(

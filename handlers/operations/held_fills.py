@@ -36,6 +36,9 @@ _OUR_FAILURES: Final = frozenset(
         "replayed",
     }
 )
+"""The error codes for which we are to blame, and not the sender."""
+_UNREADABLE_CODES: Final = frozenset({"body_sealed", "body_too_large"})
+"""These errors say only that we could not read a body here. Any other shows that it is invalid."""
 _ARCHIVE_SIGNATURES: Final = (b"PK", b"\x1f\x8b")
 _READ_BYTES_MAX: Final = 256 * 1024
 """This fits the zero reports of a thousand pharmacies. A larger submission is not read, because its size may be why it failed."""
@@ -63,13 +66,18 @@ async def find_held_fills(tx: Transaction, register: Mapping[str, Dispenser], no
 
 async def classify_hold(context: Context, envelope: Envelope, code: str, *, is_dead_letter: bool) -> Hold:
     """Return how we hold the fills of a message that has failed or waits with this error code."""
-    model = kinds().get(envelope.kind)
-    has_records = model is not None and model.after_failover == "submission" and model is not DispensationZeroReported
-    if code not in _OUR_FAILURES or not has_records:
+    if code not in _OUR_FAILURES or not _carries_fills(envelope.kind):
         return "none"
     if not await may_send(context, envelope) or not _may_contain_fills(context, envelope):
         return "none"
-    return "failed" if is_dead_letter or code == "replayed" else "retry"
+    was_dead_letter = code == "replayed"  # An operator has replayed it, but it has not been processed yet.
+    return "failed" if is_dead_letter or was_dead_letter else "retry"
+
+
+def _carries_fills(kind: str) -> bool:
+    """Return whether this kind of message is a pharmacy's submission, other than a zero report."""
+    model = kinds().get(kind)
+    return model is not None and model.after_failover == "submission" and model is not DispensationZeroReported
 
 
 def _may_contain_fills(context: Context, envelope: Envelope) -> bool:
@@ -78,14 +86,16 @@ def _may_contain_fills(context: Context, envelope: Envelope) -> bool:
         return True
     try:
         file = get_file(decode(open_body(envelope, context.programme.vault), Limits()))
-        return file is None or _may_have_records(context, file)
+        if file is None:  # A valid message that is not a file consists of its records.
+            return True
+        return _file_may_have_fills(context, file)
     except Permanent as error:
-        return error.code in ("body_sealed", "body_too_large")
+        return error.code in _UNREADABLE_CODES
     except Exception:  # noqa: BLE001 - This may be the very bug for which the message is held.
         return True
 
 
-def _may_have_records(context: Context, file: bytes) -> bool:
+def _file_may_have_fills(context: Context, file: bytes) -> bool:
     reader = FileReader(file, CheckRules(context.today, body_bytes_max=_READ_BYTES_MAX))
     if reader.header is None:  # Only our small limit may have kept it from being read.
         return len(file) > _READ_BYTES_MAX or file.startswith(_ARCHIVE_SIGNATURES)

@@ -2,6 +2,9 @@
 
 Each daily email stores which items every section had. An item is new if the previous email lacked it, or if it has had a later
 event since. It stays new through the next business day's email, so that Monday's email covers the weekend.
+
+For example, a task that first appears on Saturday is new in Saturday's, Sunday's and Monday's emails, because all three compare
+it with Friday's. That day is the *baseline*.
 """
 
 from __future__ import annotations
@@ -21,18 +24,32 @@ from store.operations import digest_sections
 Highlight = Literal["urgent", "newly late", "new", "late"]
 """Why a row stands out. A row that was late before is only marked, and keeps its place among the rest."""
 
-_RANKED_FIRST: Final[Sequence[Highlight]] = ("urgent", "newly late", "new")
+HighlightCounts = Counter[Highlight | None]
+"""How many items have each highlight. None counts those that have none."""
+
+_RANKS: Final[Mapping[Highlight | None, int]] = {"urgent": 0, "newly late": 1, "new": 2, "late": 3, None: 3}
+_LAST_RANK: Final = _RANKS[None]
 
 
 class _Listing(NamedTuple):
     """What an email knew about an item."""
 
-    newest: str
+    latest_event: str
+    """The item's ``DigestEntry.newest`` at that time."""
     new_on: str
     """The ISO date of the email in which the item, or its latest event, first appeared."""
 
 
 Listings = Mapping[str, _Listing]
+"""The items of a section in one email, by their ``DigestEntry.identity``."""
+
+
+class _SectionRank(NamedTuple):
+    """The sort key of a section of tasks."""
+
+    rank: int
+    is_behind_peers: bool
+    """Whether it follows the leading sections of the same rank."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,14 +58,15 @@ class HighlightedRows:
 
     rows: SectionRows
     entries: Sequence[tuple[DigestEntry, Highlight | None]]
+    """All rows, whereas ``rows`` has loaded only the first ones."""
 
-    def count(self) -> Counter[Highlight | None]:
-        """Return how many items have each highlight."""
-        counts: Counter[Highlight | None] = Counter()
+    def count(self) -> HighlightCounts:
+        """Count the items. Of a new row that stands for five items, only two may be new, for example."""
+        counts: HighlightCounts = Counter()
         for entry, highlight in self.entries:
-            number = entry.new_number if highlight == "new" and entry.new_number else entry.number
-            counts[highlight] += number
-            counts[None] += entry.number - number
+            highlighted_count = entry.new_number if highlight == "new" and entry.new_number else entry.number
+            counts[highlight] += highlighted_count
+            counts[None] += entry.number - highlighted_count
         return counts
 
     @property
@@ -57,22 +75,23 @@ class HighlightedRows:
         return _rank_counts(self.count())
 
 
-def find_baseline(context: DigestContext) -> date:
-    """Return the last business day whose email the reader has had. Whatever appeared later is new."""
-    return context.baseline_on
-
-
-def rank_section(section: Section, counts: Counter[Highlight | None]) -> tuple[int, bool]:
-    """Return the sort key of a section of tasks. Among the rest, sections with late rows come first."""
+def rank_section(section: Section, counts: HighlightCounts) -> _SectionRank:
+    """Return the sort key of a section of tasks."""
     rank = _rank_counts(counts)
-    is_leading = section.leads_when_urgent if counts["urgent"] else rank == _rank(None) and counts["late"] > 0
-    return rank, not is_leading
+    if counts["urgent"]:
+        return _SectionRank(rank, is_behind_peers=not section.leads_when_urgent)
+    if rank == _LAST_RANK:
+        return _SectionRank(rank, is_behind_peers=not counts["late"])
+    return _SectionRank(rank, is_behind_peers=True)
 
 
 async def load_listings(context: Context, section: Section) -> Listings:
     """Return the items that a section had in the last email."""
-    stored = await digest_sections.load(context.tx, digest_sections.HIGHLIGHTS_OFFSET + section.place)
-    return {item: _Listing(*fields) for item, fields in json.loads(stored[1]).items()} if stored else {}
+    stored = await digest_sections.load(context.tx, _locate_listings(section))
+    if stored is None:
+        return {}
+    _, listings_json = stored
+    return {identity: _Listing(*fields) for identity, fields in json.loads(listings_json).items()}
 
 
 async def update_listings(context: DigestContext, section: Section, rows: SectionRows) -> Listings:
@@ -83,9 +102,10 @@ async def update_listings(context: DigestContext, section: Section, rows: Sectio
     for entry in await rows.read(0, rows.row_count):
         listing = _find_listing(earlier, entry)
         # A stored date is in the future if the clock was wrong.
-        listings[entry.identity] = _Listing(entry.newest, min(listing.new_on, today) if listing else today)
+        new_on = min(listing.new_on, today) if listing else today
+        listings[entry.identity] = _Listing(entry.newest, new_on)
     if listings != earlier:
-        context.writes.append(partial(_store, section=section, listings=listings))
+        context.writes.append(partial(_store_listings, section=section, listings=listings))
     return listings
 
 
@@ -93,32 +113,37 @@ async def highlight_rows(
     context: DigestContext, section: Section, rows: SectionRows, listings: Listings
 ) -> HighlightedRows:
     """Order the rows by their rank. Within a rank, the section's own order stays."""
-    all_entries = await rows.read(0, rows.row_count)
+    entries = await rows.read(0, rows.row_count)
     if section.leads_when_urgent:
-        # Only the first urgent rows are shown, and a ban that was reported late would otherwise be behind the backlog.
-        baseline = find_baseline(context).isoformat()
-        all_entries = sorted(all_entries, key=lambda entry: not _is_new(entry, listings, baseline))
-    entries = list(zip(all_entries, choose_highlights(context, section, all_entries, listings), strict=True))
+        entries = _put_new_first(context, entries, listings)
+    highlighted = list(zip(entries, choose_highlights(context, section, entries, listings), strict=True))
     if section.is_standing:  # Its first rows are the worst cases, and not the latest.
-        return HighlightedRows(rows, entries)
-    entries.sort(key=lambda pair: _rank(pair[1]))
-    return HighlightedRows(first_rows([entry for entry, _ in entries], rows.number), entries)
+        return HighlightedRows(rows, highlighted)
+    highlighted.sort(key=_rank_row)
+    return HighlightedRows(first_rows([entry for entry, _ in highlighted], rows.number), highlighted)
+
+
+def _put_new_first(context: DigestContext, entries: Sequence[DigestEntry], listings: Listings) -> list[DigestEntry]:
+    """Keep a new urgent row from being hidden behind a backlog of old ones, because the email shows only the first few."""
+    baseline = context.baseline_on.isoformat()
+    return sorted(entries, key=lambda entry: not _is_new(entry, listings, baseline))
 
 
 def choose_highlights(
     context: DigestContext, section: Section, entries: Sequence[DigestEntry], listings: Listings
 ) -> list[Highlight | None]:
     """Return the highlight of each row."""
-    baseline = find_baseline(context).isoformat()
+    baseline = context.baseline_on.isoformat()
     return [_choose_highlight(entry, is_new=section.is_news or _is_new(entry, listings, baseline)) for entry in entries]
 
 
-def estimate_counts(context: DigestContext, rows: SectionRows, listings: Listings) -> Counter[Highlight | None]:
+def estimate_counts(context: DigestContext, rows: SectionRows, listings: Listings) -> HighlightCounts:
     """Count the new rows of a list that is too long to read: those of the last email, and as many as it has grown by since."""
-    baseline = find_baseline(context).isoformat()
+    baseline = context.baseline_on.isoformat()
     new_in_email = sum(listing.new_on > baseline for listing in listings.values())
-    growth = max(rows.number - len(listings), 0)
-    return Counter({"new": min(new_in_email + growth, rows.number)})
+    item_count = rows.number
+    growth = max(item_count - len(listings), 0)
+    return Counter({"new": min(new_in_email + growth, item_count)})
 
 
 def count_days_waiting(context: DigestContext, entry: DigestEntry, listings: Listings) -> int:
@@ -131,7 +156,7 @@ def count_days_waiting(context: DigestContext, entry: DigestEntry, listings: Lis
 def _find_listing(listings: Listings, entry: DigestEntry) -> _Listing | None:
     """Return an item's listing, unless the item has had a later event."""
     listing = listings.get(entry.identity)
-    return listing if listing and listing.newest >= entry.newest else None
+    return listing if listing and listing.latest_event >= entry.newest else None
 
 
 def _is_new(entry: DigestEntry, listings: Listings, baseline: str) -> bool:
@@ -149,15 +174,18 @@ def _choose_highlight(entry: DigestEntry, *, is_new: bool) -> Highlight | None:
     return "newly late" if entry.is_late else "new"
 
 
-def _rank(highlight: Highlight | None) -> int:
-    return _RANKED_FIRST.index(highlight) if highlight in _RANKED_FIRST else len(_RANKED_FIRST)
+def _rank_row(row: tuple[DigestEntry, Highlight | None]) -> int:
+    _, highlight = row
+    return _RANKS[highlight]
 
 
-def _rank_counts(counts: Counter[Highlight | None]) -> int:
-    return min((_rank(highlight) for highlight, count in counts.items() if count), default=_rank(None))
+def _rank_counts(counts: HighlightCounts) -> int:
+    return min((_RANKS[highlight] for highlight, count in counts.items() if count), default=_LAST_RANK)
 
 
-async def _store(context: Context, section: Section, listings: Listings) -> None:
-    await digest_sections.save(
-        context.tx, digest_sections.HIGHLIGHTS_OFFSET + section.place, context.today, json.dumps(listings)
-    )
+def _locate_listings(section: Section) -> int:
+    return digest_sections.HIGHLIGHTS_OFFSET + section.place
+
+
+async def _store_listings(context: Context, section: Section, listings: Listings) -> None:
+    await digest_sections.save(context.tx, _locate_listings(section), context.today, json.dumps(listings))

@@ -38,7 +38,7 @@ def select_overdue_accounts(policy: Policy, roles: Roles, today: date) -> Awaiti
     cutoff = today - _OVERDUE_AFTER
     if policy.renewals_by_message or cutoff < policy.first_day:
         return None
-    return _select(roles, lapses_by=cutoff, listed_before=cutoff)
+    return _build_filter(roles, lapses_by=cutoff, listed_before=cutoff)
 
 
 async def find_alert(tx: Transaction, policy: Policy, roles: Roles, today: date) -> OperatorAlert | None:
@@ -47,25 +47,38 @@ async def find_alert(tx: Transaction, policy: Policy, roles: Roles, today: date)
         return alert
     if policy.renewals_by_message:
         return None
-    overdue = select_overdue_accounts(policy, roles, today)
-    if overdue and (accounts := await _describe_count(tx, overdue)):
-        text = f"Expired registrations are still unconfirmed after {_OVERDUE_AFTER.days} days ({accounts})"
-        return _build_alert(
-            "licenses_unconfirmed", text, "Load a current license list that includes them.", stage="overdue"
-        )
-
-    expired = _select(roles, lapses_by=today, listed_before=today - _AGE_MAX_AFTER_EXPIRATION)
-    if accounts := await _describe_count(tx, expired):
-        text = f"A new license list is needed because registrations have expired ({accounts})"
-        return _build_alert(
-            "licenses_stale", text, "The accounts stay active until a list shows who has renewed.", stage="expired"
-        )
-
+    if alert := await _check_overdue(tx, policy, roles, today) or await _check_expired(tx, roles, today):
+        return alert
     newest = await license_lists.get_newest(tx)
     if newest is None:
         return None
-    alert = await _check_suspended(tx, newest, today) or await _check_expiring(tx, policy, roles, newest, today)
-    return alert or _check_age(newest, today)
+    return (
+        await _check_suspended(tx, newest, today)
+        or await _check_expiring(tx, policy, roles, newest, today)
+        or _check_age(newest, today)
+    )
+
+
+async def _check_overdue(tx: Transaction, policy: Policy, roles: Roles, today: date) -> OperatorAlert | None:
+    """Return an alert if expirations have been unconfirmed for so long that administrators must check them."""
+    overdue = select_overdue_accounts(policy, roles, today)
+    accounts = await _describe_count(tx, overdue) if overdue else None
+    if accounts is None:
+        return None
+    text = f"Expired registrations are still unconfirmed after {_OVERDUE_AFTER.days} days ({accounts})"
+    detail = "Load a current license list that includes them."
+    return _build_alert("licenses_unconfirmed", text, detail, stage="overdue")
+
+
+async def _check_expired(tx: Transaction, roles: Roles, today: date) -> OperatorAlert | None:
+    """Return an alert if registrations have expired, and no recent list has them."""
+    expired = _build_filter(roles, lapses_by=today, listed_before=today - _AGE_MAX_AFTER_EXPIRATION)
+    accounts = await _describe_count(tx, expired)
+    if accounts is None:
+        return None
+    text = f"A new license list is needed because registrations have expired ({accounts})"
+    detail = "The accounts stay active until a list shows who has renewed."
+    return _build_alert("licenses_stale", text, detail, stage="expired")
 
 
 def _check_age(newest: LicenseList, today: date) -> OperatorAlert | None:
@@ -84,7 +97,7 @@ async def _check_expiring(
     if (newest.listed_on or date.min) >= listed_before:
         return None
     horizon = today + timedelta(days=max(policy.credential_warning_days, default=0) + _LEAD_DAYS)
-    if accounts := await _describe_count(tx, _select(roles, lapses_by=horizon, listed_before=listed_before)):
+    if accounts := await _describe_count(tx, _build_filter(roles, lapses_by=horizon, listed_before=listed_before)):
         text = f"A new license list is needed because registrations will expire soon ({accounts})"
         age = f"dated {format_date(newest.listed_on)}" if newest.listed_on else "undated"
         return _build_alert(
@@ -97,12 +110,16 @@ async def _check_expiring(
 
 
 async def _check_holds(tx: Transaction, roles: Roles) -> OperatorAlert | None:
-    """Return an alert if many rows are held, or if so many are pending that the rest of their list cannot make up for it."""
+    """Return an alert if many rows are held, or if so many are pending that the rest of their list cannot make up for it.
+
+    A row is *pending* while its list is incomplete, and *held* if the list is implausible. Neither changes an account.
+    """
     counts = await license_holds.count_accounts(tx)
     if counts.total() < HELD_ACCOUNTS_MIN:
         return None
-    is_held = counts["held"] >= HELD_ACCOUNTS_MIN
-    if not is_held and not is_implausible(counts.total(), await license_lists.count_active(tx, roles.needing("csp"))):
+    are_many_held = counts["held"] >= HELD_ACCOUNTS_MIN
+    needs_operator = are_many_held or is_implausible(counts.total(), await _count_prescribers(tx, roles))
+    if not needs_operator:
         return None
     text = f"A license list would suspend or reinstate too many prescribers, so this is on hold ({counts.total():,} accounts)"
     detail = f"Load the current list. If this one is right, use --confirm-suspensions {counts.total()} instead."
@@ -133,14 +150,19 @@ async def find_absence_alert(tx: Transaction, policy: Policy, roles: Roles, now:
     count = sum(account.is_absent for account in unverified)
     if count < _ABSENT_ACCOUNTS_MIN:
         return None
-    if count <= _ABSENT_SHARE_MAX * await license_lists.count_active(tx, roles.needing("csp")):
+    if count <= _ABSENT_SHARE_MAX * await _count_prescribers(tx, roles):
         return None
     days = unverified_registrations.ABSENT_AFTER.days
     text = f"The license lists of the last {days} days lack many registrations ({count:,} accounts)"
     return _build_alert("licenses_missing", text, "Check whether the list is cut short or filtered.", stage="")
 
 
-def _select(roles: Roles, *, lapses_by: date, listed_before: date) -> AwaitingFilter:
+async def _count_prescribers(tx: Transaction, roles: Roles) -> int:
+    """Count the active accounts whose role needs a controlled substance practitioner (CSP) registration."""
+    return await license_lists.count_active(tx, roles.needing("csp"))
+
+
+def _build_filter(roles: Roles, *, lapses_by: date, listed_before: date) -> AwaitingFilter:
     return AwaitingFilter(roles.needing("csp"), lapses_by, listed_before)
 
 

@@ -1,5 +1,7 @@
 """Decide how long the operator alert about a block lasts.
 
+A *block* is the refusal of our emails by the recipients' side, for example because a provider takes them for spam.
+
 Blocked addresses are paused like any others that keep failing, so the bounces become rare although nothing is repaired. A
 block therefore ends only when one of its addresses gets an email and the others stop failing, or when nobody needs to reach any
 of them. A delivery alone is not enough, because another provider may have used the same status once.
@@ -42,23 +44,31 @@ async def end_finished_blocks(tx: Transaction, now: datetime) -> None:
 
 
 def _count_affected(addresses: Sequence[BlockedAddress], now: datetime) -> int:
-    unreached = [address for address in addresses if not _has_received_email(address, now)]
-    delivery_times = [
-        address.next_sent_at for address in addresses if address.next_sent_at and _has_received_email(address, now)
-    ]
-    if delivery_times:
-        since = max(delivery_times) - _SAME_MAILING
-        if sum(address.failed_at >= since for address in unreached) < _STILL_FAILING_MIN:
-            return 0
+    delivery_times, unreached = [], []
+    for address in addresses:
+        if delivered_at := _find_delivery(address, now):
+            delivery_times.append(delivered_at)
+        else:
+            unreached.append(address)
+    if delivery_times and _have_others_stopped_failing(unreached, max(delivery_times)):
+        return 0
     return sum(_is_needed(address, now) for address in unreached)
 
 
-def _has_received_email(address: BlockedAddress, now: datetime) -> bool:
+def _have_others_stopped_failing(unreached: Sequence[BlockedAddress], delivered_at: datetime) -> bool:
+    since = delivered_at - _SAME_MAILING
+    return sum(address.failed_at >= since for address in unreached) < _STILL_FAILING_MIN
+
+
+def _find_delivery(address: BlockedAddress, now: datetime) -> datetime | None:
+    """Return when an address was sent its next email, if that should have bounced by now and has not."""
+    sent_at = address.next_sent_at
     bounce_delay = address.failed_at - address.attempted_at
-    return address.next_sent_at is not None and now >= address.next_sent_at + bounce_delay + _BOUNCE_MARGIN
+    return sent_at if sent_at is not None and now >= sent_at + bounce_delay + _BOUNCE_MARGIN else None
 
 
 def _is_needed(address: BlockedAddress, now: datetime) -> bool:
     if address.is_in_use:
         return True
-    return not address.had_account and now < address.failed_at + _UNUSED_AFTER
+    has_owner_left = address.had_account  # The account was closed, or has another address now.
+    return not has_owner_left and now < address.failed_at + _UNUSED_AFTER

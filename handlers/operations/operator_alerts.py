@@ -1,6 +1,6 @@
 """Define an operator alert, which is a problem that a person must deal with, and helpers for describing the system's status.
 
-``alert_checks.py`` decides which alerts are firing, and ``status_snapshot.py`` collects them.
+``alert_checks`` decides which alerts are firing, and ``status_snapshot.py`` collects them.
 """
 
 from __future__ import annotations
@@ -54,3 +54,8 @@ def list_running_processes(status: Status) -> list[Process]:
         for process in status.processes
         if not process.is_stopped and status.seen_at - process.seen_at <= PROCESS_GONE_AFTER
     ]
+
+
+def list_running_roles(status: Status) -> set[str]:
+    """Return the roles, such as ``worker``, that at least one running process has."""
+    return {role for process in list_running_processes(status) for role in process.roles}

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from handlers.digest import DigestContext, sections
+from handlers.digest import Section, sections
+from handlers.operations._daily_digest import load_email_context
 from handlers.operations._daily_email import build_ticket_list
 from handlers.operations.highlights import highlight_rows, load_listings
 from handlers.reminders import (
@@ -14,7 +15,6 @@ from handlers.reminders import (
     exempt_from_check,
     reminder,
 )
-from store.operations import sweep_runs
 
 exempt_from_check(
     "administrators.digest", because="It is the dated record of one morning, and no later email repeats its news."
@@ -25,12 +25,18 @@ exempt_from_check(
 
 
 @reminder("ticket.awaiting", key=DAY_AND_ADDRESS)
-async def _check_ticket_list(email: QueuedEmail) -> Variables | Withhold:
+async def _refresh_ticket_list(email: QueuedEmail) -> Variables | Withhold:
     """List the tickets that await the staff now. An earlier day's list is replaced by the next one."""
     if not email.is_from_today:
         return NO_LONGER_TRUE
-    last_digest_on = await sweep_runs.find_previous_run_date(email.tx, "administrators_digest", email.today)
-    digest = DigestContext(tx=email.tx, programme=email.programme, now=email.now, last_on=last_digest_on)
-    section = next(section for section in sections() if section.is_for_support_staff)
-    tickets = await highlight_rows(digest, section, await section.find(digest), await load_listings(digest, section))
+    digest = await load_email_context(email)
+    section = _get_support_section()
+    rows = await section.find(digest)
+    listings = await load_listings(digest, section)
+    tickets = await highlight_rows(digest, section, rows, listings)
     return build_ticket_list(email.today, tickets) if tickets.entries else NO_LONGER_TRUE
+
+
+def _get_support_section() -> Section:
+    """Return the help desk's section of tickets, which is the only one that the support staff get."""
+    return next(section for section in sections() if section.is_for_support_staff)

@@ -23,21 +23,27 @@ from store.operations import digest_sections, failures
 T = TypeVar("T")
 
 
+_MissedEmails = Mapping[str, Mapping[date, date]]
+"""Each section's ``DigestContext.missed_emails``, by its key.
+
+For example, a section that failed on Tuesday and on Wednesday has ``{Tuesday: Monday, Wednesday: Monday}``, so its news in
+Thursday's email begins on Monday.
+"""
+
+
 @dataclass(slots=True)
 class SectionReader:
     """Reads the sections of one email, or of one view of the Dashboard."""
 
     _digest: DigestContext
     _alert_key: str
-    _missed_emails: Mapping[str, Mapping[str, str]]
-    """Each section's ``DigestContext.missed_emails``, by its key, with ISO dates."""
+    _missed_emails: _MissedEmails
     _errors: dict[str, str] = field(default_factory=dict)
 
     @classmethod
     async def load(cls, digest: DigestContext, shown_in: Literal["Dashboard", "daily email"]) -> Self:
         """Return a reader that knows which earlier emails lacked a section."""
-        stored = await digest_sections.load(digest.tx, digest_sections.MISSED_EMAILS_POSITION)
-        return cls(digest, AlertKey(SECTION_UNAVAILABLE, shown_in).text, json.loads(stored[1]) if stored else {})
+        return cls(digest, AlertKey(SECTION_UNAVAILABLE, shown_in).text, await _load_missed_emails(digest))
 
     async def read(self, section: Section, build: Callable[[DigestContext, Section], Awaitable[T]]) -> T:
         """Return what ``build`` makes of a section or, if that fails, of a notice in its place."""
@@ -45,8 +51,7 @@ class SectionReader:
         try:
             result = await build(context, section)
         except Exception as error:
-            is_outage = not can_skip(error) and not isinstance(error, StoreTooSlow)
-            if is_outage or isinstance(error, NeedsWriter):
+            if not _is_fault_of_section(error):
                 raise
             await resume_after_failure(context.tx)
             self._errors[section.key] = f"“{section.title}” failed with {_describe_error(error)}."
@@ -56,10 +61,11 @@ class SectionReader:
 
     def _build_context(self, section: Section) -> DigestContext:
         """Return a context whose periods begin at the last email that had this section."""
-        stored = self._missed_emails.get(section.key, {})
-        missed = {date.fromisoformat(day): date.fromisoformat(earlier) for day, earlier in stored.items()}
+        missed = self._missed_emails.get(section.key, {})
         last_on = self._digest.last_on
-        return replace(self._digest, last_on=last_on and missed.get(last_on, last_on), missed_emails=missed, writes=[])
+        if last_on is not None and last_on in missed:
+            last_on = missed[last_on]
+        return replace(self._digest, last_on=last_on, missed_emails=missed, writes=[])
 
     async def store_missed_emails(self, context: Context) -> None:
         """Store which sections today's email lacks, and forget the emails before each section's baseline."""
@@ -68,13 +74,11 @@ class SectionReader:
             own = self._build_context(section)
             missed = {day: earlier for day, earlier in own.missed_emails.items() if own.baseline_on < day < own.today}
             if section.key in self._errors:
-                missed[own.today] = own.policy.local_date(own.since_last[0])
+                missed[own.today] = own.policy.local_date(own.since_last.start)
             if missed:
-                missed_by_key[section.key] = {day.isoformat(): earlier.isoformat() for day, earlier in missed.items()}
+                missed_by_key[section.key] = missed
         if missed_by_key != self._missed_emails:
-            await digest_sections.save(
-                context.tx, digest_sections.MISSED_EMAILS_POSITION, context.today, json.dumps(missed_by_key)
-            )
+            await _save_missed_emails(context, missed_by_key)
 
     async def must_update_alert(self) -> bool:
         """Return whether a section has failed now, or did the last time."""
@@ -87,6 +91,32 @@ class SectionReader:
             await failures.record(context.tx, self._alert_key, " ".join(self._errors.values()), context.now)
         else:
             await failures.end(context.tx, self._alert_key, context.now)
+
+
+async def _load_missed_emails(context: Context) -> _MissedEmails:
+    stored = await digest_sections.load(context.tx, digest_sections.MISSED_EMAILS_POSITION)
+    if stored is None:
+        return {}
+    _, content = stored
+    return {
+        key: {date.fromisoformat(day): date.fromisoformat(earlier) for day, earlier in missed.items()}
+        for key, missed in json.loads(content).items()
+    }
+
+
+async def _save_missed_emails(context: Context, missed_by_key: _MissedEmails) -> None:
+    content = {
+        key: {day.isoformat(): earlier.isoformat() for day, earlier in missed.items()}
+        for key, missed in missed_by_key.items()
+    }
+    await digest_sections.save(context.tx, digest_sections.MISSED_EMAILS_POSITION, context.today, json.dumps(content))
+
+
+def _is_fault_of_section(error: Exception) -> bool:
+    """Return whether the other sections can still be read. An outage, or the need for a write transaction, concerns all."""
+    if isinstance(error, NeedsWriter):
+        return False
+    return can_skip(error) or isinstance(error, StoreTooSlow)
 
 
 def _build_notice(section: Section) -> Section:

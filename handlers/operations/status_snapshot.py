@@ -12,7 +12,7 @@ from typing import Final
 
 from handlers.operations import alert_checks, bounce_waves, license_lists, mail_quota, recoverability
 from handlers.operations._delays import find_delays
-from handlers.operations._held_fills_alert import add_held_fills
+from handlers.operations._held_fills_alert import escalate_held_fills
 from handlers.operations._section_alerts import find_section_alerts
 from handlers.operations._unread_bounces import find_unread_bounces_alert
 from handlers.operations.alert_help import HELP
@@ -32,7 +32,7 @@ from store.recovery import comparison, coverage, journal
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """The state of the database, what is paused, and the operator alerts (``needs``)."""
+    """The state of the database, what is paused, and the operator alerts."""
 
     status: Status
     pauses: Sequence[Pause]
@@ -91,31 +91,48 @@ async def take_snapshot(
         status = replace(status, progress=(*status.progress, Progress(running_job, started_at=now, attempts=1)))
     pauses = await paused.pauses(tx)
     delays = await find_delays(tx, status, pauses, policy)
-    alerts = alert_checks.run_checks(status, pauses, policy, delays)
-    alerts = await add_held_fills(tx, alerts, now)
-    alerts += alert_checks.check_drug_table(await drugs.last_loads(tx), now, policy)
-    alerts += alert_checks.check_future_runs(await clocks.last_future_run(tx, policy.local_date(now), now))
-    alerts += alert_checks.check_recovery(await journal.open_findings(tx))
-    alerts += alert_checks.check_bounces(await bounce_waves.count_wave_recipients(tx, status))
-    alerts += mail_quota.check_quota(await mail_queue.list_delayed(tx), policy, now)
-    alerts += await find_section_alerts(tx, now)
     roles = roles or standard_roles()
-    if list_alert := await license_lists.find_alert(tx, policy, roles, policy.local_date(now)):
-        alerts.append(list_alert)
+
+    alerts = await escalate_held_fills(tx, alert_checks.run_checks(status, pauses, policy, delays), now)
+    alerts += await _find_site_alerts(tx, status, policy, roles, now)
     alerts += await find_slow_alerts(tx, policy, now, roles) if slow_alerts is None else slow_alerts
-    watches_backups = not policy.backups_monitored_elsewhere
-    risks = [recoverability.find_worst_risk(await coverage.read(tx), now, watches_backups=watches_backups)]
-    if first_lost := (await comparison.read(tx)).first_lost:
-        risks.insert(0, recoverability.describe_lost_commits(first_lost, policy.zone))
-    for risk in filter(None, risks):
-        alerts.append(
-            OperatorAlert(risk.name, HELP[risk.name].urgency, risk.text, risk.detail, HELP[risk.name].command)
-        )
+    alerts += await _find_recoverability_alerts(tx, policy, now)
+
     is_resuming = await failures.was_standby_just_lost(tx, now)
     if is_resuming:
         alerts = [alert for alert in alerts if alert.name not in _EFFECTS_OF_NO_WRITES]
     alerts.sort(key=lambda alert: alert.urgency != "now")
     return Snapshot(status, pauses, alerts, waiting_jobs=delays.describe_jobs(), is_resuming=is_resuming)
+
+
+async def _find_site_alerts(
+    tx: Transaction, status: Status, policy: Policy, roles: Roles, now: datetime
+) -> list[OperatorAlert]:
+    """Run the quick checks that need a query of their own."""
+    today = policy.local_date(now)
+    alerts = [
+        *alert_checks.check_drug_table(await drugs.last_loads(tx), now, policy),
+        *alert_checks.check_future_runs(await clocks.last_future_run(tx, today, now)),
+        *alert_checks.check_recovery(await journal.open_findings(tx)),
+        *alert_checks.check_bounces(await bounce_waves.count_wave_recipients(tx, status)),
+        *mail_quota.check_quota(await mail_queue.list_delayed(tx), policy, now),
+        *await find_section_alerts(tx, now),
+    ]
+    list_alert = await license_lists.find_alert(tx, policy, roles, today)
+    return [*alerts, list_alert] if list_alert else alerts
+
+
+async def _find_recoverability_alerts(tx: Transaction, policy: Policy, now: datetime) -> list[OperatorAlert]:
+    """Alert if the database has lost commits, and on the worst reason why it could not be recovered."""
+    watches_backups = not policy.backups_monitored_elsewhere
+    worst_risk = recoverability.find_worst_risk(await coverage.read(tx), now, watches_backups=watches_backups)
+    first_lost = (await comparison.read(tx)).first_lost
+    loss = recoverability.describe_lost_commits(first_lost, policy.zone) if first_lost else None
+    return [
+        OperatorAlert(risk.name, HELP[risk.name].urgency, risk.text, risk.detail, HELP[risk.name].command)
+        for risk in (loss, worst_risk)
+        if risk
+    ]
 
 
 def put_root_cause_first(cause: OperatorAlert, snapshot: Snapshot) -> Snapshot:

@@ -1,14 +1,14 @@
-"""Find the active accounts whose CSP registration the license lists do not settle (rule 21).
+"""Find the active accounts whose controlled substance practitioner (CSP) registration the license lists do not settle (rule 21).
 
 No revocation can reach an account that the lists lack. Its absence proves nothing either, so a person must check it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
-from typing import Final
+from typing import Final, NamedTuple
 
 from handlers.program.expiration_limits import HELD_ACCOUNTS_MIN
 from handlers.program.policy import Policy
@@ -42,6 +42,20 @@ class UnverifiedAccount:
     """Whether the reason is a list's row with an unknown status."""
 
 
+class _Criteria(NamedTuple):
+    """What each registration is judged by."""
+
+    policy: Policy
+    today: date
+    absent_since: date | None
+    required_roles: Container[str]
+    overdue: AwaitingFilter | None
+    are_few_held: bool
+    """Many held rows are the operators' alert, and not tasks. A few remain if the corrected list lacks them."""
+    done_tasks: Container[str]
+    """An administrator's check counts for as long as a list does."""
+
+
 async def find_accounts(
     tx: Transaction,
     policy: Policy,
@@ -51,7 +65,10 @@ async def find_accounts(
     overdue: AwaitingFilter | None,
     among: Sequence[str] | None = None,
 ) -> list[UnverifiedAccount]:
-    """Return the accounts to check, except those that are marked as done, and the ``overdue`` ones, which have their own task."""
+    """Return the accounts to check, except those that are marked as done, and the ``overdue`` ones, which have their own task.
+
+    ``among`` limits the search to the accounts with these IDs.
+    """
     newest = await license_lists.get_newest(tx)
     if newest is None:
         return []
@@ -63,35 +80,33 @@ async def find_accounts(
         registrations = await license_lists.list_for_accounts(tx, among)
     if not registrations:
         return []
-    # The operators have an alert for many held rows. A few remain if the corrected list lacks them.
-    are_few_held = (await license_holds.count_accounts(tx))["held"] < HELD_ACCOUNTS_MIN
-    done = await follow_ups.list_done(tx, FOLLOW_UP, since=now - ABSENT_AFTER)  # A check counts as long as a list.
-    required_roles = roles.needing("csp")
-    found = []
-    for registration in registrations:
-        account_id = registration.account_id
-        if registration.rejected_status is not None:
-            rejection = _describe_rejection(account_id, registration.rejected_status)
-            if rejection.task not in done:
-                found.append(rejection)
-            continue
-        if registration.role not in required_roles or account_id in done or _is_overdue(registration, overdue):
-            continue
-        if doubt := _describe_doubt(registration, policy, today, since=since, are_few_held=are_few_held):
-            found.append(doubt)
-    return found
+    held_count = (await license_holds.count_accounts(tx))["held"]
+    criteria = _Criteria(
+        policy=policy,
+        today=today,
+        absent_since=since,
+        required_roles=roles.needing("csp"),
+        overdue=overdue,
+        are_few_held=held_count < HELD_ACCOUNTS_MIN,
+        done_tasks=await follow_ups.list_done(tx, FOLLOW_UP, since=now - ABSENT_AFTER),
+    )
+    return [account for registration in registrations if (account := _classify(registration, criteria))]
 
 
-def _describe_doubt(
-    registration: AccountRegistration, policy: Policy, today: date, *, since: date | None, are_few_held: bool
-) -> UnverifiedAccount | None:
-    """Return why the lists do not confirm a registration, or None if it needs no check."""
+def _classify(registration: AccountRegistration, criteria: _Criteria) -> UnverifiedAccount | None:
+    """Return why a registration is an open task, or None if it is not."""
     account_id = registration.account_id
-    if registration.hold == "held" and are_few_held:
+    if registration.rejected_status is not None:  # The row may hide a sanction, so nothing else excuses the account.
+        rejection = _describe_rejection(account_id, registration.rejected_status)
+        return None if rejection.task in criteria.done_tasks else rejection
+    is_required = registration.role in criteria.required_roles
+    if not is_required or account_id in criteria.done_tasks or _is_overdue(registration, criteria.overdue):
+        return None
+    if registration.hold == "held" and criteria.are_few_held:
         return UnverifiedAccount(account_id, "inactive or expired on a license list that may be wrong")
-    if since and (absence := _describe_absence(registration, policy, since)):
+    if criteria.absent_since and (absence := _describe_absence(registration, criteria.policy, criteria.absent_since)):
         return UnverifiedAccount(account_id, absence, is_absent=True)
-    if (began_on := _find_renewal_start(registration)) and began_on <= today - _RENEWAL_MAX:
+    if (began_on := _find_renewal_start(registration)) and began_on <= criteria.today - _RENEWAL_MAX:
         return UnverifiedAccount(account_id, f"in renewal since {format_date(began_on)}")
     return None
 
@@ -132,17 +147,24 @@ def _describe_absence(registration: AccountRegistration, policy: Policy, since: 
         return None
     if registration.as_of is None:
         return "on no license list"
-    as_of = None if registration.as_of == UNDATED else policy.local_date(registration.as_of)
-    reported_on = max(filter(None, (as_of, registration.listed_on, registration.last_listed_on)), default=None)
+    reported_on = _find_last_report(registration, policy)
     if reported_on is None:
         return "on no dated license list"
     return f"on no license list since {format_date(reported_on)}" if reported_on < since else None
+
+
+def _find_last_report(registration: AccountRegistration, policy: Policy) -> date | None:
+    """Return the latest day on which a dated list or a message had the registration."""
+    status_at = registration.as_of
+    status_on = policy.local_date(status_at) if status_at and status_at != UNDATED else None
+    return max(filter(None, (status_on, registration.listed_on, registration.last_listed_on)), default=None)
 
 
 def _find_renewal_start(registration: AccountRegistration) -> date | None:
     """Return the day after the expiration date of a registration in renewal, or else the date of its first such list."""
     if registration.status != IN_RENEWAL:
         return None
-    if registration.lapses_on == date.max:
+    has_no_expiration = registration.lapses_on == date.max
+    if has_no_expiration:
         return registration.first_listed_on or registration.listed_on
     return registration.lapses_on

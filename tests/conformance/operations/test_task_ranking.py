@@ -247,7 +247,7 @@ async def test_the_subject_does_not_deny_the_new_rows_of_a_standing_list(site):
 
 
 async def test_a_list_that_is_too_long_to_rank_still_counts_its_new_rows(site, monkeypatch):
-    monkeypatch.setattr("handlers.digest.ROWS_MAX", 1)
+    monkeypatch.setattr("handlers.digest._rows.ROWS_MAX", 1)
     names = ["A", "B", "C"]
     await add_accounts(site.bench, *(account(name) for name in names))
     await load_list(site.bench, licenses(names, -60, expires_on=EXPIRES), on=-60)

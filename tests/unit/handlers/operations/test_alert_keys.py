@@ -35,4 +35,5 @@ def test_only_the_exit_of_a_server_is_read_as_one():
 
     assert text == "server_fails ended: sftp1 (broker user sftp)"
     assert parse_alert_key(text).is_server_exit
+    assert parse_alert_key(text).exited_server == "sftp1 (broker user sftp)"
     assert not parse_alert_key("server_fails sftp1 (broker user sftp)").is_server_exit

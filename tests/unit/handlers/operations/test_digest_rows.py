@@ -9,7 +9,7 @@ import pytest
 from handlers.context import Context
 from handlers.digest import DigestEntry, Section, SectionRows, first_rows, load_section_rows
 from handlers.lists import today as today_list
-from handlers.operations import sweeps
+from handlers.operations import _daily_digest
 from notifier.render import build_preview
 from store.operations import digest_sections
 from tests.helpers.people import example_renderer, open_account
@@ -23,7 +23,7 @@ def only_section(monkeypatch, found, **options):
         return found
 
     section = replace(Section(1, "Waiting", "Decide.", find, "admin_account", needs_you=True), **options)
-    for module in (today_list, sweeps):
+    for module in (today_list, _daily_digest):
         monkeypatch.setattr(module, "sections", lambda: (section,))
     return section
 

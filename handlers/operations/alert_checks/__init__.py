@@ -1,0 +1,76 @@
+"""Decide which operator alerts are firing.
+
+A check takes a ``CheckInput`` and yields its alerts. For example, ``check_consumers`` yields ``nobody_consumes`` if no worker
+has a heartbeat. A check stays silent if a pause or another alert already explains what it sees, so that one cause raises one
+alert. The checks in ``_site.py`` need further queries, whose results the snapshot of the status passes to them.
+
+No alert contains personal data: there are only message kinds, codes, numbers and the names of our own components.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from handlers.operations._delays import Delays
+from handlers.operations.alert_checks import _jobs, _messages, _outbox, _processes, _queues
+from handlers.operations.alert_checks._failures import UPLOAD_ALERTS, list_sources
+from handlers.operations.alert_checks._input import CheckInput
+from handlers.operations.alert_checks._jobs import list_late_sweeps, list_unfinished_sweeps
+from handlers.operations.alert_checks._outbox import explain_unsent
+from handlers.operations.alert_checks._queues import ALERT_EMAIL_COMPONENTS
+from handlers.operations.alert_checks._root_causes import name_broker_outage, name_root_causes
+from handlers.operations.alert_checks._site import check_bounces, check_drug_table, check_future_runs, check_recovery
+from handlers.operations.operator_alerts import OperatorAlert
+from handlers.program.policy import Policy
+from store.operations.overview import Status
+from store.operations.paused import Pause
+
+__all__ = [
+    "ALERT_EMAIL_COMPONENTS",
+    "STATUS_CHECKS",
+    "UPLOAD_ALERTS",
+    "CheckInput",
+    "check_bounces",
+    "check_clocks",
+    "check_drug_table",
+    "check_future_runs",
+    "check_recovery",
+    "explain_unsent",
+    "list_late_sweeps",
+    "list_sources",
+    "list_unfinished_sweeps",
+    "name_broker_outage",
+    "run_checks",
+]
+
+STATUS_CHECKS: Final = (
+    _processes.check_reported_failures,
+    _processes.check_intake,
+    _queues.check_consumers,
+    _messages.check_failed_messages,
+    _outbox.check_mail_server,
+    _outbox.check_stalled_channels,
+    _messages.check_retries,
+    _processes.check_components,
+    _jobs.check_integrity,
+    _outbox.check_held_messages,
+    _processes.check_uploads,
+    _jobs.check_overdue_jobs,
+    _queues.check_pauses,
+    _queues.check_backlog,
+    _jobs.check_projection,
+)
+"""Operators see alerts of the same urgency in this order."""
+
+
+def run_checks(status: Status, pauses: Sequence[Pause], policy: Policy, delays: Delays) -> list[OperatorAlert]:
+    """Return the alerts of ``STATUS_CHECKS``, with the cause and the effects of each delay."""
+    site = CheckInput(status, pauses, policy, delays)
+    return name_root_causes([alert for check in STATUS_CHECKS for alert in check(site)], status)
+
+
+def check_clocks(status: Status, policy: Policy) -> list[OperatorAlert]:
+    """Return the alerts about clocks that differ from the database's. They are true whichever clock the reader has."""
+    site = CheckInput(status, pauses=(), policy=policy)
+    return [alert for alert in _processes.check_reported_failures(site) if alert.name == "clock_wrong"]
