@@ -1,4 +1,7 @@
-"""Recognize the header of a pasted list, and the columns that it names."""
+"""Recognize the header of a pasted list, and the columns that it names.
+
+Labels are compared in lowercase and without spaces or punctuation, so the patterns see "Pt. D.O.B." as "ptdob".
+"""
 
 from __future__ import annotations
 
@@ -11,30 +14,38 @@ from pydantic import BaseModel
 from workers.portal.pasted_names import is_name, may_be_full_name
 from workers.portal.pasted_table import Line
 
-_BORN: Final = r"dob|dateofbirth|birthdate|birthdt|birthday|bdate|born"
-_LABELS: Final = {
-    "born": re.compile(rf"(age)?({_BORN})(age|sex|gender|mmddyy(yy)?|yyyymmdd|ddmmyy(yy)?)*"),
-    "last": re.compile(r"last|lastname|namelast|lname|surname|familyname"),
-    "first": re.compile(r"first|firstname|namefirst|fname|givenname"),
-    "full": re.compile(r"(fullname|name)?(lastfirst(mi?|middle)?)?"),
-}
-"""The labels of the columns, as letters only and without a leading "patient"."""
 _PATIENT_WORDS: Final = ("patients", "patient", "pat", "pt", "client", "member", "person", "child", "resident")
 """What a label calls the patient. A longer word comes before its beginning."""
 _PATIENT_PREFIX: Final = re.compile(rf"^({'|'.join(_PATIENT_WORDS)})?(legal)?")
+"""This is removed from a label before it is compared with the next four patterns."""
+_LAST_NAME_LABEL: Final = re.compile(r"last|lastname|namelast|lname|surname|familyname")
+_FIRST_NAME_LABEL: Final = re.compile(r"first|firstname|namefirst|fname|givenname")
+_FULL_NAME_LABEL: Final = re.compile(r"(fullname|name)?(lastfirst(mi?|middle)?)?")
+"""For example, "Name (Last, First MI)". It also matches the empty text that is left of "Patient"."""
+_BIRTH_WORDS: Final = r"dob|dateofbirth|birthdate|birthdt|birthday|bdate|born"
+_DATE_FORMATS: Final = r"mmddyy(yy)?|yyyymmdd|ddmmyy(yy)?"
+_BIRTH_LABEL: Final = re.compile(rf"(age)?({_BIRTH_WORDS})(age|sex|gender|{_DATE_FORMATS})*")
+"""For example, "DOB", "Age/DOB" or "Birth date (mm/dd/yyyy)"."""
+
 _PROVIDER_LABEL: Final = re.compile(
-    r"(?<!ap)prov(?![eo]|ince|ided|ision)|prvdr|rendering|resource|doctor|physician|clinician|prescriber|practitioner|dentist"
-    r"|attending|seenby|^(appt|appointment|scheduled|visit|treating)?(dr|md|with)(name)?$"
+    r"""
+    (?<!ap)prov(?![eo]|ince|ided|ision)  # "Provider" or "Prov ID", but not "Approval", "Province" or "Provided by"
+    | prvdr | rendering | resource | attending | seenby
+    | doctor | physician | clinician | prescriber | practitioner | dentist
+    | ^(appt|appointment|scheduled|visit|treating)?(dr|md|with)(name)?$  # These are too short to look for in other words.
+    """,
+    re.VERBOSE,
 )
 _NOT_PROVIDER_LABEL: Final = re.compile(r"^ref|primary|pcp|phone|fax|note|comment|date|time|type|specialty")
-"""These make a label that of another provider, or of something other than who the provider is."""
+"""These rule out another provider ("Referring provider") and a detail of the provider ("Provider phone")."""
+_ANIMAL_LABELS: Final = frozenset({"species", "breed"})
 _HEADER_WORDS: Final = frozenset(
     """
     patient pat pt client member person name nm last first middle full legal dob birth birthdate born date dt of time appt
     appointment visit seen next age sex gender provider resource doctor reason type status phone mrn id chart guarantor
     """.split()
 )
-_PLAIN_HEADER: Final = re.compile(rf"(patients?|pt|name|last|first|full|and)+({_BORN})")
+_PLAIN_HEADER: Final = re.compile(rf"(patients?|pt|name|last|first|full|and)+({_BIRTH_WORDS})")
 _OTHER_PERSON: Final = re.compile(
     r"guarantor|subscriber|insured|holder|parent|guardian|spouse|contact|owner|responsible"
 )
@@ -53,17 +64,25 @@ class Columns(BaseModel):
 
     def with_providers(self, positions: Sequence[int]) -> Columns:
         """Return the columns with these as the provider's."""
-        return self.model_copy(update={"provider": next(iter(positions), None), "provider_details": (*positions[1:],)})
+        provider = positions[0] if positions else None
+        return self.model_copy(update={"provider": provider, "provider_details": tuple(positions[1:])})
 
 
 def is_header(line: Line) -> bool:
     """Return whether a line has labels, whether or not they say where the patient is."""
     if line.dates or any(cell[:1].isdigit() for cell in line.cells):
         return False
-    words_by_cell = [re.findall(r"[a-z]+", cell.casefold()) for cell in line.cells]
-    label_count = sum(bool(words) and _HEADER_WORDS.issuperset(words) for words in words_by_cell)
-    has_birth_label = any(line.cells[position].casefold() != "born" for position in _find_labels(line, "born"))
-    return label_count > 1 or (has_birth_label and sum(map(bool, line.cells)) > 1)  # Born is also a last name.
+    if sum(_has_only_header_words(cell) for cell in line.cells) > 1:
+        return True
+    birth_labels = [line.cells[position] for position in _find_columns(line, _BIRTH_LABEL)]
+    has_birth_label = any(label.casefold() != "born" for label in birth_labels)  # Born is also a last name.
+    filled_cells = [cell for cell in line.cells if cell]
+    return has_birth_label and len(filled_cells) > 1
+
+
+def _has_only_header_words(cell: str) -> bool:
+    words = re.findall(r"[a-z]+", cell.casefold())
+    return bool(words) and _HEADER_WORDS.issuperset(words)
 
 
 def is_plain_header(line: Line) -> bool:
@@ -96,43 +115,67 @@ def is_about_other_person(label: str) -> bool:
 
 def read_header(header: Line, lines: Sequence[Line]) -> Columns | None:
     """Return the columns that a header names, or None if it leaves any doubt about the lines below it."""
-    born, last, first, full = (_find_labels(header, label) for label in ("born", "last", "first", "full"))
-    counts = (len(born), len(last), len(first), len(full))
-    if counts not in ((1, 1, 1, 0), (1, 0, 0, 1)):
+    birth_columns = _find_columns(header, _BIRTH_LABEL)
+    name_columns = _find_name_columns(header)
+    if name_columns is None or len(birth_columns) != 1:
         return None
-    names = (*last, *first, *full)
-    label = _keep_letters(header.cells[names[0]])
-    columns = Columns(names=names, born=born[0], is_last_first=bool(last) or "lastfirst" in label)
-    columns = columns.with_providers(find_provider_columns(header.cells))
-    return None if _may_mean_another_person(header, lines, columns) else columns
-
-
-def _may_mean_another_person(header: Line, lines: Sequence[Line], columns: Columns) -> bool:
-    """Return whether a bare "Name" or "DOB" may not be the patient's, as in ``Patient | Guarantor | DOB``."""
     labels = [_keep_letters(cell) for cell in header.cells]
-    if {"species", "breed"}.intersection(labels):  # The patients are animals, and a search needs the owner.
-        return True
-    is_name_bare, is_born_bare = (not _says_patient(labels[position]) for position in (columns.names[0], columns.born))
-    if is_born_bare and any(map(_OTHER_PERSON.search, labels[min(columns.names) : columns.born])):
-        return True
-    for position, label in enumerate(labels):
-        if is_name_bare and position not in columns.names and _says_patient(label) and "status" not in label:
-            cells = [line.get_cell(position) for line in lines]
-            if any(is_name(cell) and may_be_full_name(cell) for cell in cells):
-                return True
-    return False
+    is_last_first = len(name_columns) == 2 or "lastfirst" in labels[name_columns[0]]
+    columns = Columns(names=name_columns, born=birth_columns[0], is_last_first=is_last_first)
+    if (
+        _lists_animals(labels)
+        or _may_be_birth_date_of_another(labels, columns)
+        or _may_be_name_of_another(labels, columns, lines)
+    ):
+        return None
+    return columns.with_providers(find_provider_columns(header.cells))
+
+
+def _find_name_columns(header: Line) -> tuple[int, ...] | None:
+    """Return the column of the full name, or those of the last and the first name. Return None for any other mix."""
+    last = _find_columns(header, _LAST_NAME_LABEL)
+    first = _find_columns(header, _FIRST_NAME_LABEL)
+    full = _find_columns(header, _FULL_NAME_LABEL)
+    has_split_name = len(last) == 1 and len(first) == 1 and not full
+    has_full_name = len(full) == 1 and not last and not first
+    return (*last, *first, *full) if has_split_name or has_full_name else None
+
+
+def _lists_animals(labels: Sequence[str]) -> bool:
+    """Return whether the patients are animals, for which a search needs the owner instead."""
+    return not _ANIMAL_LABELS.isdisjoint(labels)
+
+
+def _may_be_birth_date_of_another(labels: Sequence[str], columns: Columns) -> bool:
+    """Return whether a bare "DOB" follows another person's column, as in ``Patient | Guarantor | DOB``."""
+    if _says_patient(labels[columns.born]):
+        return False
+    labels_between = labels[min(columns.names) : columns.born]
+    return any(_OTHER_PERSON.search(label) for label in labels_between)
+
+
+def _may_be_name_of_another(labels: Sequence[str], columns: Columns, lines: Sequence[Line]) -> bool:
+    """Return whether a bare "Name" has a rival column with full names, as in ``Name | Patient info | DOB``."""
+    if _says_patient(labels[columns.names[0]]):
+        return False
+    rivals = [
+        position
+        for position, label in enumerate(labels)
+        # A "Patient status" such as "Checked In" would pass for a full name.
+        if position not in columns.names and _says_patient(label) and "status" not in label
+    ]
+    cells = [line.get_cell(position) for position in rivals for line in lines]
+    return any(is_name(cell) and may_be_full_name(cell) for cell in cells)
 
 
 def _says_patient(label: str) -> bool:
     return label.startswith(_PATIENT_WORDS)
 
 
-def _find_labels(line: Line, label: str) -> list[int]:
-    letters_by_position = enumerate(map(_keep_letters, line.cells))
+def _find_columns(header: Line, pattern: re.Pattern[str]) -> list[int]:
+    labels = [_keep_letters(cell) for cell in header.cells]
     return [
-        position
-        for position, letters in letters_by_position
-        if letters and _LABELS[label].fullmatch(_PATIENT_PREFIX.sub("", letters))
+        position for position, label in enumerate(labels) if label and pattern.fullmatch(_PATIENT_PREFIX.sub("", label))
     ]
 
 

@@ -12,10 +12,11 @@ from pydantic import BaseModel, ValidationError
 from messages.history import Criteria, OtherName
 from messages.values.ages import compute_age
 from workers.portal import pasted_dates
+from workers.portal._pasted_entries import Entry
 from workers.portal.fields import Mistake
 from workers.portal.pasted_headers import Columns
-from workers.portal.pasted_layout import ColumnQuestion, Entry, Layout
-from workers.portal.pasted_names import UNCLEAR_COLUMNS, read_names
+from workers.portal.pasted_layout import ColumnQuestion, Layout
+from workers.portal.pasted_names import UNCLEAR_COLUMNS, Name, read_names
 from workers.portal.pasted_table import split_lines
 
 PATIENTS_MAX: Final = 100
@@ -23,6 +24,8 @@ EXPORT_ADVICE: Final = (
     "Export a list that has each patient's name and date of birth, or add these columns to the report in your scheduling "
     "system. An age or a visit date is not enough for a search."
 )
+_LINES_MAX: Final = 2 * PATIENTS_MAX
+"""This leaves room for a heading or a remark beside each patient."""
 _LINE_CHARS_MAX: Final = 2000
 """This is several times the widest export, and bounds the time that the patterns take."""
 _CHARS_MAX: Final = 100_000
@@ -111,7 +114,7 @@ def _read_layout(text: str, today: date) -> Layout:
     if any(len(line) > _LINE_CHARS_MAX for line in text.splitlines()):
         raise Mistake("A line is too long. Paste one patient on each line.")
     lines = split_lines(text)
-    if len(lines) > 2 * PATIENTS_MAX:
+    if len(lines) > _LINES_MAX:
         raise too_many
     layout = Layout(lines, today)
     if sum(bool(line.dates) for line in layout.lines) > PATIENTS_MAX:
@@ -123,33 +126,43 @@ def _read_layout(text: str, today: date) -> Layout:
 
 def _read_row(entry: Entry, today: date, *, is_day_first: bool) -> PastedRow:
     text = ", ".join(filter(None, entry.line.cells))[:_SHOWN_CHARS_MAX]
-    row = PastedRow(line=entry.line.number, text=text, problem=entry.problem, provider=entry.provider)
-    row.has_second_patient = entry.has_second_patient
+    row = PastedRow(
+        line=entry.line.number, text=text, provider=entry.provider, has_second_patient=entry.has_second_patient
+    )
     if entry.problem:
-        return row
+        return row.reject(entry.problem)
     try:
         born_on = pasted_dates.read_birth_date(entry.born, today)
         _check_date(entry, born_on, today, is_day_first=is_day_first)
         name, *other_names = read_names(*entry.names, is_last_first=entry.is_last_first)
-        row.patient = Criteria(last_name=name.last, first_name=name.first, date_of_birth=born_on)
-        row.other_names = tuple(other.to_other_name() for other in other_names)
+        patient = Criteria(last_name=name.last, first_name=name.first, date_of_birth=born_on)
+        row = row.with_patient(patient, [other.to_other_name() for other in other_names])
     except Mistake as mistake:
         return row.reject(str(mistake))
     except ValidationError:
         return row.reject("The name is too long, or contains hidden characters.")
-    notes = []
-    if entry.has_second_patient:
-        notes.append("This line may have a second patient, who will not be searched.")
-    (written,) = pasted_dates.find_dates(entry.born)
-    row.is_century_unclear = pasted_dates.is_century_unclear(written, born_on, today)
-    if pasted_dates.has_short_year(written):
-        doubt = f", but may mean {born_on.year - 100}" if row.is_century_unclear else ""
-        notes.append(f"The two-digit year was read as {born_on.year}{doubt}.")
+    (written,) = pasted_dates.find_dates(entry.born)  # ``read_birth_date`` accepts only a cell with one date.
+    is_century_unclear = pasted_dates.is_century_unclear(written, born_on, today)
+    notes = [
+        "This line may have a second patient, who will not be searched." if entry.has_second_patient else None,
+        _describe_assumed_year(written, born_on, is_century_unclear=is_century_unclear),
+        _describe_assumed_last_name(entry, name, other_names),
+    ]
+    return row.model_copy(update={"note": " ".join(filter(None, notes)), "is_century_unclear": is_century_unclear})
+
+
+def _describe_assumed_year(written: str, born_on: date, *, is_century_unclear: bool) -> str | None:
+    if not pasted_dates.has_short_year(written):
+        return None
+    doubt = f", but may mean {born_on.year - 100}" if is_century_unclear else ""
+    return f"The two-digit year was read as {born_on.year}{doubt}."
+
+
+def _describe_assumed_last_name(entry: Entry, name: Name, other_names: Sequence[Name]) -> str | None:
     has_no_comma = len(entry.names) == 1 and "," not in entry.names[0]
     if has_no_comma and any(other.last != name.last for other in other_names):
-        notes.append(f"The name has no comma. Please check that “{name.last}” is the last name.")
-    row.note = " ".join(notes)
-    return row
+        return f"The name has no comma. Please check that “{name.last}” is the last name."
+    return None
 
 
 def _check_date(entry: Entry, born_on: date, today: date, *, is_day_first: bool) -> None:

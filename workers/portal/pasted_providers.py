@@ -23,21 +23,25 @@ _TITLED_NAME: Final = re.compile(
 
 
 def apply_headings(lines: Sequence[Line], today: date) -> list[Line]:
-    """Return the lines, each with the provider of the heading above it, such as "Provider: Dana Maple"."""
+    """Return the lines, each with the provider of the heading above it, such as "Provider: Dana Maple".
+
+    A line that is only a heading is left out.
+    """
     providers = [_read_heading(line, today) for line in lines]
     if not _are_headings_above_rows(lines, providers):
         return list(lines)
     marked = []
     heading = ""
-    has_rows = False
+    has_rows_under_heading = False
     for line, provider in zip(lines, providers, strict=True):
         if provider:
-            heading, has_rows = provider, False
+            heading, has_rows_under_heading = provider, False
         elif line.dates:
-            has_rows = True
-        elif heading and has_rows and _may_be_unknown_heading(line):
+            has_rows_under_heading = True
+        elif heading and has_rows_under_heading and _may_be_unknown_heading(line):
             heading = f"{UNNAMED_BELOW}line {line.number}"
-        if not (provider and _has_only_heading(line)):
+        is_only_heading = bool(provider) and _has_only_heading(line)
+        if not is_only_heading:
             marked.append(replace(line, heading=heading))
     return marked
 
@@ -64,19 +68,22 @@ def _has_only_heading(line: Line) -> bool:
 
 
 def name_groups(cells: Sequence[tuple[Line, str | None]]) -> list[str | None]:
-    """Return the group of each line, given its provider's cell. The cell is None if it is not known."""
+    """Return the group of each line, given its provider's cell. The cell is None if it is not known.
+
+    The group is then None too. Rows with an empty cell above the first provider form a group with an empty name.
+    """
     groups: list[str | None] = []
-    above = ""
+    unnamed_group = ""
     for line, cell in cells:
         named = cell if cell and any(map(str.isalnum, cell)) else ""  # A ditto mark names nobody.
         if line.heading or named:
             groups.append(", ".join(filter(None, dict.fromkeys((line.heading, named)))))
-            above = f"{UNNAMED_BELOW}“{groups[-1]}”"
+            unnamed_group = f"{UNNAMED_BELOW}“{groups[-1]}”"
         elif cell is None:
             groups.append(None)
-            above = f"{UNNAMED_BELOW}line {line.number}"
+            unnamed_group = f"{UNNAMED_BELOW}line {line.number}"
         else:
-            groups.append(above)
+            groups.append(unnamed_group)
     return groups
 
 
@@ -85,6 +92,11 @@ def _read_heading(line: Line, today: date) -> str:
     text = line.text.strip(' \t,;|"')
     label, colon, provider = text.partition(":")
     has_label = colon and re.fullmatch(r"[A-Za-z /]+", label) and is_provider_label(label)
-    if has_label and all(is_near(written, today) for written in line.dates):
+    if has_label and _has_no_birth_date(line, today):
         return " ".join(provider.split()).strip(' ,;|"')
     return text if not line.dates and _TITLED_NAME.fullmatch(text) else ""
+
+
+def _has_no_birth_date(line: Line, today: date) -> bool:
+    """Return whether any date in a line is that of the schedule, as a heading may have it."""
+    return all(is_near(written, today) for written in line.dates)
