@@ -1,13 +1,13 @@
 """Read a web form, send it to the back end as a message, and show each error at its field.
 
 A rejection has an error code and a list of ``faults``, which are validation errors with a field path, a code and a
-text. Errors are stored by field name, and the empty name stands for the whole form.
+text. A form with an error sends nothing, so a page can call ``send`` on each of its forms without checking them first.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, Final
 
 from starlette.datastructures import ImmutableMultiDict
 
@@ -23,18 +23,23 @@ from workers.portal.sending import Refused, Waiting
 NOT_SENT = (
     "Your form was not submitted because your session expired or changed. Please review your entries and try again."
 )
+WHOLE_FORM: Final = ""
+"""The key in ``Form.errors`` of an error that belongs to no field."""
+_SEARCH_CHARS_MAX: Final = 200
+"""The longest search text that a list accepts."""
 
 
 class Form:
     """One form on a page. If the request posted it, its fields are read at once.
 
     Args:
-        visit: the request context.
+        visit: the request context, under the name that the templates use for it.
         parts: the fields, and groups of fields.
         name: distinguishes the forms of one page. It is posted as the hidden input ``_form``.
         initial: the values to show at first, by field name.
         errors: error messages, by error code, for rejections that belong to no field.
         is_dangerous: whether the button is styled as a destructive action.
+        is_carried: whether the request posted this form's inputs under another name, as a later step does.
     """
 
     def __init__(
@@ -46,39 +51,57 @@ class Form:
         initial: Mapping[str, Any] | None = None,
         errors: Mapping[str, str] | None = None,
         is_dangerous: bool = False,
+        is_carried: bool = False,
     ) -> None:
+        self._context = visit
         self.parts = parts
         self.button = button
         self.name = name
         self.is_dangerous = is_dangerous
         self.fields = {field.name: field for field in _flatten_groups(parts)}
-        # ``visit.posted`` is this request's form data. ``visit.unsent`` is input that an earlier request saved.
-        self.is_posted = visit.posted.get("_form") == name
+        self.id = self._context.new_form_id()
+        self.is_posted = is_carried or self._context.posted.get("_form") == name
+        self.typed: ImmutableMultiDict[str, str] = ImmutableMultiDict()
+        """The raw text of each HTML input, which the template displays."""
         self.values: dict[str, Any] = {}
-        """The value of each field by its name. None if it is empty."""
+        """The parsed value of each field of a posted form, by its name. None if it is empty."""
         self.errors: dict[str, str] = {}
-        """The error of each field by its name. That of the whole form has an empty name."""
+        """The error of each field by its name, and that of the ``WHOLE_FORM``."""
         self.refusal: Answer | None = None
-        """The workers' answer, if they refused the last message."""
+        """The back end's reply, once it has refused a message of this form."""
         self.is_unanswered = False
-        """Whether RabbitMQ has confirmed the last message, and it has no outcome yet."""
-        self.id = visit.new_form_id()
-        self._context = visit
+        """Whether RabbitMQ has confirmed a message of this form that has no outcome yet."""
         self._messages_by_code = errors or {}
-        visit.forms.append(self)
+
+        self._context.forms.append(self)
         if self.is_posted:
-            self.typed = visit.posted.texts  # The raw text of each HTML input, which the template displays.
-            self._read_values()
-        elif visit.unsent.get("_form") == name:  # The input was saved when the user's session ended.
-            self.typed = visit.unsent.texts
-            has_lost_input = any(field.widget in ("password", "file") for field in self.fields.values())
-            self.fail(
-                f"{NOT_SENT} Passwords and files are not saved, so you will need to provide them again."
-                if has_lost_input
-                else NOT_SENT
-            )
+            self._read_posted_input()
+        elif self._context.unsent.get("_form") == name:
+            self._restore_unsent_input()
         else:
             self.show(initial or {})
+
+    # Input.
+
+    def _read_posted_input(self) -> None:
+        posted = self._context.posted
+        self.typed = posted.texts
+        for name, field in self.fields.items():
+            self.values[name] = None
+            try:
+                self.values[name] = field.read(posted)
+            except Mistake as mistake:
+                self.fail(str(mistake), name)
+            if self.values[name] is None and not field.is_optional:
+                self.fail(field.errors.get("missing", field.if_missing), name)
+
+    def _restore_unsent_input(self) -> None:
+        """Show the input that was saved when the user's session ended, and say that it was not submitted."""
+        self.typed = self._context.unsent.texts
+        if any(field.widget in ("password", "file") for field in self.fields.values()):
+            self.fail(f"{NOT_SENT} Passwords and files are not saved, so you will need to provide them again.")
+        else:
+            self.fail(NOT_SENT)
 
     def show(self, values: Mapping[str, Any]) -> None:
         """Show these values, by the names of the fields, in place of what was typed."""
@@ -95,24 +118,15 @@ class Form:
         filled = {name.partition("-")[0] for name, value in self.typed.multi_items() if value}
         return any(field.name in filled or field.name in self.errors for field in group.fields)
 
-    @property
-    def is_valid(self) -> bool:
-        """Return whether the form was posted and has no error so far."""
-        return self.is_posted and not self.errors
-
-    def fail(self, text: str, name: str = "") -> None:
-        """Show an error at the named field, or else above the form. An earlier error in the same place is kept."""
-        self.errors.setdefault(name if name in self.fields else "", text)
-
-    def report_unsent_steps(self, advice: str) -> None:
-        """If the last message is waiting, say what to do about the form's further messages, which were not sent."""
-        if self.is_unanswered:
-            self.errors[""] = f"Only part of your request was sent, and it is waiting to be processed. {advice}"
+    # Messages.
 
     def message_fields(self) -> dict[str, Any]:
         """Return the values as a message has them: ``patient.last_name`` is inside ``patient``."""
+        return self._nest(self.values)
+
+    def _nest(self, values: Mapping[str, Any]) -> dict[str, Any]:
         fields: dict[str, Any] = {}
-        for name, value in self.values.items():
+        for name, value in values.items():
             if value is not None and self.fields[name].is_sent:
                 *path, leaf_name = name.split(".")
                 nested = fields
@@ -128,19 +142,18 @@ class Form:
         """
         if not self.is_valid:
             return None
+        return await self._send_fields(model, self.message_fields() | more)
+
+    async def _send_fields(self, model: type[Message], fields: Mapping[str, Any]) -> Answer | None:
         try:
-            return await self._context.send(model, **self.message_fields() | more)
+            return await self._context.send(model, **fields)
         except Invalid as error:  # Local validation failed, so nothing was sent.
             for fault in error.faults:
                 self._assign_error(fault.field, fault.code, fault.text)
         except Refused as refused:
             self.show_refusal(refused.answer)
         except Transient as error:  # RabbitMQ is unavailable, or the reply did not arrive in time.
-            self.is_unanswered = isinstance(error, Unanswered)
-            self.id = self._context.posted.get("_id")  # The message may have arrived, so a retry must reuse its ID.
-            is_waiting = isinstance(error, Waiting)
-            self._context.status = 202 if is_waiting else 503
-            self.fail(wording.WAITING_MESSAGE if is_waiting else wording.UNAVAILABLE_MESSAGE)
+            self._show_outage(error)
         return None
 
     async def check(self, model: type[Message], stand_ins: Mapping[str, Any], /, **more: Any) -> bool:
@@ -149,35 +162,56 @@ class Form:
         Invalid values are left out, so that the remaining ones can be validated. ``stand_ins`` has placeholders, by
         field name, for the invalid values that the message requires.
         """
-        entered_values = self.values
-        errors: dict[str, str] = {}
-        for _ in range(2):  # The first attempt may fail the model's local validation; the second reaches the back end.
-            errors = self.errors | errors
-            self.errors = {}
-            self.values = {
-                name: stand_ins.get(name) if name in errors else value for name, value in entered_values.items()
-            }
-            is_accepted = await self.send(model, **more)
-            if is_accepted or self.refusal or "" in self.errors:
-                break
-        errors = self.errors | errors
-        self.values = entered_values
-        self.errors = {name: errors[name] for name in ("", *self.fields) if name in errors}  # In the form's order.
+        if self.is_posted:
+            is_finished = await self._check_other_values(model, stand_ins, more)
+            if (
+                not is_finished
+            ):  # Local validation has found more invalid values. Without them, the message can be sent.
+                await self._check_other_values(model, stand_ins, more)
+        self.errors = {name: self.errors[name] for name in (WHOLE_FORM, *self.fields) if name in self.errors}
         return not self.errors
+
+    async def _check_other_values(
+        self, model: type[Message], stand_ins: Mapping[str, Any], more: Mapping[str, Any]
+    ) -> bool:
+        """Add the errors of the values that have none so far. Return whether another attempt would be of no use."""
+        known_errors = self.errors
+        values = {name: stand_ins.get(name) if name in known_errors else value for name, value in self.values.items()}
+        self.errors = {}
+        answer = await self._send_fields(model, {**self._nest(values), **more})
+        is_finished = answer is not None or self.refusal is not None or WHOLE_FORM in self.errors
+        self.errors |= known_errors
+        return is_finished
 
     async def search(self, name: str, /, **fields: Any) -> ListPage | None:
         """Return a page of the named list, filtered by the field ``search``. If that fails, show an error and return None."""
+        text = self.values.get("search")
         try:
-            return await self._context.read_list(name, search=self.values.get("search"), **fields)
+            return await self._context.read_list(name, search=text, **fields)
         except Invalid:
-            is_too_long = len(self.values.get("search") or "") > 200
-            self.fail(
-                "Enter 200 characters or fewer." if is_too_long else "Please retype your search and try again.",
-                "search",
-            )
+            if text and len(text) > _SEARCH_CHARS_MAX:
+                self.fail(f"Enter {_SEARCH_CHARS_MAX} characters or fewer.", "search")
+            else:
+                self.fail("Please retype your search and try again.", "search")
         except Refused as refused:
             self.show_refusal(refused.answer)
         return None
+
+    # Errors.
+
+    @property
+    def is_valid(self) -> bool:
+        """Return whether the form was posted and has no error so far."""
+        return self.is_posted and not self.errors
+
+    def fail(self, text: str, name: str = WHOLE_FORM) -> None:
+        """Show an error at the named field, or else above the form. An earlier error in the same place is kept."""
+        self.errors.setdefault(name if name in self.fields else WHOLE_FORM, text)
+
+    def report_unsent_steps(self, advice: str) -> None:
+        """If the last message is waiting, say what to do about the form's further messages, which were not sent."""
+        if self.is_unanswered:
+            self.errors[WHOLE_FORM] = f"Only part of your request was sent, and it is waiting to be processed. {advice}"
 
     def summary(self) -> list[tuple[str, str]]:
         """Return the field name and text of each error. If several fields are visible, the text includes the field's label."""
@@ -198,15 +232,15 @@ class Form:
         if not answer.faults:
             self._assign_error(answer.field or "", answer.code or "", wording.describe_refusal(answer))
 
-    def _read_values(self) -> None:
-        for name, field in self.fields.items():
-            self.values[name] = None
-            try:
-                self.values[name] = field.read(self._context.posted)
-            except Mistake as mistake:
-                self.fail(str(mistake), name)
-            if self.values[name] is None and not field.is_optional:
-                self.fail(field.errors.get("missing", field.if_missing), name)
+    def _show_outage(self, error: Transient) -> None:
+        self.is_unanswered = isinstance(error, Unanswered)
+        self.id = self._context.posted.get("_id")  # The message may have arrived, so a retry must reuse its ID.
+        if isinstance(error, Waiting):
+            self._context.status = 202
+            self.fail(wording.WAITING_MESSAGE)
+        else:
+            self._context.status = 503
+            self.fail(wording.UNAVAILABLE_MESSAGE)
 
     def _assign_error(self, path: str, code: str, text: str) -> None:
         """Show a validation error at the field that ``path`` names, or else at one that has a message for its code.
@@ -226,7 +260,7 @@ class Form:
                 return
         target = fields_on_path[0] if fields_on_path else None
         if code in self._messages_by_code:
-            self.fail(self._messages_by_code[code], target.name if target else "")
+            self.fail(self._messages_by_code[code], target.name if target else WHOLE_FORM)
         elif target and target.label:
             message = target.if_missing if code == "missing" else wording.describe_field_error(target.label, code, text)
             self.fail(message, target.name)

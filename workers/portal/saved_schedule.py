@@ -58,6 +58,10 @@ class Schedule(BaseModel):
         """Return the row with a line number from a form or URL."""
         return next((row for row in self.rows if str(row.line) == line), None)
 
+    def find_current_row(self, list_id: str | None, line: str | None) -> PastedRow | None:
+        """Return the row that a URL names, unless the list has since been replaced or awaits its columns."""
+        return self.find_row(line) if list_id == self.list_id and self.stage == "patients" else None
+
     def list_providers(self) -> list[str]:
         """Return the providers of the patients, or nothing if the list has no provider column."""
         if all(row.provider is None for row in self.rows):
@@ -99,23 +103,30 @@ class Schedule(BaseModel):
             self.outcomes.pop(row.line, None)
             self.last_line = min(self.last_line, self.rows[position - 1].line if position else 0)
         self.rows[position] = row
-        if self.supervisors_by_provider and not self.supervisors_by_provider.keys() >= set(self.list_providers()):
+        has_unassigned_provider = any(name not in self.supervisors_by_provider for name in self.list_providers())
+        if self.supervisors_by_provider and has_unassigned_provider:
             self.is_confirmed = False
 
     def replace_rows(self, rows: list[PastedRow]) -> None:
-        """Take the rows of an edited text. Unchanged patients keep their outcomes, and new ones need confirmation."""
-        # A correction can make two rows equal. Their patient keeps the more important outcome, which comes last here.
-        ranked_rows = sorted(self.rows, key=lambda row: _rank_outcome(self.outcomes.get(row.line)))
-        outcomes = {row.search_key: self.outcomes.get(row.line) for row in ranked_rows if row.patient}
+        """Take the rows of ``text`` after an edit. Unchanged patients keep their outcomes, and new ones need confirmation."""
+        earlier_outcomes = self._collect_outcomes_by_patient()
         last_patient = next((row.search_key for row in self.rows if row.line == self.last_line), None)
         self.rows = [self._apply_correction(row) for row in rows]
         patients = {row.line: row.search_key for row in self.rows if row.patient}
-        self.outcomes = {line: outcome for line, patient in patients.items() if (outcome := outcomes.get(patient))}
-        self.last_line = next((line for line, patient in patients.items() if patient == last_patient), 0)
-        self.is_confirmed = self.is_confirmed and outcomes.keys() >= set(patients.values())
+        self.outcomes = {line: outcome for line, key in patients.items() if (outcome := earlier_outcomes.get(key))}
+        self.last_line = next((line for line, key in patients.items() if key == last_patient), 0)
+        has_new_patient = any(key not in earlier_outcomes for key in patients.values())
+        if has_new_patient:
+            self.is_confirmed = False
         self.stage = "patients"
 
+    def _collect_outcomes_by_patient(self) -> dict[str, str | None]:
+        """Return each patient's outcome by search key. If a correction has made two rows equal, the more important wins."""
+        ranked_rows = sorted(self.rows, key=lambda row: _rank_outcome(self.outcomes.get(row.line)))
+        return {row.search_key: self.outcomes.get(row.line) for row in ranked_rows if row.patient}
+
     def _apply_correction(self, row: PastedRow) -> PastedRow:
+        """Return the row with its corrected patient. The provider follows the text, whose headings may have changed."""
         corrected = self.corrections.get(self._get_line_text(row), row)
         return corrected.model_copy(update={"line": row.line, "provider": row.provider})
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 from urllib.parse import quote, urlencode
 
 from starlette.responses import Response
 
+from messages.answer import Answer
 from messages.lists.programme import ListedProgramme, OfferedRole
 from messages.lists.terms import ListedTerms
 from messages.registration import (
@@ -46,6 +47,8 @@ _PLACEHOLDERS: Final = {
     "applicant.last_name": "Unknown",
 }
 """Valid values that replace invalid required ones, so that the rest of the form can still be validated."""
+_SAME_REPLY_FOR_ALL: Final[dict[str, Any]] = {"hides_accounts": True}
+"""These pages are public, so a reply must not reveal whether an address or a number has an account (rule 127)."""
 NEW_LINK_ERRORS: Final = {
     "too_soon": "We sent a link a moment ago. Check your spam folder, or try again in a few minutes."
 }
@@ -69,17 +72,15 @@ async def enter_details(context: RequestContext) -> Response:
     role = find_role(programme, context.request.query_params.get("role", ""))
     step = context.posted.get("_form")
     supervisor_fields = [SUPERVISORS_FIELD] if "supervisor" in role.steps else []
-    # Both steps post the details, so this form takes the posted name in order to read them, and then its own name.
-    details = Form(context, _EMAIL, *build_role_fields(role), *supervisor_fields, name=step or "details")
-    details.name = "details"
+    details = Form(context, _EMAIL, *build_role_fields(role), *supervisor_fields, name="details", is_carried=bool(step))
     if step == "details":
-        can_review = await details.check(RegistrationFormChecked, _PLACEHOLDERS, role=role.name, hides_accounts=True)
-    else:
-        can_review = step == "review" and details.is_valid
-    if can_review:
-        response = await _handle_review_step(context, programme, role, details)
-        if response is not None:
-            return response
+        await details.check(RegistrationFormChecked, _PLACEHOLDERS, role=role.name, **_SAME_REPLY_FOR_ALL)
+    if step in ("details", "review") and details.is_valid:
+        return await _review(context, programme, role, details)
+    return _render_details(context, role, details)
+
+
+def _render_details(context: RequestContext, role: OfferedRole, details: Form) -> Response:
     lead = f"You are registering for the following role: {role.name}."
     return context.render(
         "registration/details.html",
@@ -91,29 +92,40 @@ async def enter_details(context: RequestContext) -> Response:
     )
 
 
-async def _handle_review_step(
-    context: RequestContext, programme: ListedProgramme, role: OfferedRole, details: Form
-) -> Response | None:
-    """Show the answers, and submit them with the password. Return None if an answer must be corrected."""
+async def _review(context: RequestContext, programme: ListedProgramme, role: OfferedRole, details: Form) -> Response:
+    """Show the answers, and submit them with the password. A rejected answer leads back to the details."""
     terms = await context.read_one("terms", ListedTerms, programme.terms_version) if programme.terms_version else None
-    form = _build_review_form(context, programme, has_terms=terms is not None)
-    detail_fields = details.message_fields()  # The previous step's answers, nested as in the message.
-    consent = {"terms_version": form.values.get("terms"), "agreed_at": context.sent_at}
-    if await form.send(
+    review = _build_review_form(context, programme, has_terms=terms is not None)
+    if await _submit(context, role, details, review):
+        return context.redirect("/register/sent")
+    if review.refusal and _is_about_details(review.refusal, details):
+        review.errors.clear()
+        details.show_refusal(review.refusal)
+        return _render_details(context, role, details)
+    return _render_review(context, role, details, review, terms)
+
+
+async def _submit(context: RequestContext, role: OfferedRole, details: Form, review: Form) -> Answer | None:
+    return await review.send(
         RegistrationSubmitted,
         registration_id=context.new_id(),
         role=role.name,
-        consent=consent,
-        hides_accounts=True,
-        **detail_fields,
-    ):
-        return context.redirect("/register/sent")
-    if form.refusal:
-        rejected_field, _, _ = (form.refusal.field or "").partition(".")
-        if rejected_field in detail_fields:  # The error belongs on the previous step's form.
-            form.errors.clear()
-            details.show_refusal(form.refusal)
-            return None
+        consent={"terms_version": review.values.get("terms"), "agreed_at": context.sent_at},
+        **_SAME_REPLY_FOR_ALL,
+        **details.message_fields(),
+    )
+
+
+def _is_about_details(refusal: Answer, details: Form) -> bool:
+    """Return whether a refusal names a field of the first step, such as ``applicant.dea_number``."""
+    top_level_field, _, _ = (refusal.field or "").partition(".")
+    return top_level_field in details.message_fields()
+
+
+def _render_review(
+    context: RequestContext, role: OfferedRole, details: Form, review: Form, terms: ListedTerms | None
+) -> Response:
+    detail_fields = details.message_fields()
     summary = [("Role", role.name), ("Email address", detail_fields["email"])]
     summary += answers(Applicant.model_construct(**detail_fields["applicant"]))
     summary += [("Supervisor", address) for address in detail_fields.get("supervisors", ())]
@@ -122,7 +134,7 @@ async def _handle_review_step(
     return context.render(
         "registration/review.html",
         "Review your registration",
-        form=form,
+        form=review,
         terms=terms,
         answers=summary,
         carried=carried_inputs,
@@ -201,9 +213,10 @@ async def verify(context: RequestContext) -> Response:
 
 
 async def _is_registered(context: RequestContext, reference: str) -> bool:
-    """Return whether a registration exists, by trying a wrong token, which changes nothing.
+    """Return whether a registration exists.
 
     Requesting a new link for a made-up ID would leave a deferred message, which would eventually alert the operators.
+    No query about registrations is open to the public, so this tries a wrong token, which changes nothing.
     """
     try:
         await context.send(RegistrationEmailVerified, registration_id=reference, token="none", must_exist=True)  # noqa: S106
@@ -211,7 +224,8 @@ async def _is_registered(context: RequestContext, reference: str) -> bool:
         context.status = 503  # Only this check is waiting. The user's own request has not been sent.
         raise
     except Refused as refused:
-        return (refused.answer.code, refused.answer.field) != ("link_unknown", "registration_id")
+        is_id_unknown = refused.answer.code == "link_unknown" and refused.answer.field == "registration_id"
+        return not is_id_unknown
     return True
 
 

@@ -21,7 +21,7 @@ from messages.values.typed import format_phone
 from workers.patient_report import embedded, fills, gaps, wording
 from workers.patient_report.findings import is_current_warning
 from workers.portal import activity_view, cached_pages
-from workers.portal.pages.clinicians.queues import NextStep
+from workers.portal.pages.clinicians._next_step import NextStep
 from workers.portal.request_context import RequestContext, parse_result
 from workers.portal.routing import Audience
 from workers.portal.saved_schedule import WARNED
@@ -61,16 +61,16 @@ def show_answer(
     other_names: Sequence[OtherName] = (),
 ) -> Response:
     """Return the report, or go to the page of the request. A search from a queue has a ``next_step``."""
-    result = answer.result or {}
-    if result.get("outcome") == "deferred":  # An administrator must approve the request first.
-        return context.redirect(f"/requests/{result['request_id']}", "Your request has been submitted.")
-    opened = parse_result(answer, HistoryAnswer)
-    if opened.report is None:
-        return context.redirect(f"/requests/{opened.request_id}" + (f"?{next_step.query}" if next_step else ""))
+    fields = answer.result or {}
+    if fields.get("outcome") == "deferred":  # An administrator must approve the request first.
+        return context.redirect(f"/requests/{fields['request_id']}", "Your request has been submitted.")
+    result = parse_result(answer, HistoryAnswer)
+    if result.report is None:
+        return context.redirect(f"/requests/{result.request_id}" + (f"?{next_step.query}" if next_step else ""))
     return show_report(
         context,
-        opened,
-        opened.report,
+        result,
+        result.report,
         "history/report.html",
         is_reopened=is_reopened,
         next_step=next_step,
@@ -90,12 +90,13 @@ def show_report(
 ) -> Response:
     """Return the report of an answer.
 
-    ``template`` is the page around a patient's report. ``other_names`` are the other ways to read a pasted name.
+    ``template`` is the page around a patient's report. An activity report has a page of its own.
+    ``other_names`` are the other ways to read a pasted name.
     """
     # The bookmark lets other pages link back to this report in the session cache.
     context.bookmark = f"report {result.request_id}"
     if report.subject:
-        return _show_fills(context, result, report, is_reopened=is_reopened)
+        return _show_activity_report(context, result, report, is_reopened=is_reopened)
     # The Content Security Policy allows one inline style with this nonce: the patient's name on each printed page.
     nonce = secrets.token_urlsafe(16)
     response = context.render(
@@ -119,8 +120,8 @@ def show_report(
 
 async def build_back_link(context: RequestContext, request_id: str) -> tuple[str, str]:
     """Return the label and address of a link to the request's report, or to the request if no report is open."""
-    if report := await cached_pages.find_bookmarked_url(context, f"report {request_id}"):
-        return "Back to the report", report
+    if url := await cached_pages.find_bookmarked_url(context, f"report {request_id}"):
+        return "Back to the report", url
     return "Back to the request", f"/requests/{request_id}"
 
 
@@ -145,8 +146,8 @@ def _normalize_person(person: Criteria | wording.Named) -> tuple[object, ...]:
     return letters_of(person.first_name), letters_of(person.last_name), person.date_of_birth
 
 
-def _show_fills(
-    context: RequestContext, answer: HistoryAnswer, report: HistoryReport, *, is_reopened: bool
+def _show_activity_report(
+    context: RequestContext, result: HistoryAnswer, report: HistoryReport, *, is_reopened: bool
 ) -> Response:
     """Return the report about a prescriber or a pharmacy."""
     nonce = secrets.token_urlsafe(16)  # For the inline style that prints the subject and the case on each sheet.
@@ -154,11 +155,11 @@ def _show_fills(
         "history/fills.html",
         "Pharmacy activity report" if (report.subject or "").startswith("pharmacy ") else "Prescriber activity report",
         report=report,
-        request_id=answer.request_id,
+        request_id=result.request_id,
         rows=activity_view.build_rows(report),
         view=activity_view,
         nonce=nonce,
-        text=answer.text,
+        text=result.text,
         cautions=gaps.list_cautions(report),
         included=gaps.describe_cutoff(wording.with_time_zone(report, context.site.settings.zone)),
         notices=gaps.list_notices(report),

@@ -7,33 +7,33 @@ a reason.
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any, Final
 
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
-from messages.answer import Answer
 from messages.history import HistoryPersonChosen, HistoryReportCollected, HistoryReportReopened, HistoryRequestsListed
 from messages.history_report import HistoryAnswer, ListedPerson, ListedRequest
 from messages.patient import PatientMixReported
-from workers.patient_report import wording as words
+from workers.patient_report import wording as report_wording
 from workers.patient_report.page import describe_differences
-from workers.portal import wording
-from workers.portal.fields import Choice, Text
+from workers.portal.fields import Choice, Field, Text
 from workers.portal.form_data import FormData
 from workers.portal.forms import Form
 from workers.portal.navigation import lacks_reports_for
+from workers.portal.pages.clinicians._namesakes import list_unviewed_namesakes, offer_namesake
+from workers.portal.pages.clinicians._next_step import NextStep
 from workers.portal.pages.clinicians.history_replies import (
     SEARCH_RIGHTS,
     build_back_link,
     read_queue_outcome,
     show_answer,
 )
-from workers.portal.pages.clinicians.queues import continue_queue, list_unviewed_namesakes, offer_namesake, read_place
+from workers.portal.pages.clinicians.queues import continue_queue, read_place
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
+from workers.portal.wording import format_date
 
 REQUEST_STATE_TAGS: Final = {
     "complete": ("Report generated", "good"),
@@ -59,6 +59,15 @@ class _PersonChoice(Choice):
         return [int(text) for text in texts if text.isdecimal() and len(text) < 4] or None
 
 
+@dataclass(frozen=True, slots=True)
+class _RequestForms:
+    """The forms of a request's page. All are read, but only those that fit the request's state are shown."""
+
+    choose: Form
+    reopen: Form
+    collect: Form
+
+
 async def read_request(context: RequestContext, request_id: str, *, is_deciding: bool = False) -> ListedRequest:
     """Return a request that the user may see, whichever program sent it. Otherwise the user gets "Page not found".
 
@@ -77,15 +86,15 @@ async def read_request(context: RequestContext, request_id: str, *, is_deciding:
 def describe_search_subject(request: ListedRequest) -> str:
     """Return whom a request is about, as the user typed it."""
     if request.patient is None:
-        if not request.subject:
+        if not _is_activity_report(request):
             return "Patient (name hidden)"
         subject_type, _, number = request.subject.partition(" ")  # "prescriber" or "pharmacy", followed by a number.
         description = f"{subject_type.capitalize()} activity"
         return f"{description} ({number})" if request.case_number else description
     person = request.patient
-    name = f"{words.readable(person.first_name)} {words.readable(person.last_name)}"
+    name = f"{report_wording.readable(person.first_name)} {report_wording.readable(person.last_name)}"
     animal = f"{request.animal.name or 'Animals'}, owner " if request.animal else ""
-    return f"{animal}{name}, born {wording.format_date(person.date_of_birth)}"
+    return f"{animal}{name}, born {format_date(person.date_of_birth)}"
 
 
 def get_state_tag(request: ListedRequest) -> tuple[str, str]:
@@ -123,55 +132,57 @@ async def earlier_requests(context: RequestContext) -> Response:
 async def show_request(context: RequestContext) -> Response:
     """Say what came of a request, and offer its next step."""
     request = await read_request(context, context.path["id"])
-    choice_form = build_patient_choice_form(context, request)
-    reopen_form = _build_reopen_form(context, request)
-    has_pages = bool(request.subject and request.report_ids)
-    collect_form = Form(context, name="collect", button="Retrieve the next page" if has_pages else "Retrieve report")
-    if answer := await choice_form.send(HistoryPersonChosen, request_id=request.request_id):
-        return await _show_chosen_patient(context, request, answer, choice_form.values["persons"])
-    if answer := await collect_form.send(HistoryReportCollected, request_id=request.request_id):
-        return show_answer(context, answer, next_step=await continue_queue(context, read_queue_outcome(answer)))
-    if answer := await reopen_form.send(HistoryReportReopened, request_id=request.request_id):
-        next_step = await continue_queue(context, read_queue_outcome(answer))
-        return show_answer(context, answer, is_reopened=True, next_step=next_step)
-    return await _offer_next_step(context, request, choice_form, collect_form, reopen_form)
-
-
-async def _show_chosen_patient(
-    context: RequestContext, request: ListedRequest, answer: Answer, chosen: Collection[int]
-) -> Response:
+    forms = _RequestForms(
+        choose=build_patient_choice_form(context, request),
+        reopen=_build_reopen_form(context, request),
+        collect=_build_collect_form(context, request),
+    )
+    answer = (
+        await forms.choose.send(HistoryPersonChosen, request_id=request.request_id)
+        or await forms.collect.send(HistoryReportCollected, request_id=request.request_id)
+        or await forms.reopen.send(HistoryReportReopened, request_id=request.request_id)
+    )
+    if answer is None:
+        _preselect_next_namesake(context, request, forms.choose)
+        return _render_request(context, request, forms, next_step=await continue_queue(context, request.state))
     next_step = await continue_queue(context, read_queue_outcome(answer))
-    if next_step:
-        next_step = offer_namesake(context, next_step, request, chosen)
-    return show_answer(context, answer, next_step=next_step)
+    if next_step and forms.choose.is_posted:
+        next_step = offer_namesake(context, next_step, request, chosen=forms.choose.values["persons"])
+    return show_answer(context, answer, is_reopened=forms.reopen.is_posted, next_step=next_step)
 
 
-async def _offer_next_step(
-    context: RequestContext, request: ListedRequest, choice_form: Form, collect_form: Form, reopen_form: Form
+def _preselect_next_namesake(context: RequestContext, request: ListedRequest, choice_form: Form) -> None:
+    """If the user has come back after the report of one of several namesakes, select the next one."""
+    has_viewed_namesake = bool(read_place(context).viewed)
+    if has_viewed_namesake and not choice_form.is_posted:
+        unviewed_numbers = [person.no for person in list_unviewed_namesakes(context, request)]
+        choice_form.show({"persons": unviewed_numbers[:1]})
+
+
+def _render_request(
+    context: RequestContext, request: ListedRequest, forms: _RequestForms, next_step: NextStep | None
 ) -> Response:
-    """Show a request with those of the three forms that apply to its state."""
-    # In the state "choose", several patients match and the user has not selected one yet.
     is_choosing = request.state == "choose" and bool(request.persons)
-    if read_place(context).viewed and not choice_form.is_posted:  # The user has come back for the next namesake.
-        choice_form.show({"persons": [person.no for person in list_unviewed_namesakes(context, request)[:1]]})
-    next_step = await continue_queue(context, request.state)
-    can_collect = not is_choosing and _may_collect(context, request, collect_form)
-    if is_choosing:
-        title = "Select the patient"
-    else:
-        title, _tone = get_state_tag(request)
+    can_reopen = bool(request.report_ids) and _has_reports(context)
+    can_collect = not is_choosing and _may_collect(context, request, forms.collect)
+    status, _style = get_state_tag(request)
     return context.render(
         "history/request.html",
-        title,
+        "Select the patient" if is_choosing else status,
         request=request,
         asked=describe_search_subject(request),
-        choose=choice_form if is_choosing else None,
         has_reports=_has_reports(context),
-        reopen=reopen_form if request.report_ids and _has_reports(context) else None,
-        collect=collect_form if can_collect else None,
+        choose=forms.choose if is_choosing else None,
+        reopen=forms.reopen if can_reopen else None,
+        collect=forms.collect if can_collect else None,
         next_step=next_step,
         back=(next_step.title, next_step.path) if next_step else ("Request history", "/requests"),
     )
+
+
+def _is_activity_report(request: ListedRequest) -> bool:
+    """Return whether a request is about a prescriber or a pharmacy. Its stored reports are then the pages of one list."""
+    return bool(request.subject)
 
 
 def _has_reports(context: RequestContext) -> bool:
@@ -189,14 +200,13 @@ def build_patient_choice_form(context: RequestContext, request: ListedRequest) -
     """Return the form in which the user chooses among the persons who may be meant."""
     persons = {str(person.no): person for person in request.persons or ()}
     is_multiple = context.user.history != "investigator"
+    hint = "Select all records that belong to your patient. They will be combined into one report."
     field = _PersonChoice(
         "persons",
         "Patient",
-        hint="Select all records that belong to your patient. They will be combined into one report."
-        if is_multiple
-        else "",
+        hint=hint if is_multiple else "",
         options={
-            number: f"{words.patient_name(person)}, born {wording.format_date(person.date_of_birth)}"
+            number: f"{report_wording.patient_name(person)}, born {format_date(person.date_of_birth)}"
             for number, person in persons.items()
         },
         hints={number: _describe_candidate(person, request) for number, person in persons.items()},
@@ -208,38 +218,45 @@ def build_patient_choice_form(context: RequestContext, request: ListedRequest) -
 
 def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
     details = [
-        words.sex(person.gender).capitalize() if person.animal_name is None else "Animal",
-        words.readable(person.town),
+        report_wording.sex(person.gender).capitalize() if person.animal_name is None else "Animal",
+        report_wording.readable(person.town),
     ]
     if person.is_exact or request.patient is None:
         comparison = "The name and date of birth match your search."
     else:
         differences = describe_differences(person, request.patient, request.other_names or ())
         comparison = f"This record has a different {differences}."
-    # ``among_listed`` adds a sentence if this candidate resembles another one in the list.
-    return f"Record {person.no}. {', '.join(filter(None, details))}. {comparison} {words.among_listed(person)}".rstrip()
+    resemblance = report_wording.among_listed(person)  # This is empty unless another candidate is similar.
+    return f"Record {person.no}. {', '.join(filter(None, details))}. {comparison} {resemblance}".rstrip()
+
+
+def _build_collect_form(context: RequestContext, request: ListedRequest) -> Form:
+    has_earlier_pages = _is_activity_report(request) and bool(request.report_ids)
+    return Form(context, name="collect", button="Retrieve the next page" if has_earlier_pages else "Retrieve report")
 
 
 def _build_reopen_form(context: RequestContext, request: ListedRequest) -> Form:
-    first_id, *later_ids = request.report_ids or ("",)
-    versions = {first_id: "Original report"} | {
-        report_id: f"Version {position} (includes fills from a possible patient match)"
-        for position, report_id in enumerate(later_ids, start=2)
-    }
-    if request.subject:
-        versions = {report_id: f"Page {number}" for number, report_id in enumerate(versions, start=1)}
-    return Form(
-        context,
-        *(
-            [Choice("report_id", "Page" if request.subject else "Report version", options=versions)]
-            if later_ids
-            else []
-        ),
-        Text("reason", "Reason for viewing", hint="Your reason will be logged.", errors={"missing": "Enter a reason."}),
-        name="reopen",
-        button="View saved report",
-        initial={"report_id": later_ids[-1] if later_ids else None},
+    """Return the form that asks for a reason, and for one of the stored reports if there are several."""
+    fields: list[Field] = []
+    initial = {}
+    if request.report_ids and len(request.report_ids) > 1:
+        options = {report_id: _label_report(request, number) for number, report_id in enumerate(request.report_ids, 1)}
+        fields.append(
+            Choice("report_id", "Page" if _is_activity_report(request) else "Report version", options=options)
+        )
+        initial["report_id"] = request.report_ids[-1]
+    reason = Text(
+        "reason", "Reason for viewing", hint="Your reason will be logged.", errors={"missing": "Enter a reason."}
     )
+    return Form(context, *fields, reason, name="reopen", button="View saved report", initial=initial)
+
+
+def _label_report(request: ListedRequest, number: int) -> str:
+    if _is_activity_report(request):
+        return f"Page {number}"
+    if number == 1:
+        return "Original report"
+    return f"Version {number} (includes fills from a possible patient match)"
 
 
 @page("/requests/{id}/mixed-up", *SEARCH_RIGHTS)

@@ -1,23 +1,26 @@
-"""Show due reviews, clinical alerts, and the alerts that users post about patients."""
+"""Show a prescriber's due reviews and clinical alerts, and open their patients' reports one after another.
+
+A delegate sees the lists of one supervisor at a time. A row's button, and "Next patient" and "Skip" on a report, all post
+the form "open" to the list's own page.
+"""
 
 from __future__ import annotations
 
-from typing import Any, Final
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Final
 
-from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
+from messages.answer import Answer
 from messages.history import HistoryRequested
-from messages.list import PostedAlert
-from messages.lists.accounts import ListedAccount
-from messages.patient import PatientAlertPosted, PatientAlertWithdrawn
 from workers.patient_report.wording import readable
-from workers.portal.fields import Choice, Hidden, Text
+from workers.portal.fields import Hidden
 from workers.portal.forms import Form
+from workers.portal.pages.clinicians._next_step import NextStep, explain_lost_click
 from workers.portal.pages.clinicians.delegates import load_supervisor_names, render_no_supervisor
 from workers.portal.pages.clinicians.history_replies import (
     SEARCH_REFUSALS,
-    build_back_link,
     read_outcome,
     read_queue_outcome,
     show_answer,
@@ -27,64 +30,98 @@ from workers.portal.pages.clinicians.queues import (
     build_row_values,
     continue_list,
     continue_queue,
-    explain_lost_click,
     read_posted_place,
 )
-from workers.portal.pages.clinicians.requests import describe_search_subject, read_request
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.portal.saved_schedule import SKIPPED
 
-_CONCERNS: Final = {"misuse": "Misuse", "diversion": "Diversion"}
 _ROW_FIELDS: Final = ("patient_id", "patient.first_name", "patient.last_name", "patient.date_of_birth")
 _RULES: Final = {
     "prescribers_and_dispensers": "Multiple prescribers and pharmacies",
     "opioid_with_benzodiazepine": "Opioid and benzodiazepine overlap",
     "daily_mme": "Daily MME at or above the threshold",
 }
+"""The label of each rule that raises a clinical alert."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Listing:
+    """What differs between the two lists."""
+
+    queue: str
+    template: str
+    title: str
+    filters: Mapping[str, str] = field(default_factory=dict)
+
+
+_DUE_REVIEWS: Final = _Listing("reviews", "reviews/due.html", "Reviews due", filters={"state": "open"})
+_CLINICAL_ALERTS: Final = _Listing("alerts", "reviews/alerts.html", "Clinical alerts")
 
 
 @page("/reviews", "reviews")
 async def reviews(context: RequestContext) -> Response:
     """List the reviews that are due. Each button posts the search for its patient."""
-    return await _render_patient_list(context, "reviews", "reviews/due.html", "Reviews due", state="open")
+    return await _serve_list(context, _DUE_REVIEWS)
 
 
 @page("/alerts", "reviews")
 async def alerts(context: RequestContext) -> Response:
     """List the clinical alerts about the user's patients."""
-    return await _render_patient_list(context, "alerts", "reviews/alerts.html", "Clinical alerts")
+    return await _serve_list(context, _CLINICAL_ALERTS)
 
 
-async def _render_patient_list(
-    context: RequestContext, queue: str, template: str, title: str, **filters: Any
-) -> Response:
-    """Show a list of the user's patients, or of those of the supervisor whom ``for`` in the address names.
-
-    A row's button, and "Next patient" and "Skip" on a report, are posted here too.
-    """
+async def _serve_list(context: RequestContext, listing: _Listing) -> Response:
+    """Skip or search for the patient whose button was posted. Unless that leads to a report, show the list."""
     supervisors = await load_supervisor_names(context)
     if "delegate" in context.user.rights and not supervisors:
         return render_no_supervisor(context)
-    requested_id = context.request.query_params.get("for")
-    supervisor = requested_id if requested_id in supervisors else next(iter(supervisors), None)
-    form = Form(context, *map(Hidden, _ROW_FIELDS), name="open", errors=SEARCH_REFUSALS)
-    if form.is_posted and supervisors and requested_id != supervisor:  # The review must not count for someone else.
+    form = _build_row_form(context)
+    supervisor = _choose_supervisor(context, supervisors)
+    is_for_another = bool(supervisors) and supervisor != context.request.query_params.get("for")
+    if form.is_posted and is_for_another:  # The review must not count for a supervisor whom the user did not mean.
         form.fail(SEARCH_REFUSALS["not_linked"])
+    if not form.is_valid:
+        return await _render_list(context, listing, supervisors)
+
+    clicked_row = read_posted_place(context)
+    if context.posted.get("skip"):
+        next_step = await continue_list(context, listing.queue, supervisor, SKIPPED, clicked_row)
+        return await _render_list(context, listing, supervisors, next_step)
+    answer = await _search(context, form, on_behalf_of=supervisor)
+    if answer is None:
+        return await _render_list(context, listing, supervisors)
+    next_step = await continue_list(context, listing.queue, supervisor, read_outcome(answer), clicked_row)
+    return show_answer(context, answer, next_step=next_step)
+
+
+def _choose_supervisor(context: RequestContext, supervisors: Mapping[str, str]) -> str | None:
+    """Return the supervisor whom the URL names, or else the first one. A user who is no delegate has none."""
+    requested_id = context.request.query_params.get("for")
+    return requested_id if requested_id in supervisors else next(iter(supervisors), None)
+
+
+def _build_row_form(context: RequestContext, *more_names: str) -> Form:
+    """Return the form that a patient's button posts. No template renders it, but the layout lists its errors."""
+    form = Form(context, *map(Hidden, (*more_names, *_ROW_FIELDS)), name="open", errors=SEARCH_REFUSALS)
     explain_lost_click(form)
-    place = read_posted_place(context)
-    next_step = None
-    if form.is_valid and context.posted.get("skip"):
-        next_step = await continue_list(context, queue, supervisor, SKIPPED, place)
-    elif answer := await form.send(
-        HistoryRequested, request_id=context.new_id(repr(form.values)), on_behalf_of=supervisor, is_current_patient=True
-    ):
-        next_step = await continue_list(context, queue, supervisor, read_outcome(answer), place)
-        return show_answer(context, answer, next_step=next_step)
+    return form
+
+
+async def _search(context: RequestContext, form: Form, **more: str | None) -> Answer | None:
+    # The ID depends on the values, so that each patient gets a request of their own, but a double click gets only one.
+    request_id = context.new_id(repr(form.values))
+    return await form.send(HistoryRequested, request_id=request_id, **more, is_current_patient=True)
+
+
+async def _render_list(
+    context: RequestContext, listing: _Listing, supervisors: Mapping[str, str], next_step: NextStep | None = None
+) -> Response:
+    supervisor = _choose_supervisor(context, supervisors)
     return context.render(
-        template,
-        title,
-        page=await context.read_list(LIST_NAMES[queue], on_behalf_of=supervisor, **filters),
+        listing.template,
+        listing.title,
+        page=await context.read_list(LIST_NAMES[listing.queue], on_behalf_of=supervisor, **listing.filters),
         supervisors=supervisors,
         supervisor=supervisor,
         rules=_RULES,
@@ -97,11 +134,8 @@ async def _render_patient_list(
 @page("/reviews/other", "delegate")
 async def _review_for_other_supervisor(context: RequestContext) -> Response:
     """Repeat a report for another supervisor, whose review of the same patient is due. The URL keeps the user's queue."""
-    form = Form(context, *map(Hidden, ("on_behalf_of", *_ROW_FIELDS)), name="open", errors=SEARCH_REFUSALS)
-    explain_lost_click(form)
-    if answer := await form.send(
-        HistoryRequested, request_id=context.new_id(repr(form.values)), is_current_patient=True
-    ):
+    form = _build_row_form(context, "on_behalf_of")
+    if answer := await _search(context, form):
         return show_answer(context, answer, next_step=await continue_queue(context, read_queue_outcome(answer)))
     if not form.errors:
         return context.redirect("/reviews")
@@ -110,86 +144,3 @@ async def _review_for_other_supervisor(context: RequestContext) -> Response:
     return context.render(
         "form.html", "The review is still due", form=form, lead=lead, back=("Reviews due", "/reviews")
     )
-
-
-@page("/requests/{id}/alert", "search")
-async def post_alert(context: RequestContext) -> Response:
-    """Post an alert about the patient of a report."""
-    request = await read_request(context, context.path["id"])
-    if not request.patient_ids:
-        raise HTTPException(404)
-    hints = {
-        "misuse": "The patient is not taking a drug as prescribed.",
-        "diversion": "A drug is being given or sold to other people.",
-    }
-    form = Form(
-        context,
-        Choice("concern", "Concern", options=_CONCERNS, hints=hints),
-        Text("text", "What did you observe?", rows=6),
-        button="Submit concern",
-        errors={
-            # An administrator has since separated these records, because they belong to different people.
-            "told_apart": "This patient's records have changed. Please run a new search, and then report your concern."
-        },
-    )
-    if await form.send(PatientAlertPosted, alert_id=context.new_id(), patient={"patient_id": request.patient_ids[0]}):
-        return context.redirect(
-            "/alerts/posted", "Your concern has been saved as a patient alert and is visible to program administrators."
-        )
-    return context.render(
-        "reviews/post.html",
-        "Report a concern about a patient",
-        form=form,
-        asked=describe_search_subject(request),
-        back=await build_back_link(context, request.request_id),
-    )
-
-
-@page("/alerts/posted", "search", "administer")
-async def posted_alerts(context: RequestContext) -> Response:
-    """List the alerts that the user has posted. An administrator gets those of everybody."""
-    is_staff = "administer" in context.user.rights
-    rows = await context.read_list(
-        "posted_alerts" if is_staff else "own_alerts", acting=_choose_acting_role(context, "reader")
-    )
-    return context.render(
-        "reviews/posted.html",
-        "Patient alerts",
-        page=rows,
-        concerns=_CONCERNS,
-        readable=readable,
-    )
-
-
-@page("/alerts/posted/{id}", "search", "administer")
-async def withdraw_alert(context: RequestContext) -> Response:
-    """Withdraw an alert, after asking."""
-    form = Form(context, button="Withdraw alert", is_dangerous=True)
-    if await form.send(
-        PatientAlertWithdrawn, alert_id=context.path["id"], acting=_choose_acting_role(context, "author")
-    ):
-        return context.redirect(
-            "/alerts/posted", "The alert has been withdrawn. Administrators can still see it, marked as withdrawn."
-        )
-    is_staff = "administer" in context.user.rights
-    list_name = "posted_alerts" if is_staff else "own_alerts"
-    alert = await context.read_one(
-        list_name, PostedAlert, context.path["id"], acting=_choose_acting_role(context, "reader")
-    )
-    author = (
-        await context.read_one("accounts", ListedAccount, alert.author, acting="administrator") if is_staff else None
-    )
-    return context.render(
-        "reviews/withdraw.html",
-        "Patient alert" if is_staff else "Withdraw this alert?",
-        author=author,
-        form=form,
-        alert=alert,
-        concerns=_CONCERNS,
-        readable=readable,
-        back=("Patient alerts", "/alerts/posted"),
-    )
-
-
-def _choose_acting_role(context: RequestContext, default_role: str) -> str:
-    return "administrator" if "administer" in context.user.rights else default_role

@@ -1,23 +1,23 @@
-"""Take a pasted schedule, ask about what is not certain in it, and let the user correct one row."""
+"""Take a pasted schedule, and ask about what is not certain in it.
+
+If the layout is not certain, the user first selects the columns. If some dates are so recent that they may be visits, the
+user then says whether these are infants. Either answer can show that the list is unusable.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from pydantic import ValidationError
 from starlette.responses import Response
 
 from handlers.program.dates import format_count
-from messages.history import Criteria, OtherName
 from workers.portal.fields import Choice, Field, Hidden, Mistake, Text
 from workers.portal.form_data import FormData
 from workers.portal.forms import Form
-from workers.portal.pages.clinicians.search import PATIENT_FIELDS
-from workers.portal.pasted_dates import check_birth_date
 from workers.portal.pasted_headers import Columns
 from workers.portal.pasted_layout import ColumnQuestion
-from workers.portal.pasted_names import read_names
 from workers.portal.pasted_patients import (
     EXPORT_ADVICE,
     PATIENTS_MAX,
@@ -26,12 +26,12 @@ from workers.portal.pasted_patients import (
     must_select_columns,
     read_pasted_patients,
 )
+from workers.portal.pasted_table import Line
 from workers.portal.request_context import RequestContext
-from workers.portal.routing import page
-from workers.portal.saved_schedule import Schedule, load_schedule, save_schedule
+from workers.portal.saved_schedule import Schedule, save_schedule
 
 _NOT_SAVED: Final = "Your list could not be saved. Please try again later, or use Patient search."
-_NONE: Final = "none"
+_NO_COLUMN: Final = "none"
 _SAMPLE_CHARS_MAX: Final = 40
 
 
@@ -71,14 +71,15 @@ async def save_pasted_list(context: RequestContext, paste: Form, earlier: Schedu
     except Mistake as mistake:
         paste.fail(str(mistake), "patients")
         return False
-    return await _save(context, paste, schedule)
+    return await save_for_form(context, paste, schedule)
 
 
 def _is_same_layout(context: RequestContext, old_text: str, new_text: str) -> bool:
     """Return whether an edited list has the same header and mostly the same lines, so that its columns still apply."""
     old_lines = set(old_text.splitlines())
     new_lines = [line for line in new_text.splitlines() if line.strip()]
-    if 2 * sum(line in old_lines for line in new_lines) < len(new_lines):
+    unchanged_lines = [line for line in new_lines if line in old_lines]
+    if len(unchanged_lines) < len(new_lines) / 2:
         return False
     with suppress(Mistake):
         old, new = (build_column_question(text, context.today) for text in (old_text, new_text))
@@ -86,7 +87,8 @@ def _is_same_layout(context: RequestContext, old_text: str, new_text: str) -> bo
     return False
 
 
-async def _save(context: RequestContext, form: Form, schedule: Schedule) -> bool:
+async def save_for_form(context: RequestContext, form: Form, schedule: Schedule) -> bool:
+    """Save what a form has changed, and return whether that worked. If it did not, the form says so."""
     if not await save_schedule(context, schedule):
         form.fail(_NOT_SAVED)
     return form.is_valid
@@ -96,41 +98,55 @@ async def ask_about_list(
     context: RequestContext, schedule: Schedule, paste: Form, *, is_delegate: bool
 ) -> Response | None:
     """Return the question that must be answered before any search, or None if the list has none."""
-    variables: dict[str, Any] = {"form": None, "infants": (), "titles": (), "advice": EXPORT_ADVICE}
     if schedule.stage == "columns":
-        title = "Select the columns"
-        question = build_column_question(schedule.text, context.today)
-        form = _build_columns_form(context, schedule, question, is_delegate=is_delegate)
-        variables |= {"form": form, "titles": question.titles}
-        if form.is_valid:
-            _take_columns(context, schedule, form)
-    elif schedule.stage == "unusable":
-        return context.render(
-            "history/schedule_question.html",
-            "This list cannot be searched",
-            schedule=schedule,
-            paste=paste,
-            **variables,
-        )
-    elif infants := schedule.list_undecided_infants(context.today):
-        title = "Are these dates of birth?"
-        form = _build_infants_form(context, schedule, len(infants))
-        variables |= {"form": form, "infants": infants}
-        if form.is_valid:
-            _take_infants(schedule, infants, form.values["infants"])
-    else:
-        return None
-    if form.is_valid and await _save(context, form, schedule):
-        return context.redirect("/schedule")
-    return context.render("history/schedule_question.html", title, schedule=schedule, paste=paste, **variables)
+        return await _ask_for_columns(context, schedule, paste, is_delegate=is_delegate)
+    if schedule.stage == "unusable":
+        return _render_question(context, schedule, paste, "This list cannot be searched", form=None)
+    if infants := schedule.list_undecided_infants(context.today):
+        return await _ask_about_infants(context, schedule, paste, infants)
+    return None
+
+
+def _render_question(
+    context: RequestContext,
+    schedule: Schedule,
+    paste: Form,
+    title: str,
+    *,
+    form: Form | None,
+    titles: Sequence[Line] = (),
+    infants: Sequence[PastedRow] = (),
+) -> Response:
+    return context.render(
+        "history/schedule_question.html",
+        title,
+        schedule=schedule,
+        paste=paste,
+        form=form,
+        titles=titles,
+        infants=infants,
+        advice=EXPORT_ADVICE,
+    )
+
+
+async def _ask_for_columns(context: RequestContext, schedule: Schedule, paste: Form, *, is_delegate: bool) -> Response:
+    question = build_column_question(schedule.text, context.today)
+    form = _build_columns_form(context, schedule, question, is_delegate=is_delegate)
+    if form.is_posted:
+        _validate_columns(form)
+    if form.is_valid:
+        _apply_columns(context, schedule, form)
+        if await save_for_form(context, form, schedule):
+            return context.redirect("/schedule")
+    return _render_question(context, schedule, paste, "Select the columns", form=form, titles=question.titles)
 
 
 def _build_columns_form(
     context: RequestContext, schedule: Schedule, question: ColumnQuestion, *, is_delegate: bool
 ) -> Form:
     options = {str(position): _describe_column(question, position) for position in range(len(question.labels))}
-    options = {position: text for position, text in options.items() if text} | {_NONE: "There is no such column"}
-    date_choices = {_NONE, *map(str, question.dated_columns)}
+    options = {position: text for position, text in options.items() if text} | {_NO_COLUMN: "There is no such column"}
+    date_choices = {_NO_COLUMN, *map(str, question.dated_columns)}
     fields: list[Field] = [
         Hidden("list"),
         Choice(
@@ -161,30 +177,35 @@ def _build_columns_form(
     initial: dict[str, Any] = {"list": schedule.list_id, "provider": question.providers}
     if question.suggested:
         initial |= {"names": question.suggested.names, "born": question.suggested.born}
-    form = Form(context, *fields, name="columns", initial=initial)
-    if form.is_posted and _lacks_column(form):
+    return Form(context, *fields, name="columns", initial=initial)
+
+
+def _validate_columns(form: Form) -> None:
+    if _lacks_column(form):
         form.errors.clear()  # The other answers do not matter.
-    elif len(form.values.get("names") or ()) > 2:
+    elif len(form.values["names"] or ()) > 2:
         form.fail("Select one column with the full name, or two columns with the first and last names.", "names")
-    return form
 
 
 def _describe_column(question: ColumnQuestion, position: int) -> str:
     """Return a column's header and first cells, or an empty text if it has neither."""
     cells = [cell[:_SAMPLE_CHARS_MAX] for line in question.samples if (cell := line.get_cell(position))]
     label = question.labels[position]
-    return f"{label or f'Column {position + 1}'}: {'; '.join(cells) or '(empty)'}" if label or cells else ""
+    if not label and not cells:
+        return ""
+    heading = label or f"Column {position + 1}"
+    return f"{heading}: {'; '.join(cells) or '(empty)'}"
 
 
 def _lacks_column(form: Form) -> bool:
-    return _NONE in (*(form.values["names"] or ()), form.values["born"])
+    return _NO_COLUMN in (*(form.values["names"] or ()), form.values["born"])
 
 
-def _take_columns(context: RequestContext, schedule: Schedule, form: Form) -> None:
+def _apply_columns(context: RequestContext, schedule: Schedule, form: Form) -> None:
     if _lacks_column(form):
         schedule.stage = "unusable"
         return
-    providers = [int(position) for position in form.values.get("provider") or () if position != _NONE]
+    providers = [int(position) for position in form.values.get("provider") or () if position != _NO_COLUMN]
     columns = Columns(
         names=tuple(map(int, form.values["names"])),
         born=int(form.values["born"]),
@@ -194,6 +215,17 @@ def _take_columns(context: RequestContext, schedule: Schedule, form: Form) -> No
         schedule.corrections.clear()
     schedule.columns = columns
     schedule.replace_rows(read_pasted_patients(schedule.text, context.today, columns))
+
+
+async def _ask_about_infants(
+    context: RequestContext, schedule: Schedule, paste: Form, infants: list[PastedRow]
+) -> Response:
+    form = _build_infants_form(context, schedule, len(infants))
+    if form.is_valid:
+        _apply_infants_answer(schedule, infants, form.values["infants"])
+        if await save_for_form(context, form, schedule):
+            return context.redirect("/schedule")
+    return _render_question(context, schedule, paste, "Are these dates of birth?", form=form, infants=infants)
 
 
 def _build_infants_form(context: RequestContext, schedule: Schedule, count: int) -> Form:
@@ -206,46 +238,9 @@ def _build_infants_form(context: RequestContext, schedule: Schedule, count: int)
     return Form(context, Hidden("list"), choice, name="infants", initial={"list": schedule.list_id})
 
 
-def _take_infants(schedule: Schedule, rows: list[PastedRow], answer: str) -> None:
+def _apply_infants_answer(schedule: Schedule, rows: list[PastedRow], answer: str) -> None:
     if answer == "visits":
         schedule.stage = "unusable"
         return
     for row in rows:
         schedule.correct(row if answer == "yes" else row.reject("You said that this is not the date of birth."))
-
-
-@page("/schedule/row", "search")
-async def _correct_row(context: RequestContext) -> Response:
-    """Correct the patient of the row that the URL names. The other rows keep their outcomes."""
-    parameters = context.request.query_params
-    schedule = await load_schedule(context)
-    is_current = schedule is not None and (schedule.list_id, schedule.stage) == (parameters.get("list"), "patients")
-    row = schedule.find_row(parameters.get("line")) if schedule and is_current else None
-    if schedule is None or row is None:
-        return context.redirect("/schedule", "That list has expired or was replaced.")
-    initial = {f"patient.{name}": value for name, value in row.patient or ()}
-    form = Form(context, *PATIENT_FIELDS, button="Save", initial=initial)
-    if form.is_valid and (corrected := _read_correction(context, form, row)):
-        schedule.correct(corrected)
-        if await _save(context, form, schedule):
-            return context.redirect("/schedule", f"Line {row.line} has been corrected.")
-    lead = f"This line was pasted as “{row.text}”. By saving, you confirm that this is a current patient."
-    return context.render("form.html", f"Correct line {row.line}", form=form, lead=lead, back=("Schedule", "/schedule"))
-
-
-def _read_correction(context: RequestContext, form: Form, row: PastedRow) -> PastedRow | None:
-    """Return the row with the patient in the form, or None if the form now shows an error."""
-    try:
-        patient = Criteria(**form.message_fields()["patient"])
-        check_birth_date(patient.date_of_birth, context.today)
-    except ValidationError as error:
-        form.fail("The name is too long, or contains hidden characters.", f"patient.{error.errors()[0]['loc'][0]}")
-        return None
-    except Mistake as mistake:
-        form.fail(str(mistake), "patient.date_of_birth")
-        return None
-    other_names: list[OtherName] = []
-    with suppress(Mistake):  # A name that the list's reader refuses is searched only as it was typed.
-        names = read_names(patient.last_name, patient.first_name, is_last_first=True)
-        other_names = [name.to_other_name() for name in names[1:]]
-    return row.with_patient(patient, other_names)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from datetime import date
 from typing import Any, Final
 
 from jellyfish import damerau_levenshtein_distance
@@ -41,7 +42,26 @@ PATIENT_DETAIL_FIELDS: Final[tuple[Field, ...]] = (
     Text("patient.zip", "ZIP code", is_optional=True, is_short=True),
 )
 _REASON: Final = Text("reason", "Reason", hint="Your reason will be logged with the request.", rows=3)
-# With ``is_sent=False``, a field is left out of the message. ``read_period`` combines these two into the message's period.
+_NO_OPEN_CASE: Final = (
+    "You do not have an open case with this number. Check the number, or open the case under “Cases” first."
+)
+_CASE_NUMBER: Final = Text("case_number", "Case number", is_short=True, errors={"no_active_case": _NO_OPEN_CASE})
+_CURRENT_PATIENT: Final = Checkbox(
+    "is_current_patient",
+    "This is a current patient",
+    errors={
+        "missing": "Confirm that this is a current patient. You are authorized to search only for current patients."
+    },
+)
+_OWNER_FIELDS: Final = tuple(replace(field, label=f"Owner's {field.label.lower()}") for field in PATIENT_FIELDS)
+_ANIMAL_NAME: Final = Text(
+    "animal.name", "Animal's name", hint="Leave blank to include all of the owner's animals.", is_optional=True
+)
+_ANIMAL_NAME_OPTION: Final = replace(
+    _ANIMAL_NAME, hint="For veterinary patients only. Enter the owner's name and date of birth in the fields above."
+)
+_ANIMAL_BIRTH_DATE: Final = Date("animal.date_of_birth", "Animal's date of birth", is_optional=True)
+# ``read_period`` combines these two into the message's period.
 PERIOD_FIELDS: Final = (
     Date(
         "period",
@@ -96,7 +116,7 @@ async def _check_case_number(context: RequestContext, form: Form) -> None:
         if any(
             damerau_levenshtein_distance(normalize_identifier(number), open_number) <= 1 for open_number in open_numbers
         ):
-            form.fail(form.fields["case_number"].errors["no_active_case"], "case_number")
+            form.fail(_NO_OPEN_CASE, "case_number")
 
 
 def _build_search_fields(access_type: str, supervisors: Mapping[str, str]) -> Iterator[Field | Group]:
@@ -104,34 +124,18 @@ def _build_search_fields(access_type: str, supervisors: Mapping[str, str]) -> It
     if supervisors:
         supervisor_errors = {"missing": "Select the supervisor you are searching on behalf of."}
         yield Choice("on_behalf_of", "Supervisor", options=supervisors, errors=supervisor_errors)
-    if access_type in ("investigator", "examiner"):
-        case_errors = {
-            "no_active_case": (
-                "You do not have an open case with this number. Check the number, or open the case under “Cases” first."
-            )
-        }
-        yield Text("case_number", "Case number", is_short=True, errors=case_errors)
-    is_vet = access_type == "animals"
-    for field in PATIENT_FIELDS:
-        yield replace(field, label=f"Owner's {field.label.lower()}") if is_vet else field
-    animal_fields: list[Field] = [Date("animal.date_of_birth", "Animal's date of birth", is_optional=True)]
-    if is_vet:
-        yield Text(
-            "animal.name", "Animal's name", hint="Leave blank to include all of the owner's animals.", is_optional=True
-        )
-    else:
-        hint = "For veterinary patients only. Enter the owner's name and date of birth in the fields above."
-        animal_fields.insert(0, Text("animal.name", "Animal's name", hint=hint, is_optional=True))
-    if access_type == "examiner":
-        yield Date("date_of_death", "Date of death")
-    yield Group("Additional search options", *PATIENT_DETAIL_FIELDS, *animal_fields, *PERIOD_FIELDS, is_folded=True)
-    if access_type in ("treating", "animals"):
-        missing = {
-            "missing": "Confirm that this is a current patient. You are authorized to search only for current patients."
-        }
-        yield Checkbox("is_current_patient", "This is a current patient", errors=missing)
-    if access_type == "administrator":
-        yield _REASON
+    animal_options = (_ANIMAL_BIRTH_DATE,) if access_type == "animals" else (_ANIMAL_NAME_OPTION, _ANIMAL_BIRTH_DATE)
+    options = Group(
+        "Additional search options", *PATIENT_DETAIL_FIELDS, *animal_options, *PERIOD_FIELDS, is_folded=True
+    )
+    fields_by_access_type: dict[str, tuple[Field | Group, ...]] = {
+        "treating": (*PATIENT_FIELDS, options, _CURRENT_PATIENT),
+        "animals": (*_OWNER_FIELDS, _ANIMAL_NAME, options, _CURRENT_PATIENT),
+        "investigator": (_CASE_NUMBER, *PATIENT_FIELDS, options),
+        "examiner": (_CASE_NUMBER, *PATIENT_FIELDS, Date("date_of_death", "Date of death"), options),
+        "administrator": (*PATIENT_FIELDS, options, _REASON),
+    }
+    yield from fields_by_access_type.get(access_type, (*PATIENT_FIELDS, options))
 
 
 def get_search_values(request: ListedRequest) -> dict[str, Any]:
@@ -173,7 +177,7 @@ async def activity(context: RequestContext) -> Response:
     return context.render("form.html", title, form=form, back=("Patient search", "/search"), lead=lead)
 
 
-def read_period(context: RequestContext, form: Form, last_day: object = None) -> dict[str, Any] | None:
+def read_period(context: RequestContext, form: Form, last_day: date | None = None) -> dict[str, Any] | None:
     """Return the period that the user entered, or None for the default. Without an end, it ends on ``last_day`` or today."""
     first = form.values.get("period")
     last = form.values.get("until")
