@@ -116,25 +116,8 @@ async def _handle_request(site: Site, rate_limit: RateLimit, page: Page, request
             response = await _handle_post(context, page, rate_limit)
         else:
             response = await _handle_get(context, page, page_id)
-    except HTTPException as error:
-        response = _render_error(context, error.status_code)
-    except NotAllowed:
-        response = _render_error(context, 403)
-    except Invalid:  # A value from the URL is invalid. Forms catch the errors of their own values.
-        response = _render_error(context, 404)
-    except Refused as refused:  # The workers rejected a message, or could not process it.
-        status = 403 if refused.answer.status == "refused" else 503  # Otherwise it failed or was deferred.
-        response = _render_error(
-            context, status, ("We could not complete your request", wording.describe_refusal(refused.answer))
-        )
-    except Malformed:  # The message is larger than the workers or RabbitMQ accept.
-        response = _render_error(context, 413)
-    except (Transient, Misconfigured, NotAuthorised) as error:  # RabbitMQ or the workers cannot be used.
-        log.warning("workers_not_reached", error=type(error).__name__, reason=str(error))
-        response = _render_outage(context)
     except Exception as error:  # noqa: BLE001 - the user gets a page, and the log gets no values
-        log.error("request_failed", error=type(error).__name__, where=stack_locations(error))
-        response = _render_error(context, 500)
+        response = _render_exception(context, error)
     if context.next_secret != context.secret:  # The user signed in or out, so the cached pages must go.
         await cached_pages.delete_pages(context)
     if context.signed_out_identity:
@@ -197,7 +180,8 @@ def _limit_public_forms(context: RequestContext, page: Page, rate_limit: RateLim
     """
     address = get_client_address(context.request)
     is_counted = page.is_limited and "anyone" in page.audience
-    if is_counted and rate_limit.admit_address(address, "public forms"):
+    wait_seconds = rate_limit.admit_address(address, "public forms") if is_counted else 0
+    if wait_seconds > 0:
         raise HTTPException(429)
     yield
     if is_counted and context.is_valid_sign_in:
@@ -218,31 +202,33 @@ async def _read_form(context: RequestContext, file_bytes_max: int) -> bool:
 async def _save_unsent_form(context: RequestContext, page: Page) -> Response:
     """Save a form that must not take effect now, and redirect the user toward its page."""
     notice = ""
+    is_saved_for_later = False
     if context.posted.has_answers:
-        notice = await _cache_form_input(context, page)
+        is_saved_for_later = await _cache_form_input(context, page)
+        notice = _FORM_SAVED if is_saved_for_later else ""
     elif not _may_have_ended_session(context):
         notice = NOT_SENT
     if (redirect := _redirect_to_prerequisite(context, page, notice)) is not None:
         return redirect
-    if notice == _FORM_SAVED:  # No prerequisite is in the way, so the form was saved for another user.
+    if is_saved_for_later:  # No prerequisite is in the way, so the form was saved for another user.
         notice = f"You are no longer signed in as the user who filled out the form. {notice}"
     elif not page.admits(context.visitor):
         raise NotAllowed
     return context.redirect(cached_pages.page_address(context), notice)
 
 
-async def _cache_form_input(context: RequestContext, page: Page) -> str:
-    """Cache what the user typed. Return a notice about that, unless the next page shows the input anyway."""
+async def _cache_form_input(context: RequestContext, page: Page) -> bool:
+    """Cache what the user typed. Return whether it is saved for a later visit, and not for the very next page."""
     is_public = "anyone" in page.audience and not _is_autosave(context)
     # A form that is not public may name a patient, so only its author gets it back.
     owner = context.identity if is_public else context.form_author
     is_saved = await unsent_forms.save_form(context, owner)
     if not is_saved:
         if _is_autosave(context):
-            return ""
+            return False
         raise HTTPException(503)
     is_restored_next = owner == context.identity and _find_prerequisite(context, page) is None
-    return "" if is_restored_next else _FORM_SAVED
+    return not is_restored_next
 
 
 def _may_have_ended_session(context: RequestContext) -> bool:
@@ -291,6 +277,30 @@ def _redirect_to_prerequisite(context: RequestContext, page: Page, notice: str =
         notice = f"{ended} {notice}".strip()
     query = urlencode({"next": cached_pages.page_address(context)}, safe="/")
     return context.redirect(f"{prerequisite}?{query}", notice)
+
+
+def _render_exception(context: RequestContext, error: Exception) -> Response:
+    """Return the error page for whatever a request has raised."""
+    status = 500
+    title_and_text = None
+    match error:
+        case HTTPException():
+            status = error.status_code
+        case NotAllowed():
+            status = 403
+        case Invalid():  # A value from the URL is invalid. Forms catch the errors of their own values.
+            status = 404
+        case Refused(answer=answer):  # The workers rejected a message, or could not process it.
+            status = 403 if answer.status == "refused" else 503  # Otherwise it failed or was deferred.
+            title_and_text = ("We could not complete your request", wording.describe_refusal(answer))
+        case Malformed():  # The message is larger than the workers or RabbitMQ accept.
+            status = 413
+        case Transient() | Misconfigured() | NotAuthorised():  # RabbitMQ or the workers cannot be used.
+            log.warning("workers_not_reached", error=type(error).__name__, reason=str(error))
+            return _render_outage(context)
+        case _:
+            log.error("request_failed", error=type(error).__name__, where=stack_locations(error))
+    return _render_error(context, status, title_and_text)
 
 
 def _render_outage(context: RequestContext) -> Response:

@@ -68,6 +68,12 @@ def parse_result(answer: Answer, model: type[Parsed]) -> Parsed:
     return model.model_validate_json(to_json(answer.result))
 
 
+def _read_sign_in_warnings(notice: str) -> list[str]:
+    """Return the codes that a sign-in has put in the notice's cookie in place of a sentence. Any other notice has none."""
+    words = notice.split()
+    return words if set(words) <= {PASSWORD_WARNING, CODES_WARNING} else []
+
+
 @dataclass
 class RequestContext:
     """The context of one request. Every page function receives it."""
@@ -306,8 +312,7 @@ class RequestContext:
         # Forms with errors turn the status 200 into 422. The templates call this context ``visit``.
         failed_forms = [form for form in self.forms if form.errors]
         page_template = templates().get_template(template)
-        words = self._notice.split()
-        warnings = words if set(words) <= {PASSWORD_WARNING, CODES_WARNING} else []
+        warnings = _read_sign_in_warnings(self._notice)
         html = page_template.render(
             {"notice": "" if warnings else self._notice, "sign_in_warnings": warnings} | variables,
             visit=self,

@@ -76,6 +76,18 @@ def _is_traceable(message: Message) -> bool:
     return not isinstance(message, SessionChecked)  # A session check has no audit entry.
 
 
+def _can_be_replayed(answer: Answer) -> bool:
+    """Return whether a message has failed in a way that an operator can repair, and not because its sender is barred."""
+    return answer.status == "failed" and answer.code != "not_authorised"
+
+
+def _decrypt_result(answer: Answer, reply_key: ECKey) -> Answer:
+    sealed_result = (answer.result or {}).get("sealed")
+    if not isinstance(sealed_result, str):
+        return answer
+    return answer.model_copy(update={"result": from_json(open_sealed(sealed_result, reply_key))})
+
+
 @dataclass(slots=True)
 class Sender:
     """Sends the messages of one form, or of one page view."""
@@ -120,6 +132,7 @@ class Sender:
         Raises:
             Invalid: the fields do not fit the kind. Nothing was sent.
             Refused: the message did not take effect.
+            Waiting: the message is queued or has become a dead letter, and must not be repeated.
             BrokerAway: there is no answer. The message may still take effect.
         """
         self._sent[model.kind] += 1
@@ -127,30 +140,29 @@ class Sender:
         # A user who goes back and changes a search sends a new query, which needs a new message ID.
         query = to_json(fields).decode() if has_encrypted_result else ""
         message_id = self.new_id(f"{model.kind} {self._sent[model.kind]}{query}")
-
-        body = {name: value for name, value in fields.items() if value is not None}
-        for name in sealed_fields(model) & body.keys():
-            body[name] = self._seal(body[name], model, message_id)
-        reply_key = None
-        if has_encrypted_result:
-            reply_key = self._derive_reply_key(message_id)
-            body["answer_key"] = public_part(reply_key)
-        if model.content_type == JSON:  # Validate the message exactly as the workers will.
-            message = decode(Envelope(message_id, kind=model.kind, sender="", body=to_json(body)), Limits())
-        else:  # The body is a raw file in ASAP, the pharmacy reporting format. Uploads to the portal are sent as JSON instead.
-            message = model.model_validate(body)
-
+        reply_key = self._derive_reply_key(message_id) if has_encrypted_result else None
+        message = self._build_message(model, fields, message_id, reply_key)
         if self.origin and _is_traceable(message):
             address, account_id = self.origin
             log.info("portal_request", kind=model.kind, message_id=message_id, where=address, account=account_id)
         answer = await self._ask(message, message_id, file_name)
         if answer.status not in ("accepted", "partly_accepted"):
             raise Refused(answer)
-        sealed_result = (answer.result or {}).get("sealed")
-        if reply_key is not None and isinstance(sealed_result, str):
-            result = from_json(open_sealed(sealed_result, reply_key))
-            return answer.model_copy(update={"result": result})
-        return answer
+        return answer if reply_key is None else _decrypt_result(answer, reply_key)
+
+    def _build_message(
+        self, model: type[Message], fields: Mapping[str, Any], message_id: str, reply_key: ECKey | None
+    ) -> Message:
+        """Return the validated message, with its secrets sealed."""
+        body = {name: value for name, value in fields.items() if value is not None}
+        for name in sealed_fields(model) & body.keys():
+            body[name] = self._seal(body[name], model, message_id)
+        if reply_key is not None:
+            body["answer_key"] = public_part(reply_key)
+        if model.content_type == JSON:  # Validate the message exactly as the workers will.
+            return decode(Envelope(message_id, kind=model.kind, sender="", body=to_json(body)), Limits())
+        # The body is a raw file in ASAP, the pharmacy reporting format. Uploads to the portal are sent as JSON instead.
+        return model.model_validate(body)
 
     async def _ask(self, message: Message, message_id: str, file_name: str) -> Answer:
         try:
@@ -161,7 +173,7 @@ class Sender:
             if is_worth_waiting_for(message.kind):
                 raise Waiting(str(error)) from error
             raise
-        if answer.status == "failed" and answer.code != "not_authorised" and is_worth_waiting_for(message.kind):
+        if _can_be_replayed(answer) and is_worth_waiting_for(message.kind):
             raise Waiting("The message has become a dead letter.")
         return answer
 

@@ -9,7 +9,6 @@ accepted the current terms of use, the third step shows them first, and then sea
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
-from functools import partial
 from typing import Final
 
 import structlog
@@ -51,51 +50,72 @@ log = structlog.get_logger("pmp.portal")
 _CSP_HEADER: Final = "Content-Security-Policy"
 _RATE_LIMIT_FACTOR: Final = 10
 """The rate limit for launch steps, as a multiple of that for public forms. A whole hospital may share one IP address."""
+_LIMITED_STEPS: Final = 2
 
 _Step = Callable[[Site, EhrClient, Request], Awaitable[Response]]
 
 
 def launch_routes(site: Site) -> list[Route]:
     """Return the addresses below ``/launch``."""
-    clients_by_name = {ehr.name: EhrClient(ehr, site.settings.url) for ehr in site.settings.ehrs}
-    clients_by_url = {client.ehr.fhir_url: client for client in clients_by_name.values()}
-    per_minute = site.settings.forms_per_minute * _RATE_LIMIT_FACTOR
-    rate_limit = RateLimit(per_second=per_minute / 60, burst=per_minute)
+    endpoints = _Endpoints(site)
+    return [
+        Route("/launch", endpoints.start),
+        Route("/launch/back/{id}", endpoints.call_back),
+        Route("/launch/{id}/report", endpoints.report, methods=["GET", "POST"]),
+    ]
 
-    async def run_rate_limited(step: _Step, client: EhrClient, request: Request) -> Response:
-        """Run a step with which anybody can make us call the EHR. A launch that ends in a session does not count."""
-        ip_address = get_client_address(request)
-        if rate_limit.admit_address(ip_address, "failed EHR launches"):
-            raise Failure("too_many_launches")
-        response = await step(site, client, request)
-        if step is _handle_callback:
-            for _ in (_redirect_to_ehr, _handle_callback):  # Refund both steps of the successful launch.
-                rate_limit.refund(ip_address)
-        return response
 
-    async def handle(step: _Step, request: Request) -> Response:
-        """Find the request's EHR, run the step, and turn a failure into an error page."""
-        if step is _redirect_to_ehr:
-            # SMART passes the base URL of the EHR's FHIR (health data) API in ``iss``.
-            client = clients_by_url.get(request.query_params.get("iss", "").removesuffix("/"))
-        else:  # The path has the EHR's name, or a launch ID that begins with it.
-            client = clients_by_name.get(request.path_params["id"].partition(".")[0])
+class _Endpoints:
+    """Finds each request's EHR, and limits the first two steps, with which anybody can make us call an EHR."""
+
+    def __init__(self, site: Site) -> None:
+        self._site = site
+        self._clients_by_name = {ehr.name: EhrClient(ehr, site.settings.url) for ehr in site.settings.ehrs}
+        self._clients_by_url = {client.ehr.fhir_url: client for client in self._clients_by_name.values()}
+        per_minute = site.settings.forms_per_minute * _RATE_LIMIT_FACTOR
+        self._rate_limit = RateLimit(per_second=per_minute / 60, burst=per_minute)
+
+    async def start(self, request: Request) -> Response:
+        # SMART passes the base URL of the EHR's FHIR (health data) API in ``iss``.
+        client = self._clients_by_url.get(request.query_params.get("iss", "").removesuffix("/"))
+        return await self._run(self._limited_start, client, request)
+
+    async def call_back(self, request: Request) -> Response:
+        return await self._run(self._limited_callback, self._find_client_in_path(request), request)
+
+    async def report(self, request: Request) -> Response:
+        return await self._run(_handle_report_page, self._find_client_in_path(request), request)
+
+    def _find_client_in_path(self, request: Request) -> EhrClient | None:
+        """Return the client of the EHR whose name is the path's ID, or begins it."""
+        return self._clients_by_name.get(request.path_params["id"].partition(".")[0])
+
+    async def _run(self, step: _Step, client: EhrClient | None, request: Request) -> Response:
+        """Run a step, and turn a failure into an error page."""
+        site = self._site
         if client is None:
             return _allow_framing(_render_failure(site, request, None, Failure("unknown_ehr")), site.settings.ehrs)
         try:
-            if step is _handle_report_page:
-                response = await step(site, client, request)
-            else:
-                response = await run_rate_limited(step, client, request)
+            response = await step(site, client, request)
         except Failure as failure:
             response = _render_failure(site, request, client.ehr, failure)
         return _allow_framing(response, [client.ehr])
 
-    return [
-        Route("/launch", partial(handle, _redirect_to_ehr)),
-        Route("/launch/back/{id}", partial(handle, _handle_callback)),
-        Route("/launch/{id}/report", partial(handle, _handle_report_page), methods=["GET", "POST"]),
-    ]
+    async def _limited_start(self, site: Site, client: EhrClient, request: Request) -> Response:
+        self._count_step(request)
+        return await _redirect_to_ehr(site, client, request)
+
+    async def _limited_callback(self, site: Site, client: EhrClient, request: Request) -> Response:
+        self._count_step(request)
+        response = await _handle_callback(site, client, request)
+        for _ in range(_LIMITED_STEPS):  # A launch that ends in a session does not count.
+            self._rate_limit.refund(get_client_address(request))
+        return response
+
+    def _count_step(self, request: Request) -> None:
+        wait_seconds = self._rate_limit.admit_address(get_client_address(request), "failed EHR launches")
+        if wait_seconds > 0:
+            raise Failure("too_many_launches")
 
 
 async def _redirect_to_ehr(site: Site, client: EhrClient, request: Request) -> Response:
@@ -112,10 +132,7 @@ async def _redirect_to_ehr(site: Site, client: EhrClient, request: Request) -> R
 async def _handle_callback(site: Site, client: EhrClient, request: Request) -> Response:
     """Learn the user and the patient, begin the session, and search."""
     with convert_failures(NOT_SEARCHED):
-        code = request.query_params.get("code")
-        error = request.query_params.get("error")
-        if error or not code:
-            raise Failure("ehr_refused", f"The EHR returned {error}." if error in ERROR_CODES else "")
+        code = _read_oauth_code(request)
         if (keys := LaunchKeys.from_oauth_state(site, request, client.ehr.name)) is None:
             raise Failure("wrong_state")
         chart = await client.chart(keys, code, site.clock())
@@ -138,6 +155,14 @@ async def _handle_callback(site: Site, client: EhrClient, request: Request) -> R
             return context.redirect(keys.path)
     with convert_failures(NO_REPORT):
         return await _search(context, search)
+
+
+def _read_oauth_code(request: Request) -> str:
+    code = request.query_params.get("code")
+    error = request.query_params.get("error")
+    if error or not code:
+        raise Failure("ehr_refused", f"The EHR returned {error}." if error in ERROR_CODES else "")
+    return code
 
 
 async def _search(context: LaunchContext, search: ChartSearch) -> Response:

@@ -1,8 +1,8 @@
 """Let administrators load the registry's list of medical marijuana cards (rule 101).
 
-To *end* a card is to make it invalid. The back end rejects a list that would end many valid cards (``ends_many_cards``)
-until the administrator confirms it. Ending the cards that are absent from the list is a separate step. ``as_of``, the
-time of the upload, identifies a list.
+To *end* a card, in the messages' words, is to deactivate it. The back end rejects a list that would end many valid cards
+(``ends_many_cards``) until the administrator confirms it. Ending the cards that are absent from the list is a separate
+step. ``as_of``, the time of the upload, identifies a list.
 """
 
 from __future__ import annotations
@@ -48,16 +48,29 @@ _CONFIRMED: Final = Checkbox(
 async def card_list(context: RequestContext) -> Response:
     """Show which list is loaded, accept a new one, and offer to end the cards that are not on it."""
     load_form = Form(context, _CONFIRMED, _FILE, name="load", button="Upload list")
-    if notice := await _load_card_file(context, load_form):
+    if load_form.is_valid and (notice := await _load_card_file(context, load_form)):
         return context.redirect("/admin/cards", notice)
-    is_warned = load_form.refusal and load_form.refusal.code == "ends_many_cards"
-    if not (is_warned or load_form.values.get("is_confirmed")):
+    if not _has_been_warned(load_form):
         load_form.parts = (_FILE,)  # Hide the checkbox, so that nobody confirms before being warned.
     loaded_lists = await context.read_list("card_list")
     # This list has a row about the latest upload, if there has been one.
     newest = next((row for row in loaded_lists.items if isinstance(row, ListedCards)), None)
+    end_form = _build_end_form(context, newest)
+    if answer := await end_form.send(CardUnlistedEnded):
+        ended_count = parse_result(answer, EndedCards).ended
+        return context.redirect("/admin/cards", f"You deactivated {format_count(ended_count, 'card')}.")
+    return context.render("patients/cards.html", "Medical marijuana cards", newest=newest, load=load_form, end=end_form)
+
+
+def _has_been_warned(form: Form) -> bool:
+    """Return whether the back end has just warned that the list ends many cards, or the user has confirmed that."""
+    is_warned_now = form.refusal is not None and form.refusal.code == "ends_many_cards"
+    return is_warned_now or bool(form.values.get("is_confirmed"))
+
+
+def _build_end_form(context: RequestContext, newest: ListedCards | None) -> Form:
     confirmation_error = "No cards were deactivated. To continue, check the confirmation box."
-    end_form = Form(
+    return Form(
         context,
         # This tells the back end which list the administrator saw, in case another one is uploaded meanwhile.
         Hidden("as_of"),
@@ -77,16 +90,10 @@ async def card_list(context: RequestContext) -> Response:
         },
         is_dangerous=True,
     )
-    if answer := await end_form.send(CardUnlistedEnded):
-        ended_count = parse_result(answer, EndedCards).ended
-        return context.redirect("/admin/cards", f"You deactivated {format_count(ended_count, 'card')}.")
-    return context.render("patients/cards.html", "Medical marijuana cards", newest=newest, load=load_form, end=end_form)
 
 
 async def _load_card_file(context: RequestContext, form: Form) -> str | None:
-    """Send the cards of the posted file in batches, and return a confirmation. Return None if the form has an error."""
-    if not form.is_valid:
-        return None
+    """Send the cards of the posted file in batches, and return a confirmation. If that fails, show why and return None."""
     upload = form.values["file"]
     try:
         card_file = await asyncio.to_thread(read_cards, upload.content, today=context.today)

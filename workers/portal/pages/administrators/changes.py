@@ -7,6 +7,7 @@ a second administrator's approval.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, get_args
 
 from starlette.responses import Response
@@ -19,7 +20,7 @@ from workers.portal import documents
 from workers.portal.fields import Checkbox, Choice, Field, Text
 from workers.portal.forms import Form
 from workers.portal.pages.administrators.registrations import FormAction, build_document_actions
-from workers.portal.pages.applicants import registration_parts as parts
+from workers.portal.pages.applicants import registration_parts
 from workers.portal.pages.clinicians import role_requests
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
@@ -64,20 +65,14 @@ async def decide_changes(context: RequestContext) -> Response:
     current_path = context.request.url.path
     lacks_documents = any(map(role_requests.lacks_documents, requests))
     upload = role_requests.build_role_upload_form(context, registration, requests) if lacks_documents else None
-    if await parts.process_upload(context, upload, registration):
+    if await registration_parts.process_upload(context, upload, registration):
         return context.redirect(current_path, "The document has been added. Please accept it or request a replacement.")
-    # Each action is a form, its message class, additional message fields, and the confirmation to show.
-    actions = [action for request in requests for action in _build_decision_actions(context, request)]
-    for form, message_class, fields, notice in build_document_actions(
-        context, parts.current_documents(registration), owner_noun="user"
-    ):
-        actions.append((form, message_class, fields | {"registration_id": registration.registration_id}, notice))
-    for form, message_class, fields, notice in actions:
-        if await form.send(message_class, **fields):
-            is_last = message_class is AccountChangeDecided and len(requests) == 1
-            return context.redirect(_LIST_PATH if is_last else current_path, notice)
-    # The hidden input ``_form`` names the posted form. If that neither took effect nor failed, it is no longer on the page.
-    if context.posted.get("_form") and not any(form.errors for form in context.forms):
+    actions = _list_actions(context, requests, registration)
+    for action in actions:
+        if await action.form.send(action.model, **action.fields):
+            is_last = action.model is AccountChangeDecided and len(requests) == 1
+            return context.redirect(_LIST_PATH if is_last else current_path, action.notice)
+    if _is_posted_form_gone(context):
         return context.redirect(
             current_path,
             "That request has already been decided, withdrawn or replaced. Any pending requests are shown below.",
@@ -87,12 +82,28 @@ async def decide_changes(context: RequestContext) -> Response:
         f"Account changes for {account.first_name} {account.last_name}",
         account=account,
         registration=registration,
-        forms={form.name: form for form, *_ in actions},
+        forms={action.form.name: action.form for action in actions},
         lacks_documents=lacks_documents,
         upload=upload,
-        parts=parts,
+        parts=registration_parts,
         back=("Account changes", _LIST_PATH),
     )
+
+
+def _is_posted_form_gone(context: RequestContext) -> bool:
+    """Return whether a posted form that has not taken effect has not failed either, because the page no longer has it."""
+    return bool(context.posted.get("_form")) and not any(form.errors for form in context.forms)
+
+
+def _list_actions(
+    context: RequestContext, requests: Iterable[ListedChange], registration: ListedRegistration
+) -> list[FormAction]:
+    """Return the actions that decide each change, and then those that judge each document."""
+    actions = [action for request in requests for action in _build_decision_actions(context, request)]
+    uploads = registration_parts.current_documents(registration)
+    for action in build_document_actions(context, uploads, owner_noun="user"):
+        actions.append(action._replace(fields=action.fields | {"registration_id": registration.registration_id}))
+    return actions
 
 
 def _build_decision_actions(context: RequestContext, request: ListedChange) -> list[FormAction]:
@@ -116,8 +127,8 @@ def _build_decision_actions(context: RequestContext, request: ListedChange) -> l
     reject = Form(context, reason, name=f"reject-{request.change_id}", button="Reject change", is_dangerous=True)
     ids = {"account_id": request.account_id, "change_id": request.change_id}
     return [
-        (approve, AccountChangeDecided, ids | {"decision": "approve"}, approved_notice),
-        (reject, AccountChangeDecided, ids | {"decision": "reject"}, rejected_notice),
+        FormAction(approve, AccountChangeDecided, ids | {"decision": "approve"}, approved_notice),
+        FormAction(reject, AccountChangeDecided, ids | {"decision": "reject"}, rejected_notice),
     ]
 
 
@@ -128,13 +139,7 @@ async def correct_numbers(context: RequestContext) -> Response:
     registration = await context.read_one("registrations", ListedRegistration, account.account_id)
     current_numbers = _get_current_numbers(account, registration)
     form = _build_numbers_form(context, account, current_numbers)
-    removed = [name for name, number in current_numbers.items() if number and not form.values.get(name)]
-    # Send only the numbers that have changed.
-    form.values = {
-        name: value
-        for name, value in form.values.items()
-        if name not in current_numbers or value != current_numbers[name]
-    }
+    removed = _reduce_to_changes(form, current_numbers)
     account_path = f"/admin/accounts/{account.account_id}"
     if answer := await form.send(AccountCorrected, account_id=account.account_id, removed=removed):
         if not answer.result:  # No change awaits approval: the administrator only confirmed the current numbers.
@@ -152,6 +157,17 @@ async def correct_numbers(context: RequestContext) -> Response:
     return context.render(
         "form.html", "Edit license, DEA or NPI numbers", form=form, lead=lead, back=(name, account_path)
     )
+
+
+def _reduce_to_changes(form: Form, current_numbers: dict[str, str | None]) -> list[str]:
+    """Drop the unchanged numbers from the form's values, and return the names of those that were cleared."""
+    removed = [name for name, number in current_numbers.items() if number and not form.values.get(name)]
+    form.values = {
+        name: value
+        for name, value in form.values.items()
+        if name not in current_numbers or value != current_numbers[name]
+    }
+    return removed
 
 
 def _get_current_numbers(account: ListedAccount, registration: ListedRegistration) -> dict[str, str | None]:
@@ -178,7 +194,9 @@ def _build_numbers_form(
     fields: list[Field] = []
     for name, number in current_numbers.items():
         is_optional = not number or name in get_args(RemovableNumber)
-        fields.append(Text(name, parts.LABELS[name], is_short=True, is_optional=is_optional, errors=errors))
+        fields.append(
+            Text(name, registration_parts.LABELS[name], is_short=True, is_optional=is_optional, errors=errors)
+        )
     additional_numbers = {
         credential.number: credential.number for credential in account.credentials if credential.is_further
     }

@@ -154,6 +154,7 @@ async def compare_records(context: RequestContext) -> Response:
     if form := forms.get(posted_name):
         decision = _DECISIONS[posted_name]
         if posted_name in possible_names:
+            _check_selected_records(proposal, form)
             if await form.send(decision.model, **_identify_patients(decision.model, proposal, form)):
                 return context.redirect(proposal_path, decision.notice)
         elif _is_second_click(context, proposal, form):
@@ -201,7 +202,7 @@ def _list_possible_decisions(proposal: Proposal) -> list[str]:
     if proposal.state == "told_apart":
         return _list_decisions_after_separation(proposal)
     has_several_persons = len(proposal.persons) > 1
-    can_separate = has_several_persons and not proposal.merges and len(proposal.patient_ids[0]) == _PATIENT_KEY_LENGTH
+    can_separate = has_several_persons and not proposal.merges and not _was_separated(proposal.patient_ids[0])
     if proposal.state == "open":
         if can_separate:
             return ["tell_apart", "close"]
@@ -211,6 +212,10 @@ def _list_possible_decisions(proposal: Proposal) -> list[str]:
     if proposal.state == "declined":
         decisions.append("reopen")
     return decisions
+
+
+def _was_separated(patient_id: str) -> bool:
+    return len(patient_id) != _PATIENT_KEY_LENGTH
 
 
 def _list_decisions_after_separation(proposal: Proposal) -> list[str]:
@@ -246,13 +251,19 @@ def _identify_patients(model: type[FromAdministrator], proposal: Proposal, form:
     """Return the fields by which a decision names its patients. The browser never gets their IDs."""
     if "proposal" in model.model_fields:
         return {"proposal": proposal.no}
-    ids: Iterable[str | None] = proposal.patient_ids
-    if chosen_zips := form.values.get("records"):
-        ids = dict.fromkeys(person.patient_id for person in proposal.persons if person.zip[:5] in chosen_zips)
-    first, *others = ids
-    if chosen_zips and not others:
-        form.fail("Select two or more records that have not already been merged.", "records")
+    first, *others = _list_selected_ids(proposal, form) or proposal.patient_ids
     return {"patient_id": first, "same_as": others or None}
+
+
+def _list_selected_ids(proposal: Proposal, form: Form) -> list[str | None]:
+    """Return the patients whose records were selected. Only the form of the decision "moved" has a selection."""
+    chosen_zips = form.values.get("records") or ()
+    return list(dict.fromkeys(person.patient_id for person in proposal.persons if person.zip[:5] in chosen_zips))
+
+
+def _check_selected_records(proposal: Proposal, form: Form) -> None:
+    if len(_list_selected_ids(proposal, form)) == 1:
+        form.fail("Select two or more records that have not already been merged.", "records")
 
 
 def _is_second_click(context: RequestContext, proposal: Proposal, form: Form) -> bool:

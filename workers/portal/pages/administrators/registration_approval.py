@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from hashlib import sha256
 from typing import Final
 
-from starlette.datastructures import ImmutableMultiDict
 from starlette.responses import Response
 
 from messages.approval import ApprovalAdministratorDecided, ApprovalDocumentJudged
 from messages.list import ListedDocument, ListedRegistration
 from workers.portal import viewed_documents
 from workers.portal.fields import Checkbox, Choice, Field, Hidden
-from workers.portal.forms import Form
-from workers.portal.pages.applicants import registration_parts as parts
+from workers.portal.forms import WHOLE_FORM, Form
+from workers.portal.pages.applicants import registration_parts
 from workers.portal.request_context import RequestContext
 
 _CHANGED: Final = "The applicant has just updated this registration. Please review it again before approving."
@@ -24,7 +23,11 @@ _NOT_VIEWED: Final = "Please view or download each document before you accept it
 def list_unreviewed_documents(registration: ListedRegistration) -> list[ListedDocument]:
     """Return the required documents that nobody has accepted or rejected yet."""
     fields = {need.field for need in registration.needs if need.code == "document_not_accepted"}
-    return [upload for upload in parts.current_documents(registration) if f"documents.{upload.document}" in fields]
+    return [
+        upload
+        for upload in registration_parts.current_documents(registration)
+        if f"documents.{upload.document}" in fields
+    ]
 
 
 def build_approval_form(context: RequestContext, registration: ListedRegistration) -> Form:
@@ -40,13 +43,20 @@ def build_approval_form(context: RequestContext, registration: ListedRegistratio
         initial=shown,
         errors={"form_changed": _CHANGED},
     )
-    if form.is_posted and (obstacle := _describe_obstacle(registration)):
-        form.errors = {"": obstacle}  # The page no longer has the form, so its fields' errors would make no sense.
-    elif form.is_posted and any(form.values[name] != value for name, value in shown.items()):
-        # The page shows the new details now, so it asks for the confirmations again.
-        form.errors = {"": _CHANGED}
-        form.typed = ImmutableMultiDict(shown)
+    if form.is_posted:
+        _reject_if_stale(form, registration, shown)
     return form
+
+
+def _reject_if_stale(form: Form, registration: ListedRegistration, shown: Mapping[str, str]) -> None:
+    """Replace a posted form's errors if the registration has changed since the form was shown."""
+    if obstacle := _describe_obstacle(registration):
+        form.errors = {
+            WHOLE_FORM: obstacle
+        }  # The page no longer has the form, so its fields' errors would make no sense.
+    elif any(form.values[name] != value for name, value in shown.items()):
+        form.errors = {WHOLE_FORM: _CHANGED}
+        form.show(shown)  # The page shows the new details now, so it asks for the confirmations again.
 
 
 def _describe_obstacle(registration: ListedRegistration) -> str:
@@ -55,10 +65,13 @@ def _describe_obstacle(registration: ListedRegistration) -> str:
         return f"This registration was not approved, because {registration.decided_by} has rejected it in the meantime."
     if registration.state in ("withdrawn", "expired"):
         return "This registration was not approved, because it has been withdrawn or has expired in the meantime."
-    codes = {need.code for need in registration.needs} - {"document_not_accepted"}
-    if "information_wanted" in codes:
+    unresolved_needs = {need.code for need in registration.needs}
+    unresolved_needs.discard("document_not_accepted")  # The approval accepts the documents.
+    if registration.listed_by:
+        unresolved_needs.discard("not_listed")  # The administrator selects the agency.
+    if "information_wanted" in unresolved_needs:
         return "This registration was not approved, because the applicant has not answered an administrator's question yet."
-    if codes - ({"not_listed"} if registration.listed_by else set()):
+    if unresolved_needs:
         return "This registration was not approved, because something is missing. See the list under “Decision”."
     return ""
 
@@ -86,7 +99,9 @@ def _build_confirmations(registration: ListedRegistration, *, has_unreviewed_doc
         label = "I have verified that the credential numbers on the closed account belong to this person"
         yield Checkbox("numbers_confirmed", label, is_sent=False)
     texts = [
-        f"{parts.LABELS[warning.field]}: {warning.text}" for warning in warnings if warning.code != "closed_account"
+        f"{registration_parts.LABELS[warning.field]}: {warning.text}"
+        for warning in warnings
+        if warning.code != "closed_account"
     ]
     for text in dict.fromkeys(texts):
         # The name depends on the text, so that a warning that appears after the page was shown is not confirmed.
@@ -134,7 +149,8 @@ async def _accept_documents(context: RequestContext, form: Form, registration: L
     """Accept the unreviewed documents if the administrator has seen all of them. Return whether that worked."""
     unreviewed = list_unreviewed_documents(registration)
     for upload in unreviewed:
-        if await viewed_documents.load_view(context, upload) is None:
+        was_opened_or_previewed = await viewed_documents.load_view(context, upload) is not None
+        if not was_opened_or_previewed:
             form.fail(_NOT_VIEWED)
             return False
     for upload in unreviewed:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
@@ -16,13 +16,15 @@ from workers.portal import documents, viewed_documents
 from workers.portal.fields import Choice, Text
 from workers.portal.forms import Form
 from workers.portal.pages.administrators import registration_approval
-from workers.portal.pages.applicants import registration_parts as parts
+from workers.portal.pages.applicants import registration_parts
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 from workers.server_common.guard import EMBEDDED, EMBEDDING
 
+_NEEDS_REVIEW: Final = ""
+"""The default filter, which has no name in the URL."""
 _FILTERS: Final = {
-    "": (
+    _NEEDS_REVIEW: (
         "Needs review",
         "No registrations need review. Incomplete registrations are listed under “All pending”.",
     ),
@@ -34,8 +36,16 @@ _FILTERS: Final = {
 """The label of each filter, and the text to show if it finds nothing."""
 _LIST_PATH: Final = "/admin/registrations"
 
-FormAction = tuple[Form, type[Message], dict[str, Any], str]
-"""An action: a form, its message class, additional message fields, and the confirmation to show afterward."""
+
+class FormAction(NamedTuple):
+    """A form, and what to do when it is posted."""
+
+    form: Form
+    model: type[Message]
+    fields: dict[str, Any]
+    """The fields of the message besides the form's."""
+    notice: str
+    """The confirmation to show afterward."""
 
 
 @page(_LIST_PATH, "administer")
@@ -45,11 +55,11 @@ async def find_registrations(context: RequestContext) -> Response:
         context, Text("search", "Name, email address or ID number", is_optional=True), name="search", button="Search"
     )
     search = " ".join((form.values.get("search") or "").split())[:200]
-    state = context.request.query_params.get("state", "")
+    state = context.request.query_params.get("state", _NEEDS_REVIEW)
     if search:
         state = "all"
     elif state not in _FILTERS:
-        state = ""
+        state = _NEEDS_REVIEW
     registrations = await context.read_list("registrations", state=state or None, search=search or None)
     _label, empty_text = _FILTERS[state]
     if search:
@@ -69,40 +79,53 @@ async def find_registrations(context: RequestContext) -> Response:
 async def decide_registration(context: RequestContext) -> Response:
     """Show a registration with all that can be done about it."""
     registration = await context.read_one("registrations", ListedRegistration, context.path["reference"])
-    upload = parts.build_upload_form(context, registration, button="Add document")
-    if await parts.process_upload(context, upload, registration):
+    upload = registration_parts.build_upload_form(context, registration, button="Add document")
+    if await registration_parts.process_upload(context, upload, registration):
         return context.redirect(
             context.request.url.path, "The document has been added. Please accept it or request a replacement."
         )
     approval = registration_approval.build_approval_form(context, registration)
     if redirect := await registration_approval.process_approval(context, approval, registration):
         return redirect
-    anchors = {
-        uploaded.document_id: f"document-{position}" for position, uploaded in enumerate(registration.documents, 1)
-    }
     actions = [
         *_build_decision_actions(context),
         *build_document_actions(context, registration.documents, owner_noun="applicant"),
     ]
-    for form, message_class, fields, notice in actions:
-        if await form.send(message_class, registration_id=registration.registration_id, **fields):
-            fragment = f"#{anchors[fields['document_id']]}" if "document_id" in fields else ""
-            return context.redirect(context.request.url.path + fragment, notice)
-    forms = {form.name: form for form, *_ in actions}
+    for action in actions:
+        if await action.form.send(action.model, registration_id=registration.registration_id, **action.fields):
+            document_id = action.fields.get("document_id")
+            fragment = f"#{_name_anchors(registration)[document_id]}" if document_id else ""
+            return context.redirect(context.request.url.path + fragment, action.notice)
+    return await _render_registration(context, registration, actions, approval=approval, upload=upload)
+
+
+def _name_anchors(registration: ListedRegistration) -> dict[str, str]:
+    """Return the HTML ID of each document's place on the page, by the document's ID."""
+    return {uploaded.document_id: f"document-{position}" for position, uploaded in enumerate(registration.documents, 1)}
+
+
+async def _render_registration(
+    context: RequestContext,
+    registration: ListedRegistration,
+    actions: Iterable[FormAction],
+    *,
+    approval: Form,
+    upload: Form | None,
+) -> Response:
     unreviewed = registration_approval.list_unreviewed_documents(registration)
     response = context.render(
         "registration/admin_one.html",
         f"Registration for {registration.form.first_name} {registration.form.last_name}",
         registration=registration,
-        role=parts.find_role(await parts.load_programme(context), registration.role),
-        forms=forms,
+        role=registration_parts.find_role(await registration_parts.load_programme(context), registration.role),
+        forms={action.form.name: action.form for action in actions},
         approval=approval,
         unreviewed=unreviewed,
         unopened_ids=await registration_approval.list_unopened_ids(context, unreviewed),
         preview_types=await _detect_preview_types(context, registration),
         upload=upload,
-        anchors=anchors,
-        parts=parts,
+        anchors=_name_anchors(registration),
+        parts=registration_parts,
         back=("Registrations", _LIST_PATH),
     )
     response.headers.update(EMBEDDING)  # These headers let the page show the documents' previews.
@@ -114,7 +137,7 @@ async def _detect_preview_types(context: RequestContext, registration: ListedReg
     folder = context.site.settings.documents
     return {
         uploaded.document_id: await asyncio.to_thread(documents.detect_stored_type, folder, uploaded.sha256)
-        for uploaded in parts.current_documents(registration)
+        for uploaded in registration_parts.current_documents(registration)
     }
 
 
@@ -126,14 +149,16 @@ def _build_decision_actions(context: RequestContext) -> list[FormAction]:
     reject = Form(context, reason, name="reject", button="Reject registration", is_dangerous=True)
     decision_message = ApprovalAdministratorDecided
     return [
-        (ask, decision_message, {"decision": "want_information"}, "Your question will be emailed to the applicant."),
-        (
+        FormAction(
+            ask, decision_message, {"decision": "want_information"}, "Your question will be emailed to the applicant."
+        ),
+        FormAction(
             reject,
             decision_message,
             {"decision": "reject"},
             "The registration has been rejected. Your reason will be emailed to the applicant.",
         ),
-        (
+        FormAction(
             # Some roles need the program manager's authorization before they can be approved.
             Form(context, name="authorize"),
             ApprovalAdminAuthorised,
@@ -151,7 +176,7 @@ def build_document_actions(
     problems = Choice(
         "deficiencies",
         "Problems with the document",
-        options=parts.DEFICIENCIES,
+        options=registration_parts.DEFICIENCIES,
         is_multiple=True,
         errors={"missing": "Select at least one problem with the document."},
     )
@@ -160,8 +185,10 @@ def build_document_actions(
         accept = Form(context, name=f"accept-{uploaded.document_id}")
         refuse = Form(context, problems, name=f"refuse-{uploaded.document_id}", button="Request replacement")
         actions += [
-            (accept, ApprovalDocumentJudged, ids | {"verdict": "accepted"}, "The document has been accepted."),
-            (
+            FormAction(
+                accept, ApprovalDocumentJudged, ids | {"verdict": "accepted"}, "The document has been accepted."
+            ),
+            FormAction(
                 refuse,
                 ApprovalDocumentJudged,
                 ids | {"verdict": "deficient"},
@@ -180,7 +207,7 @@ async def download_document(context: RequestContext) -> Response:
 async def _send_document(context: RequestContext, *, is_preview: bool) -> Response:
     """Return the document that the URL names, and remember that the administrator has received it."""
     registration = await context.read_one("registrations", ListedRegistration, context.path["reference"])
-    response = await parts.download(context, registration)
+    response = await registration_parts.download(context, registration)
     if is_preview and documents.is_cut_off_pdf(bytes(response.body)):
         raise HTTPException(404)  # The page then asks for a download.
     for uploaded in registration.documents:
@@ -190,7 +217,7 @@ async def _send_document(context: RequestContext, *, is_preview: bool) -> Respon
 
 
 @page(_LIST_PATH + "/{reference}/documents/{document}/preview", "administer")
-async def _preview(context: RequestContext) -> Response:
+async def _preview_document(context: RequestContext) -> Response:
     """Return a document for the registration's page. Only a file that begins like a PDF, JPEG or PNG is shown."""
     response = await _send_document(context, is_preview=True)
     if response.media_type in documents.EXTENSIONS:

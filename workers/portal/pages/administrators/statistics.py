@@ -28,8 +28,8 @@ _NOTE_WORDING: Final = {
 async def show_statistics(context: RequestContext) -> Response:
     """Show each measure as a chart and in a table, and when each quarter was computed."""
     statistics = await context.read_one("figures", ListedFigures)
-    has_figures = any(quarter.all for quarter in statistics.quarters)  # ``all`` has the values for all patients.
-    trends = [build_trend(measure, statistics.quarters) for measure in statistics.measures] if has_figures else []
+    has_statistics = any(quarter.all for quarter in statistics.quarters)  # ``all`` has the values for all patients.
+    trends = [build_trend(measure, statistics.quarters) for measure in statistics.measures] if has_statistics else []
     return context.render(
         "figures.html",
         "Statistics",
@@ -49,7 +49,7 @@ def _format_notes(notes: Iterable[str]) -> str:
 
 @page("/admin/figures/{quarter}", "administer")
 async def download(context: RequestContext) -> Response:
-    """Return a quarter's figures as CSV."""
+    """Return a quarter's statistics as CSV."""
     statistics = await context.read_one("figures", ListedFigures)
     for quarter in statistics.quarters:
         if quarter.quarter == context.path["quarter"] and quarter.csv is not None:

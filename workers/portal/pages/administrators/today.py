@@ -72,7 +72,7 @@ async def show_tasks(context: RequestContext) -> Response:
 
 
 @page("/admin/today/{section}", "administer")
-async def follow_up(context: RequestContext) -> Response:
+async def show_section(context: RequestContext) -> Response:
     """Show a page of a section's complete list, and mark the selected rows as done if the section has follow-ups."""
     page_text = context.request.query_params.get("page", "")
     page_number = int(page_text) if _PAGE_NUMBER.fullmatch(page_text) else 1
@@ -89,9 +89,7 @@ async def follow_up(context: RequestContext) -> Response:
         form = _build_done_form(context, section, rows_by_value)
         tasks = [rows_by_value[value].task for value in form.values.get("done") or ()]
         if await form.send(ApprovalFollowedUp, section=section.follow_up, tasks=tasks):
-            has_more = len(tasks) < row_count
-            next_path = f"{context.request.url.path}?page={page_number}" if has_more else "/admin/today"
-            return context.redirect(next_path, f"You marked {format_count(len(tasks), 'item')} as done.")
+            return _confirm_done(context, page_number, done_count=len(tasks), row_count=row_count)
     return context.render(
         "dashboard/section.html",
         section.title,
@@ -104,6 +102,12 @@ async def follow_up(context: RequestContext) -> Response:
         offset=offset,
         row_count=row_count,
     )
+
+
+def _confirm_done(context: RequestContext, page_number: int, *, done_count: int, row_count: int) -> Response:
+    """Return to the same page of the list, or to the Dashboard if no row is left."""
+    next_path = f"{context.request.url.path}?page={page_number}" if done_count < row_count else "/admin/today"
+    return context.redirect(next_path, f"You marked {format_count(done_count, 'item')} as done.")
 
 
 def _count_tasks(sections: Iterable[object]) -> Counter[str]:

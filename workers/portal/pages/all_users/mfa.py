@@ -44,10 +44,7 @@ _CODE = Text(
 async def second_factor(context: RequestContext) -> Response:
     """Show whether MFA is set up, or add the authenticator app. With ``?new``, replace it."""
     has_factor = context.user.factor == "enrolled"
-    # Continue the setup of the posted form, or of one that was saved when the session ended.
-    setup_id = context.posted.get("setup") or context.unsent.get("setup")
-    if not setup_id:
-        setup_id = secrets.token_hex(16) if has_factor else _FIRST_SETUP
+    setup_id = _choose_setup_id(context, has_factor=has_factor)
     password_fields = () if setup_id == _FIRST_SETUP else (CURRENT_PASSWORD,)
     form = Form(
         context,
@@ -58,19 +55,30 @@ async def second_factor(context: RequestContext) -> Response:
         initial={"setup": setup_id},
     )
     seed = base64.b32encode(context.secret.derive("seed", setup_id)[:20]).decode()  # 160 bits, as RFC 4226 recommends.
-    # ``RECOVERY_CODES`` is the number of codes that an account gets.
     codes = [_derive_recovery_code(context, index) for index in range(RECOVERY_CODES)]
-    # ``context.session`` is the hash that identifies this session. The back end ends all of the user's other sessions.
+    # The back end ends all of the user's sessions except this one.
     if await form.send(AccountFactorAdded, seed=seed, recovery_codes=" ".join(codes), session=context.session):
         # A cached page with a form error would show the seed, which is now in use.
         await cached_pages.delete_pages(context)
         return context.render("sessions/recovery_codes.html", "Save your recovery codes", codes=codes)
-    if has_factor and (setup_id == _FIRST_SETUP or "new" not in context.request.query_params):
+    is_replacing = "new" in context.request.query_params and setup_id != _FIRST_SETUP
+    if has_factor and not is_replacing:
         context.forms = []  # This page has no form, so it must not list the form's errors.
         return context.render(
             "sessions/factor.html", "Multi-factor authentication (MFA)", back=("My account", "/account")
         )
-    explain_lockout(context, form)  # After too many failed attempts, the error says how long to wait.
+    explain_lockout(context, form)
+    return _render_setup_page(context, form, seed)
+
+
+def _choose_setup_id(context: RequestContext, *, has_factor: bool) -> str:
+    """Continue the setup of the posted form, or of one that was saved when the session ended, or else begin one."""
+    if setup_id := context.posted.get("setup") or context.unsent.get("setup"):
+        return setup_id
+    return secrets.token_hex(16) if has_factor else _FIRST_SETUP
+
+
+def _render_setup_page(context: RequestContext, form: Form, seed: str) -> Response:
     otpauth_uri = build_provisioning_uri(
         seed, account=context.user.address, issuer=context.site.settings.programme_name
     )

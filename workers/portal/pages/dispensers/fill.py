@@ -2,9 +2,8 @@
 
 The answers are sent as a file in ASAP, the pharmacy reporting standard, and the form's fields are named after its
 fields. A fill's *key* is DSP02 (prescription number), DSP05 (date filled), DSP06 (fill number), DSP09 (quantity) and
-DSP13 (partial fill). Fields with the prefix ``REPORTED`` hold the key of the fill to correct or void. ``state`` is the
-form's mode: "new", "correct" or "withdraw". The back end replies with a status report, whose ``faults`` are validation
-errors and warnings.
+DSP13 (partial fill). Fields with the prefix ``REPORTED`` hold the key of the fill to correct or void. The back end
+replies with a status report, whose ``faults`` are validation errors and warnings.
 
 No page reads more of a stored fill than its key. Answers reach the next form by POST, never in a URL or a cookie.
 Each form posts its name in the hidden input ``_form``, and the main form has the default name "form".
@@ -47,8 +46,10 @@ from workers.portal.routing import page
 _BACK: Final = ("Submissions", "/reports")
 _PREFILL_FORM: Final = "carried"
 """The name of a posted form that only fills in this page's form."""
-
-
+_PATIENT_STATE: Final = "PAT15"
+_SPECIES: Final = "PAT20"
+_COUNTRY: Final = "PAT22"
+_ANIMAL_NAME: Final = "PAT23"
 _VOID_NOT_FOUND: Final = "R29"
 _NEWER_RECORD_EXISTS: Final = "R33"
 """The codes of two validation checks. The second is only a warning, but the record has not taken effect."""
@@ -56,8 +57,10 @@ _NEWER_RECORD_EXISTS: Final = "R33"
 
 @dataclass(frozen=True, slots=True)
 class _Mode:
-    """The texts of one mode of the form."""
+    """What the form does: enter, correct or void a fill."""
 
+    name: str
+    """The value of ``state`` in the URL."""
     title: str
     button: str
     file_name: str
@@ -66,15 +69,16 @@ class _Mode:
     """The title of the confirmation page."""
 
 
-_MODES: Final = {
-    "new": _Mode("Enter a prescription", "Submit prescription", "New fill (web form)", "Prescription accepted"),
-    "correct": _Mode("Correct a record", "Submit correction", "Correction (web form)", "Record corrected"),
-    "withdraw": _Mode("Void a record", "Void record", "Withdrawal (web form)", "Record voided"),
-}
+_NEW: Final = _Mode(
+    "new", "Enter a prescription", "Submit prescription", "New fill (web form)", "Prescription accepted"
+)
+_CORRECT: Final = _Mode("correct", "Correct a record", "Submit correction", "Correction (web form)", "Record corrected")
+_VOID: Final = _Mode("withdraw", "Void a record", "Void record", "Withdrawal (web form)", "Record voided")
+_MODES: Final = {mode.name: mode for mode in (_NEW, _CORRECT, _VOID)}
 WEB_FORM_FILE_NAMES: Final = {
-    _MODES["new"].file_name: "New prescription (web form)",
-    _MODES["correct"].file_name: "Correction (web form)",
-    _MODES["withdraw"].file_name: "Void (web form)",
+    _NEW.file_name: "New prescription (web form)",
+    _CORRECT.file_name: "Correction (web form)",
+    _VOID.file_name: "Void (web form)",
 }
 """The label to display for each file name. Stored submissions are recognized by these names, so they cannot change."""
 
@@ -91,9 +95,7 @@ async def how_to_report(context: RequestContext) -> Response:
 @page("/reports/fill", "signed_in")
 async def submit_fill_form(context: RequestContext) -> Response:
     """Show the form for one fill, submit it as a file, and show the confirmation or the errors."""
-    state = context.request.query_params.get("state", "")
-    state = state if state in _MODES else "new"
-    mode = _MODES[state]
+    mode = _MODES.get(context.request.query_params.get("state", ""), _NEW)
     if "pharmacy" not in context.user.rights:
         return context.redirect("/reports/how")
     pharmacy_page = await context.read_list("pharmacies")
@@ -103,17 +105,17 @@ async def submit_fill_form(context: RequestContext) -> Response:
         return context.redirect("/reports")  # The form would put another of the user's pharmacies in its place.
     # These are the pharmacies for which the portal's broker user may report.
     portal_pharmacies = [pharmacy for pharmacy in pharmacies if pharmacy.allows_sender]
-    form = await _build_form(context, state, portal_pharmacies)
+    form = await _build_form(context, mode, portal_pharmacies)
     _check_patient(form)
-    if form.is_valid and state == "correct":
+    if form.is_valid and mode is _CORRECT:
         _default_to_reported_key(form)
     faults: Sequence[ReportedFault] = ()
     report = await _submit_fill(context, form, mode) if form.is_valid else None
     if report is not None:
         faults = report.faults
         if _has_taken_effect(report):
-            return await _render_confirmation(context, form, state, faults)
-        _show_faults(form, report, state)
+            return await _render_confirmation(context, form, mode, faults)
+        _show_faults(form, report, mode)
     if form.is_unanswered:  # The message is queued, but the back end has not replied in time.
         context.status = 202
         context.forms.clear()  # Otherwise the page would list the form's errors.
@@ -122,7 +124,7 @@ async def submit_fill_form(context: RequestContext) -> Response:
         "pharmacy/fill.html",
         mode.title,
         form=form,
-        state=state,
+        state=mode.name,
         pharmacies=pharmacies,
         checks={fault.check for fault in faults},  # The codes of the validation checks that failed.
         answers=_collect_inputs(context, form),
@@ -160,26 +162,24 @@ def prefill_from_fill(fill: OwnFill) -> dict[str, str]:
     return {"dispenser": fill.dispenser, "DSP09": fill.quantity} | {REPORTED + name: str(key[name]) for name in key}
 
 
-async def _build_form(context: RequestContext, state: str, pharmacies: Sequence[OwnPharmacy]) -> Form:
+async def _build_form(context: RequestContext, mode: _Mode, pharmacies: Sequence[OwnPharmacy]) -> Form:
     """Return the form with what the user sent, or else with the answers that are already known."""
     # ``unsent`` is input that was saved because the session had ended before it could be sent.
     submitted = context.posted if context.posted.get("_form") == "form" else context.unsent
     is_submitted = submitted.get("_form") == "form"
-    answers = dict(submitted.texts) if is_submitted else await _load_initial_answers(context, state, pharmacies)
-    parts = _list_questions(state, pharmacies, answers)
-    form = Form(
-        context, *map(_exclude_from_message, parts), button=_MODES[state].button, is_dangerous=state == "withdraw"
-    )
+    answers = dict(submitted.texts) if is_submitted else await _load_initial_answers(context, mode, pharmacies)
+    parts = _list_questions(mode, pharmacies, answers)
+    form = Form(context, *map(_exclude_from_message, parts), button=mode.button, is_dangerous=mode is _VOID)
     if not is_submitted:
         form.typed = ImmutableMultiDict(answers)  # The text that the inputs display.
     return form
 
 
 async def _load_initial_answers(
-    context: RequestContext, state: str, pharmacies: Sequence[OwnPharmacy]
+    context: RequestContext, mode: _Mode, pharmacies: Sequence[OwnPharmacy]
 ) -> dict[str, str]:
-    answers = {"DSP06" if state == "new" else f"{REPORTED}DSP06": "0"}
-    if state != "withdraw" and pharmacies:
+    answers = {"DSP06" if mode is _NEW else f"{REPORTED}DSP06": "0"}
+    if mode is not _VOID and pharmacies:
         answers |= await load_default_answers(context, pharmacies)
     if context.posted.get("_form") == _PREFILL_FORM:
         answers |= dict(context.posted.texts)
@@ -188,26 +188,26 @@ async def _load_initial_answers(
     return answers
 
 
-def _list_questions(state: str, pharmacies: Sequence[OwnPharmacy], answers: Mapping[str, str]) -> list[Field | Group]:
+def _list_questions(mode: _Mode, pharmacies: Sequence[OwnPharmacy], answers: Mapping[str, str]) -> list[Field | Group]:
     options = {pharmacy.dispenser: f"{pharmacy.name} ({pharmacy.dispenser})" for pharmacy in pharmacies}
     parts: list[Field | Group] = [
         Hidden("dispenser") if len(options) == 1 else Choice("dispenser", "Pharmacy or practice", options=options)
     ]
-    if state != "new":
+    if mode is not _NEW:
         parts.append(build_reported_key_group("Record as originally reported"))
-    if state != "withdraw":
-        parts += build_fill_groups(answers, is_correction=state == "correct")
+    if mode is not _VOID:
+        parts += build_fill_groups(answers, is_correction=mode is _CORRECT)
     return parts
 
 
 def _check_patient(form: Form) -> None:
     """Show an error where two answers about the patient contradict each other."""
-    has_animal_name = form.values.get("PAT23")
-    if has_animal_name and form.values["PAT20"] not in (ANIMAL, None):  # PAT20 is the species.
-        form.fail("Select “Animal”, or remove the animal's name.", "PAT20")
-    has_country = form.values.get("PAT22")
-    if has_country and form.values["PAT15"] not in (ABROAD, None):  # PAT15 is the state.
-        form.fail("Select “Outside the US” as the state, or remove the country.", "PAT22")
+    has_animal_name = form.values.get(_ANIMAL_NAME)
+    if has_animal_name and form.values[_SPECIES] not in (ANIMAL, None):
+        form.fail("Select “Animal”, or remove the animal's name.", _SPECIES)
+    has_country = form.values.get(_COUNTRY)
+    if has_country and form.values[_PATIENT_STATE] not in (ABROAD, None):
+        form.fail("Select “Outside the US” as the state, or remove the country.", _COUNTRY)
 
 
 def _default_to_reported_key(form: Form) -> None:
@@ -227,8 +227,8 @@ def _exclude_from_message(part: Field | Group) -> Field | Group:
 async def _submit_fill(context: RequestContext, form: Form, mode: _Mode) -> SubmissionReport | None:
     """Return the workers' report, if there is one. The same form always gives the same file, so it takes effect once."""
     values = dict(form.values)
-    if values.get("PAT15") == ABROAD:  # PAT15 is the state.
-        values["PAT15"] = None
+    if values.get(_PATIENT_STATE) == ABROAD:
+        values[_PATIENT_STATE] = None
     dispenser = values.pop("dispenser")
     reported = {name: values.pop(REPORTED + name) for name in KEY_FIELDS if REPORTED + name in values}
     records = build_records(reported, values)
@@ -252,10 +252,10 @@ def _has_taken_effect(report: SubmissionReport) -> bool:
     )
 
 
-def _show_faults(form: Form, report: SubmissionReport, state: str) -> None:
+def _show_faults(form: Form, report: SubmissionReport, mode: _Mode) -> None:
     """Show each reason why nothing changed at its field."""
     # A correction that changes the key is sent as two records: first a void, then the new fill.
-    has_void = state == "withdraw" or sum(counts.total for counts in report.pharmacies) > 1
+    has_void = mode is _VOID or sum(counts.total for counts in report.pharmacies) > 1
     for fault in report.faults:
         if fault.check == _VOID_NOT_FOUND:
             form.fail(format_form_error(fault))  # At no field, because any part of the key may be the wrong one.
@@ -268,18 +268,18 @@ def _show_faults(form: Form, report: SubmissionReport, state: str) -> None:
 
 
 async def _render_confirmation(
-    context: RequestContext, form: Form, state: str, warnings: Sequence[ReportedFault]
+    context: RequestContext, form: Form, mode: _Mode, warnings: Sequence[ReportedFault]
 ) -> Response:
     answers = _collect_inputs(context, form)
     reused_names = {"dispenser", *(field.name for field in PRESCRIBER.fields)}  # They prefill the next fill's form.
-    animal_name = form.values.get("PAT23")
+    animal_name = form.values.get(_ANIMAL_NAME)
     first_name = form.values.get("PAT08", "")
     last_name = form.values.get("PAT07", "")
     patient_name = animal_name or f"{first_name} {last_name}".strip()
     return context.render(
         "pharmacy/fill_done.html",
-        _MODES[state].done,
-        state=state,
+        mode.done,
+        state=mode.name,
         values={name: form.values.get(name, form.values.get(REPORTED + name)) for name in KEY_FIELDS},
         patient=patient_name,
         drug=await _look_up_drug_name(context, ndc=form.values.get("DSP08")),

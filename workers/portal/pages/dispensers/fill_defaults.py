@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from messages.asap.fields import ANIMAL
 from messages.lists.accounts import ListedAccount
@@ -11,20 +12,29 @@ from messages.lists.programme import ListedProgramme
 from messages.values.identifiers import dea_is_valid
 from workers.portal.request_context import RequestContext
 
+# The form's fields are named after those of ASAP, the pharmacy reporting standard.
+_PATIENT_STATE: Final = "PAT15"
+_SPECIES: Final = "PAT20"
+_REFILLS_AUTHORIZED: Final = "DSP04"
+_PRESCRIBER_DEA: Final = "PRE02"
+_PRESCRIBER_LAST_NAME: Final = "PRE05"
+_PRESCRIBER_FIRST_NAME: Final = "PRE06"
+
 
 async def load_default_answers(context: RequestContext, pharmacies: Sequence[OwnPharmacy]) -> dict[str, str]:
     """Return what the program's settings, the user's account and the registered practices say about the next fill."""
     programme = await context.read_one("programme", ListedProgramme)
-    answers = {"PAT15": programme.state or "", "DSP04": "0"}
+    answers = {_PATIENT_STATE: programme.state or "", _REFILLS_AUTHORIZED: "0"}
     # Only veterinary practices have a number of days between their reports.
     is_veterinary_practice = bool(pharmacies) and all(pharmacy.report_days is not None for pharmacy in pharmacies)
-    if is_veterinary_practice or context.user.history == "animals":  # That is the access type of veterinarians.
-        answers["PAT20"] = ANIMAL
+    is_veterinarian = context.user.history == "animals"
+    if is_veterinary_practice or is_veterinarian:
+        answers[_SPECIES] = ANIMAL
     account = await _load_prescriber_account(context)
     if account is not None:
         answers |= _describe_prescriber(account, pharmacies)
     elif is_veterinary_practice and len(pharmacies) == 1 and dea_is_valid(pharmacies[0].dispenser):
-        answers["PRE02"] = pharmacies[0].dispenser
+        answers[_PRESCRIBER_DEA] = pharmacies[0].dispenser
     return answers
 
 
@@ -33,18 +43,19 @@ async def _load_prescriber_account(context: RequestContext) -> ListedAccount | N
     if context.user.holder != "account":
         return None
     account = await context.read_one("account", ListedAccount)
-    return account if account.can_add_dea_number else None
+    is_prescriber = account.can_add_dea_number
+    return account if is_prescriber else None
 
 
 def _describe_prescriber(account: ListedAccount, pharmacies: Sequence[OwnPharmacy]) -> dict[str, str]:
     """Return the user's name and DEA number. Of several numbers, that of the practice comes before the main one."""
-    answers = {"PRE06": account.first_name, "PRE05": account.last_name}
+    answers = {_PRESCRIBER_FIRST_NAME: account.first_name, _PRESCRIBER_LAST_NAME: account.last_name}
     dea_numbers = []
     for credential in account.credentials:
         if credential.credential == "dea" and credential.status != "lapsed" and dea_is_valid(credential.number):
             dea_numbers.append(credential.number)
     if len(pharmacies) == 1 and pharmacies[0].dispenser in dea_numbers:
-        answers["PRE02"] = pharmacies[0].dispenser
+        answers[_PRESCRIBER_DEA] = pharmacies[0].dispenser
     elif dea_numbers:
-        answers["PRE02"] = dea_numbers[0]
+        answers[_PRESCRIBER_DEA] = dea_numbers[0]
     return answers

@@ -26,16 +26,23 @@ _RECORD_FIELDS: Final = ("filled_on", "status", "quantity")
 
 @page("/reports/not-dispensed", "pharmacy")
 async def confirm_not_dispensed(context: RequestContext) -> Response:
-    """Close the error after one confirmation. The prescription number is posted, so that it stays out of the URL."""
+    """Close the error after one confirmation.
+
+    The error's button posts its details, so that they stay out of the URL. They only fill in this form, which confirms.
+    """
     error_id = _read_error_id(context)
     if error_id is None:
         return context.redirect("/reports")
     prescription_number = context.posted.get("prescription_number")
-    of_file = context.posted.get("of_file")  # The error is that of a failed file, which may await other records too.
+    is_of_file = bool(context.posted.get("of_file"))
+    if is_of_file:  # A failed file may await other records too, so the message must say which one is meant.
+        prescription_field = Hidden("prescription_number")
+    else:
+        prescription_field = Hidden("prescription_number", is_optional=True, is_sent=False)
     form = Form(
         context,
         Hidden("error_id", is_sent=False),
-        Hidden("prescription_number", is_optional=not of_file, is_sent=bool(of_file)),
+        prescription_field,
         Hidden("of_file", is_optional=True, is_sent=False),
         *(Hidden(name, is_optional=True) for name in _RECORD_FIELDS),
         button="Dismiss error",
@@ -51,7 +58,7 @@ async def confirm_not_dispensed(context: RequestContext) -> Response:
         form=form,
         error=await _find_error(context, error_id, prescription_number),
         prescription_number=prescription_number,
-        is_of_file=bool(of_file),
+        is_of_file=is_of_file,
         answers_of=prefill_from_fill,
         back=_BACK,
     )

@@ -69,7 +69,7 @@ async def close_case(context: RequestContext) -> Response:
 @page("/admin/requests", "administer")
 async def list_pending_requests(context: RequestContext) -> Response:
     """List the requests that wait for a decision, the oldest first, and then a page of the decided ones."""
-    # The page shows no patients, and reading them would be recorded as a view of each.
+    # Both ``hides_`` flags leave out the patients. The page shows none, and reading them would be recorded as a view of each.
     pending = await context.read(
         HistoryRequestsListed, HistoryAnswer, is_waiting=True, hides_others=True, hides_pending=True
     )
@@ -118,7 +118,32 @@ async def decide_request(context: RequestContext) -> Response:
     """Show a request, and approve or deny it, or take back its approval."""
     # An administrator sees the patient of another user's request only with ``is_deciding``, and only while it is pending.
     request = await read_request(context, context.path["request"], is_deciding=True)
-    form = Form(
+    form = _build_decision_form(context, request)
+    if form.values.get("decision") == "approve":
+        _check_approved_period(form, request.period.from_on, request.period.to_on)
+    if await form.send(HistoryRequestDecided, request_id=request.request_id):
+        verb = "approved" if form.values["decision"] == "approve" else "denied"
+        return context.redirect(
+            "/admin/requests", f"You {verb} the request. The investigator will be notified by email."
+        )
+    take_back = _build_take_back_form(context)
+    if await take_back.send(HistoryRequestDecided, request_id=request.request_id, decision="deny", takes_back=True):
+        notice = "You took back the approval. The investigator can no longer retrieve or reopen the report."
+        return context.redirect("/admin/requests", notice)
+    return context.render(
+        "enforcement/decide.html",
+        "Law enforcement request",
+        request=request,
+        form=form,
+        take_back=take_back,
+        state_tag=_get_decision_tag,
+        back=("Law enforcement requests", "/admin/requests"),
+    )
+
+
+def _build_decision_form(context: RequestContext, request: ListedRequest) -> Form:
+    """Return the form for a pending request."""
+    return Form(
         context,
         Choice(
             "decision", "Your decision", options=_DECISIONS, hint="You can take back an approval, but not a denial."
@@ -138,31 +163,16 @@ async def decide_request(context: RequestContext) -> Response:
         initial={"period.from_on": request.period.from_on, "period.to_on": request.period.to_on},
         errors={"nothing_to_decide": "This request is no longer pending, so your decision was not saved."},
     )
-    if form.values.get("decision") == "approve":
-        _check_approved_period(form, request.period.from_on, request.period.to_on)
-    if await form.send(HistoryRequestDecided, request_id=request.request_id):
-        verb = "approved" if form.values["decision"] == "approve" else "denied"
-        return context.redirect(
-            "/admin/requests", f"You {verb} the request. The investigator will be notified by email."
-        )
-    take_back = Form(
+
+
+def _build_take_back_form(context: RequestContext) -> Form:
+    """Return the form for an approved request."""
+    return Form(
         context,
         Text("reason", "Reason for taking back the approval", rows=3, hint="The investigator will see this."),
         name="take_back",
         button="Take back approval",
         is_dangerous=True,
-    )
-    if await take_back.send(HistoryRequestDecided, request_id=request.request_id, decision="deny", takes_back=True):
-        notice = "You took back the approval. The investigator can no longer retrieve or reopen the report."
-        return context.redirect("/admin/requests", notice)
-    return context.render(
-        "enforcement/decide.html",
-        "Law enforcement request",
-        request=request,
-        form=form,
-        take_back=take_back,
-        state_tag=_get_decision_tag,
-        back=("Law enforcement requests", "/admin/requests"),
     )
 
 
