@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, date, datetime, timedelta
 from operator import attrgetter
@@ -42,6 +42,7 @@ from handlers.history.disclosure.release import (
 )
 from handlers.history.disclosure.review_status import ReportReview
 from handlers.history.disclosure.split_histories import SplitWarning
+from handlers.operations.alert_checks import STATUS_CHECKS, CheckInput
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.patients.blocking_keys import BlockingKeyScan, hash_identity_numbers, read_phone, scan_for_blocking_keys
 from handlers.patients.comparison_levels import middle_names_conflict
@@ -702,3 +703,20 @@ async def send_report(
     await record_askers_release(context, asker, request, included_ids or patient_ids)
     extras = ReplyExtras(text, similar, animal, review, possible_matches)
     return await reply_with_report(context, asker, request, report, patient_ids, extras)
+
+
+def find_baseline(context: DigestContext) -> date:
+    """Return the last business day whose email the reader has had. Whatever appeared later is new."""
+    return context.baseline_on
+
+
+def _take_separate_arguments(check: Callable[[CheckInput], Iterator[Any]]) -> Callable[..., Iterator[Any]]:
+    def run(status: Any, pauses: Any, policy: Any, delays: Any = None) -> Iterator[Any]:
+        site = CheckInput(status, pauses, policy)
+        return check(site if delays is None else replace(site, delays=delays))
+
+    return run
+
+
+CHECKS: Final = tuple(map(_take_separate_arguments, STATUS_CHECKS))
+"""The checks of operator alerts, each of which takes the status, the pauses and the policy."""
