@@ -1971,7 +1971,7 @@ MOVED = {
     "workers.portal.pages.administrators.support:work_on_ticket": "workers.portal.pages.administrators.support visit=context",
     "workers.portal.pages.administrators.terms:publish": "workers.portal.pages.administrators.terms visit=context",
     "workers.portal.pages.administrators.terms:versions": "workers.portal.pages.administrators.terms:list_versions visit=context",
-    "workers.portal.pages.administrators.today:follow_up": "workers.portal.pages.administrators.today visit=context",
+    "workers.portal.pages.administrators.today:follow_up": "workers.portal.pages.administrators.today:show_section visit=context",
     "workers.portal.pages.administrators.today:today": "workers.portal.pages.administrators.today:show_tasks visit=context",
     "workers.portal.pages.agencies": "workers.portal.pages.administrators.agencies",
     "workers.portal.pages.all_users.account:account": "workers.portal.pages.all_users.account:show_account visit=context",
@@ -2070,6 +2070,12 @@ MOVED = {
     "workers.portal.pages.clinicians.history_replies:way_back": (
         "workers.portal.pages.clinicians.history_replies:build_back_link visit=context"
     ),
+    "workers.portal.pages.clinicians.queues:NextStep": "workers.portal.pages.clinicians._next_step",
+    "workers.portal.pages.clinicians.queues:continue_schedule": "workers.portal.pages.clinicians._schedule_queue",
+    "workers.portal.pages.clinicians.queues:explain_lost_click": "workers.portal.pages.clinicians._next_step",
+    "workers.portal.pages.clinicians.queues:find_schedule_step": "workers.portal.pages.clinicians._schedule_queue",
+    "workers.portal.pages.clinicians.queues:list_unviewed_namesakes": "workers.portal.pages.clinicians._namesakes",
+    "workers.portal.pages.clinicians.queues:offer_namesake": "workers.portal.pages.clinicians._namesakes",
     "workers.portal.pages.clinicians.requests:STATES": "workers.portal.pages.clinicians.requests:REQUEST_STATE_TAGS",
     "workers.portal.pages.clinicians.requests:asked_for": "workers.portal.pages.clinicians.requests:describe_search_subject",
     "workers.portal.pages.clinicians.requests:choosing": (
@@ -2080,10 +2086,10 @@ MOVED = {
     "workers.portal.pages.clinicians.requests:one_request": "workers.portal.pages.clinicians.requests:show_request visit=context",
     "workers.portal.pages.clinicians.requests:read_request": "workers.portal.pages.clinicians.requests visit=context",
     "workers.portal.pages.clinicians.reviews:alerts": "workers.portal.pages.clinicians.reviews visit=context",
-    "workers.portal.pages.clinicians.reviews:post_alert": "workers.portal.pages.clinicians.reviews visit=context",
-    "workers.portal.pages.clinicians.reviews:posted_alerts": "workers.portal.pages.clinicians.reviews visit=context",
+    "workers.portal.pages.clinicians.reviews:post_alert": "workers.portal.pages.clinicians._posted_alerts visit=context",
+    "workers.portal.pages.clinicians.reviews:posted_alerts": "workers.portal.pages.clinicians._posted_alerts visit=context",
     "workers.portal.pages.clinicians.reviews:reviews": "workers.portal.pages.clinicians.reviews visit=context",
-    "workers.portal.pages.clinicians.reviews:withdraw_alert": "workers.portal.pages.clinicians.reviews visit=context",
+    "workers.portal.pages.clinicians.reviews:withdraw_alert": "workers.portal.pages.clinicians._posted_alerts visit=context",
     "workers.portal.pages.clinicians.role_requests:choose_role": "workers.portal.pages.clinicians.role_requests visit=context",
     "workers.portal.pages.clinicians.role_requests:own_requests": "workers.portal.pages.clinicians.role_requests visit=context",
     "workers.portal.pages.clinicians.role_requests:request_dea_number": (
@@ -2118,6 +2124,8 @@ MOVED = {
     "workers.portal.pages.dispensers.fill_questions:reported_group": (
         "workers.portal.pages.dispensers.fill_questions:build_reported_key_group"
     ),
+    "workers.portal.pages.dispensers.pharmacy:Correction": "workers.portal.pages.dispensers._corrections",
+    "workers.portal.pages.dispensers.pharmacy:Outcome": "workers.portal.pages.dispensers._corrections",
     "workers.portal.pages.dispensers.pharmacy:new_report": "workers.portal.pages.dispensers.pharmacy visit=context",
     "workers.portal.pages.dispensers.pharmacy:reports": "workers.portal.pages.dispensers.pharmacy:show_submissions visit=context",
     "workers.portal.pages.dispensers.pharmacy:zero_report": "workers.portal.pages.dispensers.pharmacy visit=context",
@@ -2152,7 +2160,10 @@ MOVED = {
     "workers.portal.pages.tickets": "workers.portal.pages.all_users.tickets",
     "workers.portal.pages.to_do": "workers.portal.pages.all_users.tasks",
     "workers.portal.pasted": "workers.portal.text_input",
+    "workers.portal.pasted_layout:Entry": "workers.portal._pasted_entries",
+    "workers.portal.pasted_names:PHONE": "workers.portal._pasted_name_cells",
     "workers.portal.pasted_names:find_name": "workers._legacy",
+    "workers.portal.pasted_names:has_other_words": "workers.portal._pasted_name_cells",
     "workers.portal.pasted_names:split_full_name": "workers._legacy",
     "workers.portal.posted": "workers.portal.form_data",
     "workers.portal.request_context:Visit": "workers.portal.request_context:RequestContext",
