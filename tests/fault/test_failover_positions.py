@@ -218,7 +218,7 @@ async def test_a_change_record_is_published_although_a_lost_one_with_its_number_
     await writer.flush()
     await cluster.fail_over()
     await bring(store, record("kept"))
-    [*_, (_, unpublished)] = await store.write(crashing_writer._seal)
+    [*_, (_, unpublished)] = await store.write(crashing_writer._sealer.seal_committed)
     if action == "idle":
         await writer.run_once()
     else:

@@ -7,7 +7,7 @@ from messages.codec import Limits
 from tests.fault.wire import proxy_to, through
 from tests.helpers.journal import declare_journal
 from workers import factory
-from workers.recovery.journal import read_messages
+from workers.recovery._journal_reader import JournalReader
 
 
 async def test_it_ends_if_the_connection_is_lost_during_the_last_batch(file_site):
@@ -20,4 +20,5 @@ async def test_it_ends_if_the_connection_is_lost_during_the_last_batch(file_site
 
         processor = Mock(store=store, clock=factory.now, limits=Limits())
         async with asyncio.timeout(20):
-            assert await read_messages(processor, through(proxy, file_site.amqp_url), "test", None, lose_connection)
+            reader = JournalReader(processor, through(proxy, file_site.amqp_url), "test")
+            assert await reader.read_messages(None, lose_connection)

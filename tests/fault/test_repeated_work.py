@@ -23,8 +23,9 @@ from tests.unit.workers.processing import ticket
 from workers.consumer.attempt import Attempt
 from workers.consumer.processor import Processor
 from workers.factory import use_patient_secret
-from workers.recovery import change_records
-from workers.recovery.change_records import ChangeRecord, ChangeRecordWriter, JournaledStore
+from workers.recovery import _sealing
+from workers.recovery.change_records import ChangeRecordWriter, JournaledStore
+from workers.recovery.record_format import ChangeRecord
 from workers.relay import publish
 
 
@@ -149,7 +150,7 @@ async def test_a_failover_right_after_a_confirm_deletes_no_record(site, monkeypa
     """The new server's record with that number can be another one."""
 
     async def confirm_and_fail_over(_):
-        monkeypatch.setattr(change_records, "identify_server", lambda _: asyncio.sleep(0, "the standby"))
+        monkeypatch.setattr(_sealing, "identify_server", lambda _: asyncio.sleep(0, "the standby"))
         return True
 
     number = await leave_unpublished(site)

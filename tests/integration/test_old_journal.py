@@ -43,7 +43,7 @@ async def test_the_messages_end_as_in_the_release_and_the_missing_notes_are_repo
 ):
     journal = list(entries())
 
-    async def read(_processor, _url, _machine, _since, handle, _on_skip=None):
+    async def read(_reader, _since, handle, _on_skip=None):
         await handle(journal)
         return True
 
@@ -51,7 +51,7 @@ async def test_the_messages_end_as_in_the_release_and_the_missing_notes_are_repo
     backup = await every_row(empty_store_url)
     settings = settings_of(empty_store_url, tmp_path, amqp_url="amqps://unused.invalid")
     monkeypatch.setattr("workers.cli.app.load_settings", lambda: settings)
-    monkeypatch.setattr("workers.recovery.journal._read", read)
+    monkeypatch.setattr("workers.recovery._journal_reader.JournalReader.read_batches", read)
 
     with time_machine.travel(journal[0].properties["timestamp"] + timedelta(days=1)):
         code = await recover(json=True)

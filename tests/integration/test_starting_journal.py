@@ -10,7 +10,7 @@ from aio_pika.exceptions import ChannelNotFoundEntity
 from messages.errors import BrokerAway
 from workers.broker.connection import connected
 from workers.factory import now
-from workers.recovery.journal import read_entries
+from workers.recovery._journal_reader import JournalReader
 from workers.recovery.journal_checkpoints import JournalCheckpoints, NoJournal
 from workers.recovery.journal_publisher import JournalPublisher
 
@@ -49,4 +49,4 @@ async def test_a_returned_checkpoint_ends_only_a_deleted_journal(amqp_url, is_de
 
 async def test_a_recovery_goes_without_only_a_deleted_journal(amqp_url, is_declared):
     with pytest.raises(BrokerAway, match="not ready") if is_declared else nullcontext():
-        assert await read_entries(Mock(clock=now), amqp_url, "test", None, on_message=AsyncMock()) is None
+        assert await JournalReader(Mock(clock=now), amqp_url, "test").read_entries(None, on_message=AsyncMock()) is None

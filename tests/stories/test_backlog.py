@@ -116,7 +116,7 @@ async def test_a_standby_finishes_what_a_dead_reader_stored_and_http_clients_get
     rabbitmq, amqp_url, tmp_path, monkeypatch
 ):
     monkeypatch.setattr("workers.backlog.intake._AT_ONCE_BYTES", 0)  # so that a small file is stored, too
-    monkeypatch.setattr("workers.backlog.report_consumer._LOOK_SECONDS", 0.05)
+    monkeypatch.setattr("workers.backlog._checkpoints._POLL_SECONDS", 0.05)
     site, clock = await site_on(rabbitmq, amqp_url, tmp_path).declared(), Clock(factory.now())
 
     def post(name, body, wait):

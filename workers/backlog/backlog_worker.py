@@ -15,33 +15,34 @@ class BacklogWorker(Consumer):
     """Processes the backlog of a queue that another process consumes. A pause or stop waits for the current batches."""
 
     def __init__(self, turns: SenderBatches, failures: FailureTracker) -> None:
-        super().__init__(turns.queue)
-        self._turns = turns
+        self._batches = turns
+        super().__init__(self._batches.queue)
         self._failures = failures
         self.has_work = WakeSignal()
-        turns.wake = self.has_work.send
-        turns.halted = self._halted
-        self.turns = turns.progress
-        self.consuming.set()
+        """Send this when messages have entered the backlog."""
+        self.turns = self._batches.attach(self.has_work, halted=self._halted)
+        self.consuming.set()  # There is no subscription to wait for.
 
     async def run(self) -> None:
         """Process the backlog until stopped."""
-        await process_backlog(self._turns, self._turns.run_once, self.has_work, self._stopping, self._failures)
+        await process_backlog(self._batches, self._batches.run_once, self.has_work, self._stopping, self._failures)
 
 
 async def process_backlog(
-    turns: SenderBatches,
-    next_turn: Callable[[], Awaitable[int]],
+    batches: SenderBatches,
+    run_batch: Callable[[], Awaitable[int]],
     has_work: WakeSignal,
     stopping: asyncio.Event,
     failures: FailureTracker,
 ) -> None:
     """Run two loops until the process stops. One processes batches, and the other lets small batches overtake a large one.
 
+    The first loop calls ``run_batch``. That is ``batches.run_once``, or a wrapper that lets more urgent work go first.
+
     Raises:
         StoreUnusable: the database is damaged.
     """
     serve = partial(run_until_stopped, stopping=stopping, failures=failures, wake_signal=has_work)
-    await run_together(
-        serve(f"backlog of {turns.queue}", next_turn), serve(f"small turns of {turns.queue}", turns.run_small_batch)
-    )
+    main_loop = serve(f"backlog of {batches.queue}", run_batch)
+    overtaking_loop = serve(f"small turns of {batches.queue}", batches.run_small_batch)
+    await run_together(main_loop, overtaking_loop)

@@ -6,25 +6,18 @@ import asyncio
 import time
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta
 from functools import partial
 
-from aio_pika.abc import AbstractChannel, AbstractConnection
-from aio_pika.exceptions import AMQPError
+from aio_pika.abc import AbstractConnection
 
-from messages.errors import BrokerAway, Misconfigured
-from store.operations import unprocessed
+from workers.backlog._checkpoints import CheckpointTracker
 from workers.backlog.backlog_worker import process_backlog
 from workers.backlog.intake import Intake
 from workers.backlog.sender_batches import SenderBatches
-from workers.broker.channel import PublishingChannel
-from workers.broker.connection import cancellation_as_broker_away
 from workers.broker.delivery_buffer import Delivered, DeliveryBuffer
 from workers.broker.topology import FILES
 from workers.consumer.quarantine import to_deliveries
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
-from workers.consumer.single_reader import QueueCounts, count_queue
-from workers.consumer.unread_queues import UnreadQueues
 from workers.infrastructure.service_loop import (
     FailureTracker,
     WakeSignal,
@@ -33,14 +26,13 @@ from workers.infrastructure.service_loop import (
     wait_for_any,
 )
 
-_LOOK_SECONDS = 1.0
-"""The polling interval for the queue's depth and for room in the backlog."""
+_ROOM_POLL_SECONDS = 1.0
+"""How often a full backlog is measured again."""
 _GIVE_WAY_SECONDS = 1.0
 """How long the backlog's next batch waits at most for the queue of files to be emptied."""
-_GIVE_WAY_STEP_SECONDS = 0.01
 _GIVE_WAY_ALONE_SECONDS = 5.0
 """The same while the backlog has one sender, who then delays only itself."""
-_CHECKPOINT_INTERVAL = timedelta(minutes=1)
+_GIVE_WAY_STEP_SECONDS = 0.01
 
 
 class ReportConsumer(QueueConsumer):
@@ -49,8 +41,8 @@ class ReportConsumer(QueueConsumer):
     Args:
         amqp_url: the address of the broker.
         settings: the queue and its limits.
-        reception: processes each delivery immediately, or stores it in the backlog.
-        turns: processes the backlog. If None, a ``BacklogWorker`` does that instead.
+        reception: the intake, which processes each delivery immediately, or stores it in the backlog.
+        turns: the sender batches, which process the backlog. If None, a ``BacklogWorker`` does that instead.
         failures: stores failures for operators.
         reads_alone: stand by while another worker reads the queue, whatever ``settings.is_ordered`` says.
     """
@@ -68,22 +60,15 @@ class ReportConsumer(QueueConsumer):
         settings = replace(settings, is_ordered=settings.is_ordered or reads_alone)
         super().__init__(amqp_url, settings, self._receive, failures)
         self._intake = reception
-        self._turns = turns
+        self._batches = turns
+        self._checkpoints = CheckpointTracker(amqp_url, settings, self._intake)
         self._has_work = WakeSignal()
-        if turns is not None:
-            # Both call ``wake`` when the backlog has new work.
-            reception.wake = turns.wake = self._has_work.send
-            # The base class sets ``_halted`` during a pause or a shutdown. Its ``turns`` and ``deliveries`` track the progress
-            # of the backlog and of the queue, for the check that detects stalls.
-            turns.halted = self._halted
-            self.turns = turns.progress
         self._buffer: DeliveryBuffer | None = None
+        """The deliveries of the current subscription."""
         self._waits_for_room = False
-        self._checkpoint: datetime | None = None
-        self._stored_checkpoint: datetime | None = None
-        self._has_paused_messages = False
-        self._unread = UnreadQueues()
-        self._paused_channel = PublishingChannel(amqp_url, name=f"pmp paused {settings.queue}", confirms=False)
+        if self._batches is not None:
+            self._intake.wake = self._has_work.send
+            self.turns = self._batches.attach(self._has_work, halted=self._halted)
 
     async def run(self) -> None:
         """Consume and process until stopped.
@@ -91,70 +76,27 @@ class ReportConsumer(QueueConsumer):
         Raises:
             StoreUnusable: the database is damaged.
         """
-        loops = [
-            super().run(),
-            run_until_stopped(
-                f"mark of {self.queue}", self._store_checkpoint, stopping=self._stopping, failures=self._failures
-            ),
-        ]
-        if (turns := self._turns) is not None:
-            loops.append(
-                process_backlog(turns, partial(self._take_turn, turns), self._has_work, self._stopping, self._failures)
-            )
+        checkpoint_loop = run_until_stopped(
+            f"mark of {self.queue}", self._store_checkpoint, stopping=self._stopping, failures=self._failures
+        )
+        loops = [super().run(), checkpoint_loop]
+        if (batches := self._batches) is not None:
+            run_batch = partial(self._run_batch_after_queue, batches)
+            loops.append(process_backlog(batches, run_batch, self._has_work, self._stopping, self._failures))
         try:
             await run_together(*loops)
         finally:
-            await self._paused_channel.close()
+            await self._checkpoints.close()
 
     async def _store_checkpoint(self) -> int:
-        """Store the checkpoint once a minute, and immediately on a new day. Return 0, so that the service loop sleeps."""
-        if await self._check_paused_queue():
-            return 0
-        checkpoint = self._checkpoint
-        if checkpoint is not None and self._is_worth_storing(checkpoint):
-            # The database calls a checkpoint a watermark.
-            await self._intake.processor.store.write(lambda tx: unprocessed.set_watermark(tx, self.queue, checkpoint))
-            self._stored_checkpoint = checkpoint
+        """Return 0, so that the service loop sleeps."""
+        if self.is_paused:
+            await self._checkpoints.store_while_paused()
+        else:
+            await self._checkpoints.store_while_reading()
         return 0
 
-    def _is_worth_storing(self, checkpoint: datetime) -> bool:
-        stored = self._stored_checkpoint
-        if stored is None or abs(checkpoint - stored) >= _CHECKPOINT_INTERVAL:
-            return True
-        policy = self._intake.processor.programme.policy
-        return policy.local_date(checkpoint) != policy.local_date(stored)
-
-    async def _check_paused_queue(self) -> bool:
-        """Return whether the queue is paused and has messages.
-
-        If so, store that fact, so that patient reports can warn that they are incomplete. If a paused queue is empty, advance the
-        checkpoint.
-        """
-        processor = self._intake.processor
-        if not self.is_paused:
-            self._has_paused_messages = False
-            self._unread.forget(self.queue)
-            await self._paused_channel.close()
-            return False
-        checked_at = processor.clock()
-        try:
-            with cancellation_as_broker_away():
-                counts = await self._count(await self._paused_channel.open())
-        except (AMQPError, Misconfigured, OSError, RuntimeError) as error:
-            raise BrokerAway(
-                f"The number of messages in {self.queue} could not be read from RabbitMQ: {type(error).__name__}."
-            ) from error
-        if not await self._unread.accept_count(processor.store, self.queue, counts, checked_at):
-            return True
-        if not counts.messages:
-            self._checkpoint = checked_at
-        elif not self._has_paused_messages:
-            await processor.store.write(lambda tx: unprocessed.flag_held(tx, self.queue, checked_at))
-            self._stored_checkpoint = None  # The next checkpoint ends the hold, so it must be stored without delay.
-        self._has_paused_messages = counts.messages > 0
-        return self._has_paused_messages
-
-    async def _take_turn(self, turns: SenderBatches) -> int:
+    async def _run_batch_after_queue(self, batches: SenderBatches) -> int:
         """Process the backlog's next batch, but let the queue be emptied first.
 
         Another sender's file may be at the end of the queue, and parsing would slow down the reading.
@@ -165,7 +107,7 @@ class ReportConsumer(QueueConsumer):
             if time.monotonic() - started >= wait_seconds_max:
                 break
             await asyncio.sleep(_GIVE_WAY_STEP_SECONDS)
-        return await turns.run_once()
+        return await batches.run_once()
 
     def _is_storing_files(self) -> bool:
         buffer = self._buffer
@@ -173,10 +115,11 @@ class ReportConsumer(QueueConsumer):
         return self.queue == FILES and not self._waits_for_room and has_unacknowledged
 
     async def _receive(self, batch: Sequence[Delivered]) -> None:
+        """Give the deliveries to the intake. While the backlog is full, wait, so that further messages stay in the broker."""
         while not self._halted.is_set() and await self._intake.is_full():
             self._waits_for_room = True
             self.deliveries.wait("The backlog is full.")
-            await wait_for_any(self._halted, seconds=_LOOK_SECONDS)
+            await wait_for_any(self._halted, seconds=_ROOM_POLL_SECONDS)
         self._waits_for_room = False
         await self._intake.receive(to_deliveries(batch))
 
@@ -188,26 +131,7 @@ class ReportConsumer(QueueConsumer):
             self._buffer = None
 
     async def _watch(self, connection: AbstractConnection) -> None:
-        await run_together(super()._watch(connection), self._track_checkpoint(connection))
-
-    async def _track_checkpoint(self, connection: AbstractConnection) -> None:
-        """Advance the checkpoint each time the queue is found empty, once the deliveries before that time are acknowledged.
-
-        The buffer counts the deliveries that have arrived (``taken``) and those that are acknowledged (``released``).
-        """
-        buffer = self._buffer
-        assert buffer is not None
-        channel = await connection.channel(publisher_confirms=False)  # It ends with the connection.
-        while not self._stopping.is_set():
-            checked_at = self._intake.processor.clock()
-            counts = await self._count(channel)
-            await asyncio.sleep(_LOOK_SECONDS)  # The last deliveries may still be on their way.
-            if not counts.messages and not counts.may_be_unanswered:  # A real answer includes this subscription.
-                delivered_count = buffer.taken
-                while buffer.released < delivered_count:  # noqa: ASYNC110 - a signal would cost every batch something
-                    await asyncio.sleep(_LOOK_SECONDS)
-                self._checkpoint = checked_at
-                self._intake.read_to = checked_at  # The intake checks senders' timestamps against this time.
-
-    async def _count(self, channel: AbstractChannel) -> QueueCounts:
-        return await count_queue(channel, self.queue, self._settings.watch_seconds)
+        """Extend the base class's check of the subscription, so that the checkpoint is tracked for as long as that lasts."""
+        assert self._buffer is not None
+        tracking = self._checkpoints.follow(connection, self._buffer, self._stopping)
+        await run_together(super()._watch(connection), tracking)

@@ -35,7 +35,7 @@ CHECK_SECONDS: Final = 20.0
 _ANSWER_SECONDS = 10.0
 _FULL_FRACTION = 0.8
 """A quorum queue that was full refuses messages until it is back at this share of its limit."""
-_MAY_BE_FULL = 500
+_MESSAGES_THAT_MAY_FILL_QUEUE = 500
 """About this many of the largest files fill their queue. A queue of unknown size is reported from this length on."""
 
 
@@ -61,8 +61,14 @@ class _MissingQueue:
     name: str
 
 
-_ProbeResult = Mapping[str, int] | _MissingQueue | str
-"""The number of ready messages in each queue, the first missing queue, or a description of another failure."""
+@dataclass(frozen=True, slots=True)
+class _BrokerFailure:
+    text: str
+
+
+_QueueDepths = Mapping[str, int]
+_ProbeResult = _QueueDepths | _MissingQueue | _BrokerFailure
+_NO_CONFIRM = _BrokerFailure("RabbitMQ is not confirming messages, possibly because of a disk or memory alarm")
 
 
 class IntakeCheck:
@@ -79,25 +85,18 @@ class IntakeCheck:
 
     async def run_once(self) -> int:
         """Check once. Return 0, so that the service loop sleeps."""
-        if self._pending_probe is None:
-            self._pending_probe = asyncio.create_task(self._probe_broker())
-        probe = self._pending_probe
-        await asyncio.wait([probe], timeout=_ANSWER_SECONDS)
-        if not probe.done():
-            await self._report_broker("RabbitMQ is not confirming messages, possibly because of a disk or memory alarm")
-            return 0
-        self._pending_probe = None
-        result = probe.result()
-        if isinstance(result, str):
-            await self._report_broker(result)
-            return 0
-        await self._report("broker", None)
-        if isinstance(result, _MissingQueue):
-            await self._report_routing(f"The queue {result.name} is missing")
-            await self._keep("queues", "unchecked")
-        else:
-            await self._check_bindings()
-            await self._check_queues(result)
+        match await self._wait_for_probe():
+            case _BrokerFailure(text):
+                await self._report("broker", text)
+                await self._keep("routing", "queues", "unchecked")
+            case _MissingQueue(name):
+                await self._report("broker", None)
+                await self._track_routing(f"The queue {name} is missing")
+                await self._keep("queues", "unchecked")
+            case depths:
+                await self._report("broker", None)
+                await self._check_bindings()
+                await self._check_queues(depths)
         return 0
 
     async def close(self) -> None:
@@ -111,6 +110,16 @@ class IntakeCheck:
         """Declare a queue that keeps nothing. A message without a queue would count as unroutable in RabbitMQ's metrics."""
         self._sink = CANARY_PREFIX + secrets.token_hex(8)
         await channel.declare_queue(self._sink, exclusive=True, arguments={"x-max-length": 0})
+
+    async def _wait_for_probe(self) -> _ProbeResult:
+        if self._pending_probe is None:
+            self._pending_probe = asyncio.create_task(self._probe_broker())
+        probe = self._pending_probe
+        await asyncio.wait([probe], timeout=_ANSWER_SECONDS)
+        if not probe.done():
+            return _NO_CONFIRM
+        self._pending_probe = None
+        return probe.result()
 
     async def _probe_broker(self) -> _ProbeResult:
         """Publish a test message, and count the ready messages in each queue."""
@@ -126,24 +135,19 @@ class IntakeCheck:
                     except ChannelNotFoundEntity as refusal:
                         if is_queue_missing(refusal):
                             return _MissingQueue(queue.name)
-                        return f"The queue {queue.name} is unavailable"
+                        return _BrokerFailure(f"The queue {queue.name} is unavailable")
                     depths[queue.name] = declared.declaration_result.message_count or 0
         except PmpError as error:  # Our own errors have texts that are written for operators.
-            return str(error).removesuffix(".")
+            return _BrokerFailure(str(error).removesuffix("."))
         except (AMQPError, ChannelInvalidStateError, OSError) as error:
             await self._channel.close()
-            return f"RabbitMQ did not accept a test message ({type(error).__name__})"
+            return _BrokerFailure(f"RabbitMQ did not accept a test message ({type(error).__name__})")
         return depths
-
-    async def _report_broker(self, failure: str) -> None:
-        """Report a failure of RabbitMQ, which also keeps the other checks from running."""
-        await self._report("broker", failure)
-        await self._keep("routing", "queues", "unchecked")
 
     async def _check_bindings(self) -> None:
         """Report the queues that lack a binding. Only the management API shows bindings."""
         if self._management is None:
-            await self._report_routing(None)
+            await self._track_routing(None)
             return
         try:
             bindings = await self._management.list_queue_bindings()
@@ -151,10 +155,13 @@ class IntakeCheck:
             await self._keep("routing")
             return
         queues = ", ".join(sorted({binding.queue for binding in list_missing_bindings(plan_topology(), bindings)}))
-        await self._report_routing(f"These queues are missing a binding: {queues}" if queues else None)
+        await self._track_routing(f"These queues are missing a binding: {queues}" if queues else None)
 
-    async def _report_routing(self, failure: str | None) -> None:
-        """Report a missing route. With a journal, an alert about it lasts until its messages are recovered."""
+    async def _track_routing(self, failure: str | None) -> None:
+        """Report a missing route. With a journal, the alert lasts until `pmp recover` has brought back its messages.
+
+        Like the alert itself, that takes two failed checks in a row, so that a moment's gap leaves no lasting alert.
+        """
         store = self._failures.store
         is_confirmed = failure is not None and self._was_route_missing
         self._was_route_missing = failure is not None
@@ -164,7 +171,7 @@ class IntakeCheck:
             failure = "The routing is repaired, but `pmp recover` has not brought back the messages that no queue got"
         await self._report("routing", failure)
 
-    async def _check_queues(self, depths: Mapping[str, int]) -> None:
+    async def _check_queues(self, depths: _QueueDepths) -> None:
         """Report the queues that are nearly full, and the long ones whose size in bytes is unknown."""
         usage_by_queue = await self._load_queue_usage() if any(depths.values()) else {}
         full = []
@@ -172,7 +179,7 @@ class IntakeCheck:
         for name, depth in depths.items():
             usage = usage_by_queue.get(name)
             if usage is None:
-                if depth >= _MAY_BE_FULL:
+                if depth >= _MESSAGES_THAT_MAY_FILL_QUEUE:
                     unchecked.append(name)
             elif depth and usage.is_full(depth):
                 full.append(name)

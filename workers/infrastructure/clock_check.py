@@ -30,17 +30,23 @@ class ClockCheck:
     """Stores failures with the database's time instead of this machine's."""
 
     def __post_init__(self) -> None:
-        own = self.failures
-        self._on_database_time = FailureTracker(own.store, lambda: own.clock() - self._ahead_by, own.machine)
+        self._on_database_time = FailureTracker(self.failures.store, self._read_database_clock, self.failures.machine)
 
     async def is_wrong(self) -> bool:
-        """Return whether the two clocks differ too much. The duration of the query does not count as a difference."""
+        """Measure the difference again, which the ``read_`` methods then use. Return whether it is too large."""
+        self._ahead_by = await self._measure_skew()
+        return abs(self._ahead_by) > clocks.CLOCK_SKEW_MAX
+
+    async def _measure_skew(self) -> timedelta:
+        """Return how far this machine's clock is ahead. The duration of the query does not count."""
         requested_at = self.machine_clock()
         database_time = await self.failures.store.read(clocks.database_time)
         answered_at = self.machine_clock()
         closest_local_time = min(max(database_time, requested_at), answered_at)
-        self._ahead_by = closest_local_time - database_time
-        return abs(self._ahead_by) > clocks.CLOCK_SKEW_MAX
+        return closest_local_time - database_time
+
+    def _read_database_clock(self) -> datetime:
+        return self.failures.clock() - self._ahead_by
 
     def read_earlier_clock(self) -> datetime:
         """Return this machine's time, or the database's if that was earlier at the last check.
@@ -62,15 +68,25 @@ class ClockCheck:
     async def run_once(self) -> int:
         """Report the comparison. If the clocks agree, free stuck work, and return how much there was."""
         is_wrong = await self.is_wrong()
-        lease = self.lease
+        await self._report(is_wrong=is_wrong)
+        if is_wrong or self.lease is None:
+            return 0
+        return await self._release_stuck_work(self.lease)
+
+    async def _report(self, *, is_wrong: bool) -> None:
         machine = self.failures.machine
-        store = self.failures.store
-        text = f"The clock on {machine} differs from the database clock by more than 5 minutes" if is_wrong else None
+        minutes = clocks.CLOCK_SKEW_MAX // timedelta(minutes=1)
+        text = (
+            f"The clock on {machine} differs from the database clock by more than {minutes} minutes"
+            if is_wrong
+            else None
+        )
         # Report it by both clocks: other processes trust only recent reports, and may agree with either clock.
         await self.failures.report(AlertKey("clock_wrong", machine=machine).text, text)
         await self._on_database_time.report(AlertKey("clock_wrong", "by the database's clock", machine).text, text)
-        if is_wrong or lease is None:
-            return 0
+
+    async def _release_stuck_work(self, lease: timedelta) -> int:
+        store = self.failures.store
         now = self.failures.clock()
         work = await store.read(lambda tx: clocks.find_stuck_work(tx, now, lease))
         if work:

@@ -18,7 +18,7 @@ from store.contract import Store, Transaction
 from store.messaging import inbox
 from store.operations import audit, unprocessed
 from store.recovery.changes import ChangedRow
-from workers.recovery.change_records import ChangeRecord
+from workers.recovery.record_format import ChangeRecord
 
 WORK_TABLES: Final = ("inbox", "backlog", "audit")
 _ALERT_JOB: Final = "sweep:operators_on_call"

@@ -25,6 +25,20 @@ class _Entry(NamedTuple):
     """When the message arrived according to the database, or None if the database lacks it."""
 
 
+class _Series(NamedTuple):
+    """Messages that keep their order. Other families have other queues, whose delays say nothing about this one."""
+
+    sender: str
+    family: str
+
+
+class _Period(NamedTuple):
+    """When a missing message has arrived: between the stored messages before and after it in its series."""
+
+    start: datetime
+    end: datetime
+
+
 @dataclass(slots=True)
 class JournalOrder:
     """Add each message's first copy in the journal's order, and call ``finish``. Then ask about the missing ones in order."""
@@ -33,10 +47,9 @@ class JournalOrder:
     """The position of each message's first copy."""
     _positions_by_seq: dict[int, int] = field(default_factory=dict)
     _last_stored_position: int = -1
-    _series: defaultdict[tuple[str, str], list[_Entry]] = field(default_factory=lambda: defaultdict(list))
-    _periods: dict[Key, tuple[datetime, datetime]] = field(default_factory=dict)
-    """For each missing message, the last arrival before it and the first one after it in its series."""
-    _last_replayed_at: dict[tuple[str, str], datetime] = field(default_factory=dict)
+    _series: defaultdict[_Series, list[_Entry]] = field(default_factory=lambda: defaultdict(list))
+    _periods: dict[Key, _Period] = field(default_factory=dict)
+    _last_replayed_at: dict[_Series, datetime] = field(default_factory=dict)
 
     def __contains__(self, key: Key) -> bool:
         return key in self._positions
@@ -76,12 +89,12 @@ class JournalOrder:
         end = _LATEST
         for entry in reversed(entries):
             if entry.arrived_at is None:
-                self._periods[entry.key] = starts[entry.key], end
+                self._periods[entry.key] = _Period(starts[entry.key], end)
             else:
                 end = min(end, entry.arrived_at)
 
     def is_missing(self, key: Key) -> bool:
-        """Return whether the database lacked the message when it was added."""
+        """Return whether the database lacked the message when it was added. This is known only after ``finish``."""
         return key in self._periods
 
     def get_place(self, key: Key) -> JournalPlace:
@@ -100,6 +113,5 @@ class JournalOrder:
         return arrived_at
 
 
-def _name_series(envelope: Envelope) -> tuple[str, str]:
-    """Return the sender and the family. Other families have other queues, whose delays say nothing about this one."""
-    return envelope.sender, envelope.kind.partition(".")[0]
+def _name_series(envelope: Envelope) -> _Series:
+    return _Series(envelope.sender, family=envelope.kind.partition(".")[0])

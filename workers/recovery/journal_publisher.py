@@ -1,7 +1,9 @@
-"""Publish change records (notes) to the journal."""
+"""Publish change records to the journal."""
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final, Self
 
 import aio_pika
@@ -21,6 +23,8 @@ END_MARKER_TYPE: Final = "journal.end"
 """The type of an end marker. A stream never ends, so a reader publishes a marker and stops when it arrives."""
 NUMBER_HEADER: Final = "record_number"
 """With this header, a reader knows a change record's number even if it lacks the key. Releases before 0.15.0 do not set it."""
+JOURNAL_PROBE: Final = b""
+"""Sent in place of a change record, this publishes nothing, and only asks whether the journal exists."""
 _CONFIRM_SECONDS = 10.0
 
 
@@ -30,7 +34,7 @@ class NumberedBox(bytes):
     number: int
 
     def __new__(cls, box: bytes, number: int) -> Self:
-        """Copy the box."""
+        """Copy the encrypted record."""
         numbered = super().__new__(cls, box)
         numbered.number = number
         return numbered
@@ -67,17 +71,29 @@ class JournalPublisher:
         self._channel = PublishingChannel(amqp_url, name="pmp journal")
 
     async def send(self, box: bytes) -> bool:
-        """Publish a change record. Return True once RabbitMQ has confirmed it, or False if there is no journal.
-
-        With an empty box, only check whether the journal exists.
+        """Publish an encrypted change record. Return True once RabbitMQ has confirmed it, or False if there is no journal.
 
         Raises:
             BrokerAway: it is unknown whether the journal has the change record.
         """
+        if box == JOURNAL_PROBE:
+            return await self.has_journal()
+        return await self._call_broker(partial(_publish_record, record=box))
+
+    async def has_journal(self) -> bool:
+        """Return whether the journal exists. This publishes nothing, so an alarm of the broker does not delay it.
+
+        Raises:
+            BrokerAway: RabbitMQ does not answer.
+        """
+        return await self._call_broker(_is_declared)
+
+    async def _call_broker(self, request: Callable[[AbstractChannel], Awaitable[bool]]) -> bool:
+        """Run a request that returns whether the journal exists. The connection stays open only if it does."""
         try:
             channel = await self._channel.open()
             with cancellation_as_broker_away():
-                has_journal = await _publish_record(channel, box) if box else await _is_declared(channel)
+                has_journal = await request(channel)
         # ``open`` raises Misconfigured if the login, the virtual host or a certificate is refused. That is treated as temporary,
         # because a broker that is restarting may refuse a valid login.
         except (AMQPError, ChannelInvalidStateError, OSError, Misconfigured) as error:
@@ -92,14 +108,14 @@ class JournalPublisher:
         await self._channel.close()
 
 
-async def _publish_record(channel: AbstractChannel, box: bytes) -> bool:
+async def _publish_record(channel: AbstractChannel, record: bytes) -> bool:
     properties = Basic.Properties(message_type=CHANGE_RECORD_TYPE, delivery_mode=aio_pika.DeliveryMode.PERSISTENT.value)
-    if isinstance(box, NumberedBox):
-        properties.headers = {NUMBER_HEADER: box.number}
+    if isinstance(record, NumberedBox):
+        properties.headers = {NUMBER_HEADER: record.number}
     raw_channel = await channel.get_underlay_channel()
     try:
         await raw_channel.basic_publish(  # type: ignore[call-arg]  # only its abstract class lacks `wait`
-            box,
+            record,
             routing_key=JOURNAL,
             properties=properties,
             mandatory=True,

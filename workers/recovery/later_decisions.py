@@ -13,70 +13,68 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
-from typing import Final
+from typing import Any, Final, NamedTuple
 
 from handlers.operations.operator_alerts import sanitize_kind
-from handlers.secrets.stored_bodies import open_body
-from messages.codec import decode
 from messages.envelope import Envelope, Key
-from messages.errors import Permanent
 from messages.message import Message, sealed_fields
 from store.contract import Transaction
-from store.messaging import inbox
 from store.recovery import changes
 from store.recovery.changes import ChangedRow
 from store.recovery.later_index import LaterIndex, Subject
-from workers.consumer.attempt import Attempt, PreparedMessage
 from workers.consumer.processor import Processor
 from workers.recovery import subjects
-from workers.recovery.change_records import ChangeRecord, LineReader
+from workers.recovery._journal_reader import decode_if_valid
+from workers.recovery.record_format import ChangeRecord, LineReader
+from workers.recovery.trials import Trial
 from workers.recovery.withdrawals import AccessChanges, Withdrawal
 
+# These are states of the inbox.
 _ACCEPTED: Final = ("done",)
 _REJECTED: Final = ("refused", "dead")
 _WAITING: Final = ("waiting",)
+_JOB_PREFIX: Final = "sweep:"
+_OPERATOR_PREFIX: Final = "operator:"
+
+
+class _Author(NamedTuple):
+    """An accepted decision, a job or an operator's command that has written some of a commit's rows."""
+
+    position: int
+    """Its stream offset."""
+    description: str
+    is_person: bool
 
 
 @dataclass(slots=True)
-class Trial:
-    """What repeating a message would do."""
+class _Commit:
+    """One set of changes, and the work in it that a lost message could undo."""
 
-    is_waiting: bool = False
-    record_ids: set[str] = field(default_factory=set)
-    """All identifiers of the records that it names or changes."""
-    rows: set[Subject] = field(default_factory=set)
-    access: AccessChanges = field(default_factory=AccessChanges)
+    tables: Mapping[str, changes.Table]
+    records: Sequence[ChangeRecord]
+    offset: int
+    """The stream offset of its last change record."""
+    decisions: dict[Key, Mapping[str, Any]] = field(default_factory=dict, init=False)
+    """The last inbox row of each message that is a decision, whatever its outcome."""
+    jobs_and_commands: list[_Author] = field(default_factory=list, init=False)
 
+    def __post_init__(self) -> None:
+        for row in self._iter_rows_of({name: self.tables[name] for name in ("inbox", "audit")}):
+            if row.is_deleted:
+                continue
+            if row.table.name == "inbox" and subjects.is_decision(row.values["kind"]):
+                self.decisions[row.values["sender"], row.values["message_id"]] = row.values
+            elif row.table.name == "audit" and is_job_or_command(row.values):
+                self.jobs_and_commands.append(_build_author(row.values, self.offset))
 
-class _RollbackError(Exception):
-    """Ends the transaction of a trial."""
+    def iter_rows(self) -> Iterator[ChangedRow]:
+        """Unpack the rows again. Those of a large file are too many to keep."""
+        return self._iter_rows_of(self.tables)
 
-
-async def run_trial(
-    processor: Processor, tables: Mapping[str, changes.Table], attempt: Attempt, prepared: PreparedMessage
-) -> Trial:
-    """Process the attempt's message, collect the rows that the journal's triggers capture, and roll everything back."""
-    trial = Trial()
-    own_ids = subjects.list_declared_ids(prepared.message) if prepared.message else set()
-
-    async def write_and_roll_back(tx: Transaction) -> None:
-        await changes.discard_captured(tx)
-        await processor.write_outcomes(tx, attempt, [prepared], processor.clock())
-        entry = await inbox.find_message(tx, *prepared.envelope.key)
-        trial.is_waiting = entry is not None and entry.state == "waiting"
-        while lines := await changes.take(tx):
-            for row in changes.parse_lines(tables, lines):
-                trial.rows.update(subjects.name_row(row))
-                own_ids.update(subjects.list_owner_ids(row))
-                trial.access.add(row)
-        trial.record_ids = await subjects.add_other_ids(tx, own_ids)
-        raise _RollbackError
-
-    try:
-        await processor.store.write(write_and_roll_back)
-    except _RollbackError:  # The message may replace an identifier that later messages have still used.
-        trial.record_ids |= await processor.store.read(lambda tx: subjects.add_other_ids(tx, own_ids))
-    return trial
+    def _iter_rows_of(self, tables: Mapping[str, changes.Table]) -> Iterator[ChangedRow]:
+        reader = LineReader()
+        for record in self.records:
+            yield from changes.parse_lines(tables, reader.read(record))
 
 
 @dataclass(slots=True)
@@ -99,72 +97,57 @@ class LaterWork:
             self._lost_offsets.setdefault(envelope.key, offset)
         if not subjects.is_decision(envelope.kind):
             return
-        try:
-            message = decode(open_body(envelope, self.processor.programme.vault), self.processor.limits, is_stored=True)
-        except Permanent:  # An invalid message decides nothing.
-            return
-        self.index.add_subjects(envelope.key, _iter_message_subjects(message))
+        if (message := decode_if_valid(self.processor, envelope)) is not None:
+            self.index.add_subjects(envelope.key, _iter_message_subjects(message))
 
     def add_record(self, offset: int, record: ChangeRecord) -> None:
         """Take the database's next change record."""
         self.next_record_no += 1
         self._unfinished.append(record)
         if record.is_last:
-            self._add_commit(offset, self._unfinished)
+            self._add_commit(_Commit(self.tables, self._unfinished, offset))
             self._unfinished = []
 
-    def _add_commit(self, offset: int, records: Sequence[ChangeRecord]) -> None:
-        """Index the rows of a commit, unless it has only sign-ins, searches, dispensation records or derived data."""
-        authors: list[tuple[int, str]] = []
-        is_by_person = False
-        messages = {}
-        for row in self._iter_rows(records, only=("inbox", "audit")):
-            values = row.values
-            if row.table.name == "inbox" and not row.is_deleted and subjects.is_decision(values["kind"]):
-                messages[values["sender"], values["message_id"]] = values
-            elif row.table.name == "audit" and not row.is_deleted and subjects.is_job_or_command(values):
-                is_job = values["actor"].startswith("sweep:")
-                is_by_person |= not is_job
-                authors.append((offset, f"the later {'job' if is_job else 'operator action'} {values['act']}"))
-        for key, entry in messages.items():
+    def _add_commit(self, commit: _Commit) -> None:
+        """Index a commit. It has no authors if it has only sign-ins, searches, dispensation records or derived data."""
+        accepted_decisions = self._index_outcomes(commit)
+        if authors := {*commit.jobs_and_commands, *accepted_decisions}:
+            self._index_rows(commit, authors)
+
+    def _index_outcomes(self, commit: _Commit) -> list[_Author]:
+        """Store the outcome of each decision, and return the accepted ones."""
+        accepted = []
+        for key, entry in commit.decisions.items():
             # A lost message keeps its place, whether it was delivered again or an interrupted recovery has repeated it.
-            position = self._lost_offsets.get(key, offset)
+            position = self._lost_offsets.get(key, commit.offset)
             description = f"the later message {entry['message_id']} ({sanitize_kind(entry['kind'])})"
             self.index.set_outcome(key, position=position, state=entry["state"], description=description)
-            if entry["state"] == "done":
-                is_by_person = True
-                authors.append((position, description))
-        if not authors:
-            return
+            if entry["state"] in _ACCEPTED:
+                accepted.append(_Author(position, description, is_person=True))
+        return accepted
 
-        # The rows of a commit cannot be attributed to one of its messages, so they get the position of the last.
-        position, description = max(authors)
-        if len(set(authors)) > 1:
-            description += " or other work in the same commit"
-        source = (records[-1].note_id,)
-        self.index.set_outcome(source, position=position, state="done", description=description)
+    def _index_rows(self, commit: _Commit, authors: Collection[_Author]) -> None:
+        """Store the subjects of the rows. They cannot be attributed to one author, so they get the position of the last."""
+        last = max(authors)
+        description = last.description if len(authors) == 1 else f"{last.description} or other work in the same commit"
+        commit_key = (commit.records[-1].note_id,)
+        self.index.set_outcome(commit_key, position=last.position, state="done", description=description)
         access = AccessChanges()
-        for row in self._iter_rows(records):
-            self.index.add_subjects(source, subjects.name_row(row))
+        for row in commit.iter_rows():
+            self.index.add_subjects(commit_key, subjects.name_row(row))
             access.add(row)
         # A job only follows the calendar, and restores no access that it did not know to be withdrawn.
-        if is_by_person:
-            self.index.add_subjects(source, access.decided)
-
-    def _iter_rows(self, records: Sequence[ChangeRecord], only: Collection[str] = ()) -> Iterator[ChangedRow]:
-        tables = {name: self.tables[name] for name in only} or self.tables
-        reader = LineReader()
-        for record in records:
-            yield from changes.parse_lines(tables, reader.read(record))
+        if any(author.is_person for author in authors):
+            self.index.add_subjects(commit_key, access.decided)
 
     def find_conflict(self, offset: int, trial: Trial) -> str | None:
         """Describe later work that the lost message at this stream offset could undo, or return None."""
         # A later message that waits takes effect after the lost one, unless that must wait too.
-        waiting = _WAITING if trial.is_waiting else ()
-        records = [subjects.name_record(record_id) for record_id in sorted(trial.record_ids)]
-        attempts = [(purpose, *record) for record in records for purpose in ("withdraws", "changes")]
-        accepted = self.index.find(chain(records, trial.rows), after=offset, states=_ACCEPTED + waiting)
-        return accepted or self.index.find(attempts, after=offset, states=_REJECTED)
+        effective_states = _ACCEPTED + _WAITING if trial.is_waiting else _ACCEPTED
+        record_ids = sorted(trial.record_ids)
+        touched = chain(map(subjects.name_record, record_ids), trial.rows)
+        effective_work = self.index.find(touched, after=offset, states=effective_states)
+        return effective_work or self.index.find(_iter_attempts(record_ids), after=offset, states=_REJECTED)
 
     async def find_restoration(self, tx: Transaction, offset: int, withdrawal: Withdrawal) -> str | None:
         """Describe a decision after this stream offset that has restored the access, or return None."""
@@ -178,16 +161,34 @@ class LaterWork:
         """Describe a later message that may have been rejected only because the withdrawal was missing, or return None."""
         if not withdrawal.record_id:
             return None
-        records = map(subjects.name_record, await subjects.add_other_ids(tx, [withdrawal.record_id]))
-        return self.index.find((("changes", *record) for record in records), after=withdrawal.offset, states=_REJECTED)
+        record_ids = await subjects.add_other_ids(tx, [withdrawal.record_id])
+        attempts = (subjects.name_attempt("changes", record_id) for record_id in record_ids)
+        return self.index.find(attempts, after=withdrawal.offset, states=_REJECTED)
+
+
+def is_job_or_command(audit_entry: Mapping[str, str]) -> bool:
+    """Return whether a row of the audit trail is that of a scheduled job or of an operator."""
+    return audit_entry["actor"].startswith((_JOB_PREFIX, _OPERATOR_PREFIX))
+
+
+def _build_author(audit_entry: Mapping[str, str], offset: int) -> _Author:
+    if audit_entry["actor"].startswith(_JOB_PREFIX):
+        return _Author(offset, f"the later job {audit_entry['act']}", is_person=False)
+    return _Author(offset, f"the later operator action {audit_entry['act']}", is_person=True)
+
+
+def _iter_attempts(record_ids: Sequence[str]) -> Iterator[Subject]:
+    for record_id in record_ids:
+        yield subjects.name_attempt("withdraws", record_id)
+        yield subjects.name_attempt("changes", record_id)
 
 
 def _iter_message_subjects(message: Message) -> Iterator[Subject]:
     # Like a failed sign-in, a message with a wrong password or link shows nobody's decision.
     counts_if_rejected = not sealed_fields(type(message))
-    for record in map(subjects.name_record, subjects.iter_named_ids(message)):
-        yield record
+    for record_id in subjects.iter_named_ids(message):
+        yield subjects.name_record(record_id)
         if counts_if_rejected:
-            yield "withdraws" if message.is_withdrawal else "changes", *record
+            yield subjects.name_attempt("withdraws" if message.is_withdrawal else "changes", record_id)
     if not message.is_withdrawal:
         yield from subjects.iter_mentions(message)

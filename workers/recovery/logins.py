@@ -17,7 +17,14 @@ from workers.broker.findings import Finding, finding
 from workers.broker.users import BrokerUser
 
 Cause = Literal["missing", "lost", "outdated", "removed", "unpermitted", "newer", "unrecorded", "unknown"]
-"""How a login differs. `pmp publishers sync` has a sentence for each."""
+"""How a login differs. `pmp publishers sync` has a sentence for each.
+
+- ``missing``, ``outdated``: RabbitMQ lacks the user, or has a replaced password. The database has the right one.
+- ``lost``: either of those, but the database has no current password.
+- ``newer``: RabbitMQ has a password that the database has never seen. With ``unrecorded``, the database has no current one.
+- ``unpermitted``: the user lacks its permissions.
+- ``removed``: RabbitMQ still has a login that is no longer active. With ``unknown``, the database has never issued it.
+"""
 _CHECKS: Mapping[str, tuple[Cause, ...]] = {
     "logins.missing": ("missing", "lost", "unpermitted"),
     "logins.outdated": ("outdated",),
@@ -48,11 +55,16 @@ async def compare_logins(
         state = await publishers.load_state(tx, name)
         if state == "active":
             differences += _compare_active_login(name, passwords, user)
-        elif user and (state == "removed" or user.password in passwords.replaced or user.password == passwords.current):
+        elif user and (state == "removed" or _was_issued_by_us(user, passwords)):
             differences.append(Difference(name, "removed"))
         elif user and user.is_pharmacy_sender:
             differences.append(Difference(name, "unknown"))
     return differences
+
+
+def _was_issued_by_us(user: BrokerUser, passwords: publishers.Passwords) -> bool:
+    """Return whether the database knows the user's password. The login was then active once, whatever its state is now."""
+    return user.password in passwords.replaced or user.password == passwords.current
 
 
 def _compare_active_login(name: str, passwords: publishers.Passwords, user: BrokerUser | None) -> list[Difference]:

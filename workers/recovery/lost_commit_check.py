@@ -12,8 +12,8 @@ from functools import partial
 from store.contract import Store, Transaction
 from store.recovery import comparison
 from store.recovery.comparison import LostCommit
-from workers.recovery.change_records import ChangeRecord
 from workers.recovery.journal_checkpoints import JournalCheckpoints
+from workers.recovery.record_format import ChangeRecord
 
 _BUSY_MESSAGES = 1000
 """A round of checks reads this many messages of the journal in under a second. Reading more would slow a busy site."""

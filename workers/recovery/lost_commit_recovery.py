@@ -40,12 +40,13 @@ from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Quarantine
 from workers.infrastructure.logs import list_frames
 from workers.recovery import lost_findings
-from workers.recovery.change_records import ChangeRecord
-from workers.recovery.journal import read_entries
-from workers.recovery.later_decisions import LaterWork, Trial, run_trial
+from workers.recovery._journal_reader import JournalReader
+from workers.recovery.later_decisions import LaterWork
 from workers.recovery.lost_commit_check import is_lost
 from workers.recovery.lost_work import LostMessage, LostWork
+from workers.recovery.record_format import ChangeRecord
 from workers.recovery.subjects import classify
+from workers.recovery.trials import Trial, run_trial
 from workers.recovery.withdrawals import Withdrawal, apply_withdrawals
 
 log = structlog.get_logger("pmp.journal")
@@ -104,6 +105,10 @@ class LostCommitRecovery:
     _unreadable_count: int = 0
     """How many change records could not be decrypted."""
 
+    @property
+    def _reader(self) -> JournalReader:
+        return JournalReader(self.processor, self.amqp_url, self.machine)
+
     async def run(self, first_lost: LostCommit, since: datetime | None) -> list[RecoveryFinding]:
         """Recover what can be recovered, and return what cannot.
 
@@ -143,9 +148,7 @@ class LostCommitRecovery:
             elif await self._is_lost(record):
                 lost_work.add(record, offset)
 
-        self.end_offset = await read_entries(
-            self.processor, self.amqp_url, self.machine, since, on_message=count_message, on_record=add_if_lost
-        )
+        self.end_offset = await self._reader.read_entries(since, on_message=count_message, on_record=add_if_lost)
         return lost_work
 
     async def _index_later_work(
@@ -163,9 +166,7 @@ class LostCommitRecovery:
             if not await self._is_lost(record):
                 later.add_record(offset, record)
 
-        await read_entries(
-            self.processor, self.amqp_url, self.machine, since, on_message=later.add_message, on_record=add_if_next
-        )
+        await self._reader.read_entries(since, on_message=later.add_message, on_record=add_if_next)
         newest_record_no = (await self.processor.store.read(journal.head)).note_no
         return _Timeline(lost_work, later, is_later_work_known=later.next_record_no > newest_record_no)
 
@@ -184,9 +185,7 @@ class LostCommitRecovery:
                 rejected_restorations.extend(await self._withdraw_access(offset, timeline.later, withdrawals))
 
         recover_if_lost = partial(self._recover_if_lost, timeline)
-        await read_entries(
-            self.processor, self.amqp_url, self.machine, since, on_message=recover_if_lost, on_record=withdraw_if_lost
-        )
+        await self._reader.read_entries(since, on_message=recover_if_lost, on_record=withdraw_if_lost)
         return rejected_restorations
 
     async def _is_lost(self, record: ChangeRecord) -> bool:
@@ -219,15 +218,28 @@ class LostCommitRecovery:
             recovered_at=self.processor.clock(),
             accepted_for=timeline.lost.accepted_for.get(envelope.key, ()),
         )
-        reason = _find_reason_never_to_repeat(lost)
-        if reason is _NUMBERED:
-            reason = await self._warn_of_later_work(offset, timeline, attempt)
-        elif reason is None and classify(lost.kind) == "decision":
-            reason = await self._try_decision(offset, timeline, attempt)
-        if reason:
+        if reason := await self._find_reason_not_to_repeat(offset, timeline, attempt, lost):
             await self.processor.store_decision(attempt, Dead(reason))
         else:
             await Quarantine(self._build_backdated_processor(attempt)).run(attempt)
+
+    async def _find_reason_not_to_repeat(
+        self, offset: int, timeline: _Timeline, attempt: Attempt, lost: LostMessage
+    ) -> Reason | None:
+        """Return why the message becomes a dead letter, or None if it is repeated. ``AfterFailover`` defines the treatments."""
+        treatment = classify(lost.kind)
+        was_dead_letter = lost.state == "dead"  # An operator had yet to review it.
+        has_opened_errors = treatment == "submission" and lost.state == "refused"
+        was_rejected_for_good = lost.was_rejected and not was_dead_letter and not has_opened_errors
+        if treatment == "momentary" or was_rejected_for_good:
+            return _NOT_REPEATED
+        if treatment == "numbered":
+            return await self._warn_of_later_work(offset, timeline, attempt)
+        if was_dead_letter:
+            return _FAILED
+        if treatment == "decision":
+            return await self._try_decision(offset, timeline, attempt)
+        return None
 
     def _build_backdated_processor(self, attempt: Attempt) -> Processor:
         """Return a processor whose clock shows the time at which the message first arrived."""
@@ -256,10 +268,10 @@ class LostCommitRecovery:
         if tried is None:
             return _NUMBERED
         _, trial = tried
-        later = timeline.later.find_conflict(offset, trial)
-        if later is None:
+        conflict = timeline.later.find_conflict(offset, trial)
+        if conflict is None:
             return _NUMBERED
-        warning = f"Repeating the action could undo later work, such as {later}, so repeat that work afterward too."
+        warning = f"Repeating the action could undo later work, such as {conflict}, so repeat that work afterward too."
         return Reason(_NUMBERED.code, f"{_NUMBERED.text} {warning}")
 
     async def _try_decision(self, offset: int, timeline: _Timeline, attempt: Attempt) -> Reason | None:
@@ -274,15 +286,15 @@ class LostCommitRecovery:
             each in lost_access.withdrawn or each in lost_access.decided for each in trial.access.withdrawn
         )
         if prepared.message and prepared.message.is_withdrawal and is_same_access:
-            later = await self.processor.store.read(lambda tx: _find_restoration(tx, timeline.later, offset, trial))
+            conflict = await self.processor.store.read(lambda tx: _find_restoration(tx, timeline.later, offset, trial))
         elif not timeline.is_later_work_known:
             return _LATER_WORK_UNKNOWN
         else:
-            later = timeline.later.find_conflict(offset, trial)
-        if later is None:
+            conflict = timeline.later.find_conflict(offset, trial)
+        if conflict is None:
             return None
         return _ask_operator(
-            f"repeating it could undo {later}. Discard it, and have the action repeated if it is still needed."
+            f"repeating it could undo {conflict}. Discard it, and have the action repeated if it is still needed."
         )
 
     async def _withdraw_access(self, offset: int, later: LaterWork, withdrawals: Sequence[Withdrawal]) -> list[str]:
@@ -351,17 +363,6 @@ async def _find_restoration(tx: Transaction, later: LaterWork, offset: int, tria
         if restoration := await later.find_restoration(tx, offset, withdrawal):
             return restoration
     return None
-
-
-def _find_reason_never_to_repeat(lost: LostMessage) -> Reason | None:
-    treatment = classify(lost.kind)
-    if treatment == "momentary":
-        return _NOT_REPEATED
-    if lost.state == "dead":  # An operator had yet to review it.
-        return _NUMBERED if treatment == "numbered" else _FAILED
-    if lost.was_rejected and (treatment, lost.state) != ("submission", "refused"):
-        return _NOT_REPEATED
-    return _NUMBERED if treatment == "numbered" else None
 
 
 async def _is_stored(tx: Transaction, key: Key) -> bool:

@@ -15,6 +15,7 @@ from store.accounts import accounts
 from store.contract import Transaction
 from store.dispensing import submissions
 from store.messaging import inbox
+from store.messaging.inbox import InboxEntry
 from store.operations import unprocessed
 from store.recovery.comparison import LostCommit
 from store.recovery.journal import RecoveryFinding
@@ -81,24 +82,37 @@ async def describe_messages(tx: Transaction, work: LostWork) -> list[RecoveryFin
 async def _classify_outcome(tx: Transaction, key: Key, lost: LostMessage, rejected_count: int) -> str | None:
     """Return the code of the finding for a lost message, or None if nothing is left to do about it."""
     entry = await inbox.find_message(tx, *key)
-    if classify(lost.kind) == "momentary":
-        is_done_again = entry is not None and entry.state == "done"
-        return "not_searched" if _was_answered_search(lost) and not is_done_again else None
-    if entry is not None and entry.state == "dead":
+    if (
+        classify(lost.kind) == "momentary"
+    ):  # The recovery never repeats these, which are sign-ins and requests for data.
+        return _classify_unrepeated(lost, entry)
+    if entry is not None and entry.state == "dead":  # An operator must review it, even if it had no effect before.
         return "not_reconciled"
     if _had_no_effect(lost):
         return None
     if entry is None:
         return None if await unprocessed.is_in_backlog(tx, *key) else "no_copy"
-    if lost.state != "done" or entry.state == "discarded":
-        return None
+    return "not_done" if await _has_worse_outcome(tx, lost, entry, rejected_count) else None
+
+
+def _classify_unrepeated(lost: LostMessage, entry: InboxEntry | None) -> str | None:
+    has_released_data = _is_data_request(lost.kind) and lost.state == "done"
+    is_done_again = entry is not None and entry.state == "done"
+    return "not_searched" if has_released_data and not is_done_again else None
+
+
+async def _has_worse_outcome(tx: Transaction, lost: LostMessage, entry: InboxEntry, rejected_before: int) -> bool:
+    """Return whether a message that had been accepted is not accepted now, or has more rejected records."""
+    state_before, state_now = lost.state, entry.state
+    if state_before != "done" or state_now == "discarded":
+        return False
     reports = await submissions.load_reports(tx, [entry.seq])
-    has_new_errors = count_rejected_records(reports.get(entry.seq, {})) > rejected_count
-    return "not_done" if entry.state != "done" or has_new_errors else None
+    rejected_now = count_rejected_records(reports.get(entry.seq, {}))
+    return state_now != "done" or rejected_now > rejected_before
 
 
-def _was_answered_search(lost: LostMessage) -> bool:
-    return has_encrypted_reply(lost.kind) and lost.state == "done"
+def _is_data_request(kind: str) -> bool:
+    return has_encrypted_reply(kind)
 
 
 def _had_no_effect(lost: LostMessage) -> bool:
@@ -110,7 +124,7 @@ def _had_no_effect(lost: LostMessage) -> bool:
 async def _list_messages(tx: Transaction, work: LostWork, keys: Sequence[Key]) -> str:
     counts = Counter(sanitize_kind(work.messages[key].kind) for key in keys)
     message_ids = [message_id for _sender, message_id in keys]
-    are_requests = all(has_encrypted_reply(work.messages[key].kind) for key in keys)
+    are_requests = all(_is_data_request(work.messages[key].kind) for key in keys)
     listed_ids = shorten_ids(message_ids) if are_requests else ", ".join(message_ids)
     text = f"{_format_counts(counts)} (message IDs: {listed_ids})."
     account_ids = sorted(filter(None, {await _find_account(tx, work, key) for key in keys}))
@@ -122,7 +136,7 @@ async def _find_account(tx: Transaction, work: LostWork, key: Key) -> str | None
     if key not in work.audit_entries:
         return None
     entry, _acted_at = work.audit_entries[key]
-    if has_encrypted_reply(entry.act):
+    if _is_data_request(entry.act):
         account = await accounts.get(tx, entry.on_behalf) or await accounts.find_by_address(tx, entry.on_behalf)
         return account.account_id if account else None
     if kinds()[entry.act].family != "account":

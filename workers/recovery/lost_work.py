@@ -14,7 +14,7 @@ from store.contract import parse_timestamp
 from store.messaging.inbox import State
 from store.operations.audit import AuditEntry
 from store.recovery import changes
-from workers.recovery.change_records import ChangeRecord, LineReader
+from workers.recovery.record_format import ChangeRecord, LineReader
 from workers.recovery.withdrawals import AccessChanges
 
 
@@ -76,21 +76,35 @@ class LostWork:
             self._unfinished[record.note_id] = reader
 
     def _add_row(self, table: str, row: Mapping[str, Any]) -> None:
-        if table == "inbox":
-            self._add_message(row, row["state"])
-            self._keys_by_seq[row["seq"]] = row["sender"], row["message_id"]
-        elif table == "submissions" and row["seq"] in self._keys_by_seq:
-            self.rejected_records[self._keys_by_seq[row["seq"]]] = count_rejected_records(json.loads(row["report"]))
-        elif table in ("dispensations", "zero_reports") and row["seq"] in self._keys_by_seq:
-            self.accepted_for[self._keys_by_seq[row["seq"]]].add(row["dispenser"])
-        elif table == "backlog":
-            self._add_message(row, state=None)
-        elif table == "operator_acts":
-            self.operator_actions[f"{row['act']} ({row['object']})"] += 1
-        elif table == "audit" and row["message_id"]:
-            entry = AuditEntry(**{name: row[name] for name in AuditEntry._fields if name != "changes"})
-            self.audit_entries.setdefault((entry.actor, entry.message_id), (entry, parse_timestamp(row["acted_at"])))
-        elif (link_id := row.get("reset_id") or row.get("change_id")) and row.get("account_id"):
+        match table:
+            case "inbox":
+                self._add_message(row, row["state"])
+                self._keys_by_seq[row["seq"]] = row["sender"], row["message_id"]
+            case "backlog":
+                self._add_message(row, state=None)
+            case "submissions" if key := self._find_lost_message(row):
+                self.rejected_records[key] = count_rejected_records(json.loads(row["report"]))
+            case "dispensations" | "zero_reports" if key := self._find_lost_message(row):
+                self.accepted_for[key].add(row["dispenser"])
+            case "operator_acts":
+                self.operator_actions[f"{row['act']} ({row['object']})"] += 1
+            case "audit" if row["message_id"]:
+                self._add_audit_entry(row)
+            case _:
+                self._add_link(row)
+
+    def _find_lost_message(self, row: Mapping[str, Any]) -> Key | None:
+        """Return the message that has written a row, if it was lost. Its inbox row must have been added before."""
+        return self._keys_by_seq.get(row["seq"])
+
+    def _add_audit_entry(self, row: Mapping[str, Any]) -> None:
+        entry = AuditEntry(**{name: row[name] for name in AuditEntry._fields if name != "changes"})
+        self.audit_entries.setdefault((entry.actor, entry.message_id), (entry, parse_timestamp(row["acted_at"])))
+
+    def _add_link(self, row: Mapping[str, Any]) -> None:
+        """Remember the account of a password reset or a change request, whichever table names both."""
+        link_id = row.get("reset_id") or row.get("change_id")
+        if link_id and row.get("account_id"):
             self.link_accounts[link_id] = row["account_id"]
 
     def _add_message(self, row: Mapping[str, Any], state: State | None) -> None:

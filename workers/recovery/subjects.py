@@ -1,14 +1,19 @@
-"""Find the records that a message names, and those that a changed row belongs to.
+"""Name the subjects of messages and changed rows, so that a recovery can tell whether two pieces of work concern the same thing.
 
+For example, a revocation names the account "a1", and a reinstatement writes a row whose ``account_id`` is "a1". Both have the
+subject ``("record", "a1")``. A subject is a tuple because ``LaterIndex`` only hashes it. Build it with a ``name_`` function.
+
+When in doubt, these functions name too much: a false match costs an operator a question, but a missed one undoes a decision.
 Nothing here lists message types, and a table that is not mentioned counts, so new types and tables are covered.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from functools import cache, lru_cache
-from typing import Final
+from itertools import filterfalse
+from typing import Final, Literal
 
 from pydantic import BaseModel
 
@@ -37,20 +42,31 @@ _BOOKKEEPING_TABLES: Final = frozenset(
     }
 )
 """Unrelated messages share the rows of these tables, which hold no decisions."""
-_DISPENSER_FIELDS: Final = ("dispenser", "dea", "npi", "ncpdp")
+_DISPENSER_NUMBER_FIELDS: Final = ("dispenser", "dea", "npi", "ncpdp")
+_DISPENSER_DETAIL_FIELDS: Final = frozenset({"dispenser", "contact_email"})
+"""A model with one of these describes a dispenser. Elsewhere, a DEA number or an NPI may be a prescriber's."""
+_UNDECLARED_ID_COLUMNS: Final = frozenset({"dispenser", "delegate_id"})
+"""These identify a record too, but are not among the ``_id`` fields that messages declare to be about."""
 
 
 @lru_cache(maxsize=1024)  # This is room for all our kinds, but senders can make up others.
 def classify(kind: str) -> AfterFailover:
-    """Return how the recovery treats a message type. A type that declares nothing gets the cautious treatment."""
+    """Return how the recovery treats a lost message of this type. ``AfterFailover`` defines the treatments.
+
+    A type that declares none is repeated unless it conflicts ("decision"), or left to an operator ("numbered").
+    """
     model = kinds().get(kind)
     if model is None or has_encrypted_reply(kind):
         # Repeating a request for patient data would record a release that never happened.
         return "momentary"
     if model.after_failover:
         return model.after_failover
-    may_have_row_numbers = '"type": "integer"' in json.dumps(model.model_json_schema())
-    return "numbered" if may_have_row_numbers else "decision"
+    return "numbered" if _may_hold_row_numbers(model) else "decision"
+
+
+def _may_hold_row_numbers(model: type[Message]) -> bool:
+    """Return whether the model has an integer anywhere. Its schema is searched, because that includes all nested types."""
+    return '"type": "integer"' in json.dumps(model.model_json_schema())
 
 
 def is_decision(kind: str) -> bool:
@@ -59,8 +75,13 @@ def is_decision(kind: str) -> bool:
 
 
 def name_record(identifier: object) -> Subject:
-    """Return the subject for a record. Records of different types with the same ID only cause a needless question."""
+    """Return the subject for a record. Records of different types with the same ID share it."""
     return "record", str(identifier)
+
+
+def name_attempt(purpose: Literal["withdraws", "changes"], identifier: object) -> Subject:
+    """Return the subject for an attempt to withdraw or change a record. It shows a person's intent even if it was rejected."""
+    return purpose, *name_record(identifier)
 
 
 def name_mention(dispenser_number: str, value: str) -> Subject:
@@ -79,33 +100,43 @@ def iter_named_ids(message: Message) -> Iterator[str]:
     yield from list_declared_ids(message)
     if message.about:
         return
-    for part in _iter_parts(message):
+    yield from _iter_words(message)
+    for row in _iter_nested_models(message):
         # A license list has the email address of every account, but decides on licenses.
-        yield from (word for word in _iter_words(part) if part is message or "@" not in word)
+        yield from filterfalse(_is_email_address, _iter_words(row))
 
 
 def iter_mentions(message: Message) -> Iterator[Subject]:
     """Yield each value that the message, or one of its rows, gives together with the number of a dispenser."""
-    for part in _iter_parts(message):
-        if "contact_email" in type(part).model_fields or "dispenser" in type(part).model_fields:
-            numbers = filter(None, (getattr(part, field, None) for field in _DISPENSER_FIELDS))
-            yield from (name_mention(str(number), word) for number in numbers for word in _iter_words(part))
+    for model in filter(_describes_dispenser, (message, *_iter_nested_models(message))):
+        numbers = filter(None, (getattr(model, field, None) for field in _DISPENSER_NUMBER_FIELDS))
+        yield from (name_mention(str(number), word) for number in numbers for word in _iter_words(model))
 
 
-def _iter_parts(part: BaseModel) -> Iterator[BaseModel]:
-    yield part
-    for value in _iter_values(part):
+def _describes_dispenser(model: BaseModel) -> bool:
+    return not _DISPENSER_DETAIL_FIELDS.isdisjoint(type(model).model_fields)
+
+
+def _is_email_address(word: str) -> bool:
+    return "@" in word
+
+
+def _iter_nested_models(model: BaseModel) -> Iterator[BaseModel]:
+    for value in _iter_values(model):
         if isinstance(value, BaseModel):
-            yield from _iter_parts(value)
+            yield value
+            yield from _iter_nested_models(value)
 
 
-def _iter_words(part: BaseModel) -> Iterator[str]:
-    return (value for value in _iter_values(part) if isinstance(value, str) and value and " " not in value)
+def _iter_words(model: BaseModel) -> Iterator[str]:
+    """Yield the texts that could be identifiers. One with a space is a name or a sentence."""
+    return (value for value in _iter_values(model) if isinstance(value, str) and value and " " not in value)
 
 
-def _iter_values(part: BaseModel) -> Iterator[object]:
-    actor_fields = part.acted_by if isinstance(part, Message) else {}
-    for field, value in part:
+def _iter_values(model: BaseModel) -> Iterator[object]:
+    """Yield the values of the fields, and the items of lists. The person who acts is no subject, and is left out."""
+    actor_fields = model.acted_by if isinstance(model, Message) else {}
+    for field, value in model:
         if field not in actor_fields:
             yield from value if isinstance(value, tuple | list) else (value,)
 
@@ -133,7 +164,7 @@ def name_row(row: ChangedRow) -> list[Subject]:
 def _list_id_columns() -> frozenset[str]:
     """Return the columns that identify a record. They have the names of the fields that messages use for it."""
     fields = {field for model in kinds().values() for field in (model.about, model.builds_on)}
-    return frozenset({field for field in fields if field.endswith("_id")} | {"dispenser", "delegate_id"})
+    return frozenset({field for field in fields if field.endswith("_id")} | _UNDECLARED_ID_COLUMNS)
 
 
 async def add_other_ids(tx: Transaction, ids: Iterable[str]) -> set[str]:
@@ -142,8 +173,3 @@ async def add_other_ids(tx: Transaction, ids: Iterable[str]) -> set[str]:
     for record_id in list(all_ids):
         all_ids.update(await journal.list_other_ids(tx, record_id))
     return all_ids
-
-
-def is_job_or_command(audit_entry: Mapping[str, str]) -> bool:
-    """Return whether a row of the audit trail is that of a scheduled job or of an operator."""
-    return audit_entry["actor"].startswith(("sweep:", "operator:"))

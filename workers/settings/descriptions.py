@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import reduce
 from pathlib import Path
+from typing import Any
 from urllib.parse import urlsplit, urlunsplit
 
 from pydantic import SecretStr
@@ -16,7 +18,7 @@ from handlers.program.policy import Policy
 from store.contract import is_postgres
 from workers.settings.image import find_fallback_mail_folder, find_unmoved_database
 from workers.settings.model import Settings
-from workers.settings.sources import Origin, find_origin, read_file, settings_file
+from workers.settings.sources import PREFIX, Origin, find_origin, read_file, settings_file
 from workers.settings.web import WebSettings
 
 _URLS = ("amqp_url", "management_url", "store")
@@ -53,35 +55,33 @@ def fields() -> Mapping[str, FieldInfo]:
 
 def describe_settings(settings: Settings) -> Sequence[SettingDescription]:
     """Return all settings. The setting ``programme``, which has the program's policy, is expanded into its fields."""
+    file_values = _read_file_values_in_use()
+    general = [
+        _describe(settings, (name,), info, file_values) for name, info in fields().items() if name != "programme"
+    ]
+    policy = [_describe(settings, ("programme", name), info, file_values) for name, info in Policy.model_fields.items()]
+    return general + policy
+
+
+def _read_file_values_in_use() -> Mapping[str, Any]:
+    """Return the settings file without the paths that a container ignores in favor of its volume. They are not the source."""
     file_values = dict(read_file(settings_file()))
-    if find_unmoved_database(file_values):  # The database in use is the image's default.
+    if find_unmoved_database(file_values):
         del file_values["store"]
     if find_fallback_mail_folder(file_values):
         del file_values["mail_folder"]
-    rows = []
-    for name, info in fields().items():
-        if name != "programme":
-            value = format_value(name, getattr(settings, name))
-            rows.append(
-                SettingDescription(
-                    name=f"PMP_{name.upper()}",
-                    value=value,
-                    source=find_origin((name,), file_values),
-                    meaning=info.description or "",
-                )
-            )
-    for name, info in Policy.model_fields.items():
-        variable = f"PMP_PROGRAMME__{name.upper()}"
-        value = format_value(name, getattr(settings.programme, name))
-        rows.append(
-            SettingDescription(
-                name=variable,
-                value=value,
-                source=find_origin(("programme", name), file_values),
-                meaning=info.description or "",
-            )
-        )
-    return rows
+    return file_values
+
+
+def _describe(
+    settings: Settings, path: tuple[str, ...], info: FieldInfo, file_values: Mapping[str, Any]
+) -> SettingDescription:
+    return SettingDescription(
+        name=PREFIX + "__".join(path).upper(),
+        value=format_value(path[-1], reduce(getattr, path, settings)),
+        source=find_origin(path, file_values),
+        meaning=info.description or "",
+    )
 
 
 def format_value(name: str, value: object) -> str:

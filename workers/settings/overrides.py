@@ -23,7 +23,7 @@ def list_overridden_settings() -> list[str]:
     paths += [("programme", name) for name in Policy.model_fields]
     variable_warnings = [_describe_override(path) for path in paths if _is_overridden(path, file_values)]
     return [
-        *_warn_of_unmoved_database(file_values),
+        *_list_unmoved_database_warnings(file_values),
         *list_mail_folder_warnings(),
         *warn_of_merged_tables(),
         *variable_warnings,
@@ -56,7 +56,7 @@ def list_database_warnings() -> list[str]:
     file_values = read_file(settings_file())
     if _is_overridden(("store",), file_values):
         return [_describe_override(("store",))]
-    return list(_warn_of_unmoved_database(file_values))
+    return _list_unmoved_database_warnings(file_values)
 
 
 def list_mail_folder_warnings() -> list[str]:
@@ -71,20 +71,28 @@ def list_mail_folder_warnings() -> list[str]:
 
 def _is_overridden(path: tuple[str, ...], file_values: Mapping[str, Any]) -> bool:
     """Return whether a variable changes the file's value. Values are compared after validation, so "25" equals 25."""
-    name = path[0]
-    if name not in Settings.model_fields or find_origin(path, file_values) != "environment":
+    if path[0] not in Settings.model_fields or find_origin(path, file_values) != "environment":
         return False
-    value: Any = file_values
-    for key in path:
-        if not isinstance(value, Mapping) or key not in value:
-            return False
-        value = value[key]
+    file_value = _select_path(file_values, path)
+    if not file_value:
+        return False
     try:
-        with_file_value = load_settings(**{name: value if len(path) == 1 else {path[1]: value}})
+        with_file_value = load_settings(**file_value)
     except Misconfigured:  # The variable's value is valid, so it must be a different one.
         return True
     read_setting = attrgetter(".".join(path))
     return bool(read_setting(with_file_value) != read_setting(load_settings()))
+
+
+def _select_path(values: object, path: tuple[str, ...]) -> dict[str, Any]:
+    """Return only the value at the path, still nested, as in ``{"programme": {"state": "CT"}}``. It is empty without one."""
+    key = path[0]
+    if not isinstance(values, Mapping) or key not in values:
+        return {}
+    if len(path) == 1:
+        return {key: values[key]}
+    nested = _select_path(values[key], path[1:])
+    return {key: nested} if nested else {}
 
 
 def _describe_override(path: tuple[str, ...]) -> str:
@@ -92,9 +100,11 @@ def _describe_override(path: tuple[str, ...]) -> str:
     return f"The variable {variable} overrides a different value of {'.'.join(path)} in the settings file. Remove one of them."
 
 
-def _warn_of_unmoved_database(file_values: Mapping[str, Any]) -> Iterator[str]:
-    if database := find_unmoved_database(file_values):
-        yield (
-            f"The settings file names another database, but {database} has this site's data and stays in use. Remove store "
-            f"from the file, or stop all containers and move {database}* to the path that it names."
-        )
+def _list_unmoved_database_warnings(file_values: Mapping[str, Any]) -> list[str]:
+    database = find_unmoved_database(file_values)
+    if not database:
+        return []
+    return [
+        f"The settings file names another database, but {database} has this site's data and stays in use. Remove store "
+        f"from the file, or stop all containers and move {database}* to the path that it names."
+    ]

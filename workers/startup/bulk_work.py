@@ -42,6 +42,7 @@ class BulkWork:
         self.wake_backlog: Callable[[], None] = lambda: None
         """Call this when dispensation messages have entered the backlog."""
         self._retries: DeferredProcessor | None = None
+        """Only a worker has consumers and retries."""
         if "worker" in roles:
             self._build_consumers()
 
@@ -72,11 +73,14 @@ class BulkWork:
         process = self._process
         if self._retries is not None:
             process.serve("waiting_files", process.pauses.unless_paused("waiting", self._retries.run_once))
-        if "scheduler" not in self._roles:
-            return
-        machine = process.failures.machine  # This is the name of the process on leases, as HOST:PID.
+        if "scheduler" in self._roles:
+            self._start_scheduler_services()
+
+    def _start_scheduler_services(self) -> None:
+        process = self._process
+        machine = process.failures.machine
         store = process.processor.store
-        programme = process.processor.programme  # These are the settings of the state's monitoring program.
+        programme = process.processor.programme
         clock = process.processor.clock
         clock_check = ClockCheck(process.failures)
         is_clock_wrong = clock_check.is_wrong
@@ -88,8 +92,7 @@ class BulkWork:
             store, programme.policy, clock, machine, process.stopping, is_clock_wrong=is_clock_wrong
         )
         process.start(scheduler.run(process.stopping))
-        with long_reads():  # The tasks that start in this block inherit the mark.
-            # ``serve`` calls a function in a background loop with the given name. ``on_new_work`` also wakes it after a commit.
+        with long_reads():  # The tasks that start in this block count as long readers.
             process.serve("treatments", projection.run_once, on_new_work=True)
             process.serve("proof", integrity_check.run_once, poll_seconds=60.0)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Awaitable, Callable, Collection
 from datetime import timedelta
 from functools import partial
 
@@ -38,14 +38,15 @@ def start_checks(process: Process, roles: Collection[str], clock_check: ClockChe
     failures = process.failures
     if "worker" in roles:
         process.start(_check_intake(process))
-        _check_recoverability(process)
+        _start_recoverability_checks(process)
     # This checks the configured encryption and audit keys against what the database needs.
     key_check = KeyCheck(settings, process.processor.programme.vault, failures)
     process.serve("keys", key_check.run_once, poll_seconds=CHECK_SECONDS)
     process.serve("disks", partial(check_disks, settings, roles, failures), poll_seconds=CHECK_SECONDS)
     clock_check = clock_check or build_clock_check(process, roles)
-    # A relay that knows no operators must not take the job's slots from a scheduler that does.
-    if "relay" in roles and settings.operators_on_call:
+    # Only one process sends each round of alert emails. A relay that knows no operators would take the round, and send nothing.
+    sends_alert_emails = "relay" in roles and bool(settings.operators_on_call)
+    if sends_alert_emails:
         _start_alert_emails(process, clock_check)
     else:
         process.serve("clock", clock_check.run_once, poll_seconds=CHECK_SECONDS)
@@ -54,21 +55,18 @@ def start_checks(process: Process, roles: Collection[str], clock_check: ClockChe
 
 
 def _start_alert_emails(process: Process, clock_check: ClockCheck) -> None:
+    """Start the alert emails, and a clock check that also sends one."""
     alert_emails = AlertEmails(process.build_scheduler(), clock_check)
     process.serve("clock", alert_emails.check_clock, poll_seconds=CHECK_SECONDS)
+    # Until its first heartbeat is stored, this process would report itself as missing.
+    process.start(_serve_after_interval(process, "alert emails", alert_emails.run_once))
 
-    async def run() -> None:
-        # Until its first heartbeat is stored, this process would report itself as missing.
-        await wait_for_any(process.stopping, seconds=CHECK_SECONDS)
-        await run_until_stopped(
-            "alert emails",
-            alert_emails.run_once,
-            stopping=process.stopping,
-            failures=process.failures,
-            poll_seconds=CHECK_SECONDS,
-        )
 
-    process.start(run())
+async def _serve_after_interval(process: Process, name: str, run_once: Callable[[], Awaitable[int]]) -> None:
+    await wait_for_any(process.stopping, seconds=CHECK_SECONDS)
+    await run_until_stopped(
+        name, run_once, stopping=process.stopping, failures=process.failures, poll_seconds=CHECK_SECONDS
+    )
 
 
 async def _end_frozen_sessions(process: Process) -> int:
@@ -96,24 +94,19 @@ async def monitor_host_ownership(process: Process, *, is_worker: bool) -> None:
 async def _check_intake(process: Process) -> None:
     """Check periodically that RabbitMQ accepts messages and routes them to our queues."""
     settings = process.settings
-    stopping = process.stopping
-    failures = process.failures
-    await wait_for_any(stopping, seconds=CHECK_SECONDS)  # The broker was just checked at startup.
-    check = IntakeCheck(settings.amqp_url.get_secret_value(), build_management_client(settings), failures)
+    check = IntakeCheck(settings.amqp_url.get_secret_value(), build_management_client(settings), process.failures)
     try:
-        await run_until_stopped(
-            "intake", check.run_once, stopping=stopping, failures=failures, poll_seconds=CHECK_SECONDS
-        )
+        await _serve_after_interval(process, "intake", check.run_once)  # The broker was just checked at startup.
     finally:
         await check.close()
 
 
-def _check_recoverability(process: Process) -> None:
-    """Check periodically what recovery from a failure depends on: the journal of changes, and the broker's replicas."""
+def _start_recoverability_checks(process: Process) -> None:
+    """Start the checks of what a recovery depends on: the journal of changes, and the broker's replicas."""
     journal_writer = process.notes  # It publishes a change record to the journal for each commit.
     check = JournalCheck(process.settings.amqp_url.get_secret_value(), journal_writer, process.failures)
     process.stack.push_async_callback(check.close)
-    if journal_writer.is_on is not False:  # None means that it is not known yet whether the broker has a journal.
+    if journal_writer.may_be_on:
         process.serve("journal check", check.run_once, poll_seconds=CHECK_SECONDS)
     if management := build_management_client(process.settings):
         process.serve("nodes", partial(check_nodes, management, process.failures), poll_seconds=CHECK_SECONDS)

@@ -41,6 +41,8 @@ _SLOW_PREFETCH = 16
 A password takes 0.1 s to hash, on a busy machine 1 s. With so few, replies come soon, and no batch reaches the time limit."""
 _SLOW_BYTES = 8 * 1024 * 1024
 """A file may have 15 MiB. Above this limit further bodies wait on the disk."""
+_DEAD_LETTER_PREFETCH = 50
+"""Dead letters are rare, but may be large, so their batches are small."""
 _REMOVAL_TEXTS = {
     "expired": "The message expired in its queue before it was processed. Senders must not set the property expiration.",
     "maxlen": "RabbitMQ removed the message because its queue was full. Check the queue's policy with `pmp doctor`.",
@@ -133,17 +135,12 @@ class ConsumerBuilder:
 
         With ``turns``, it also processes the queue's backlog. Without, it calls ``wake_backlog`` so that another worker does.
         """
-        limits = self._build_settings(queue)
-        is_files = queue == FILES
+        consumer_settings = self._build_settings(queue)
+        if queue == FILES:
+            consumer_settings = replace(consumer_settings, batch_bytes=_STORED_AT_ONCE_BYTES)
+        intake = Intake(self.processor, queue, process=self._quarantine.process, wake=wake_backlog)
         return ReportConsumer(
-            amqp_url=self.settings.amqp_url.get_secret_value(),
-            settings=replace(limits, batch_bytes=_STORED_AT_ONCE_BYTES) if is_files else limits,
-            # The intake processes a delivery at once with ``process``, or stores it in the backlog through ``processor``.
-            reception=Intake(
-                processor=self.processor, queue=queue, process=self._quarantine.process, wake=wake_backlog
-            ),
-            turns=turns,
-            failures=self._failures,
+            self.settings.amqp_url.get_secret_value(), consumer_settings, intake, turns, self._failures
         )
 
     def _build_dead_letter_consumer(self, queue: str, explain: Callable[[Delivered], Dead]) -> QueueConsumer:
@@ -156,18 +153,18 @@ class ConsumerBuilder:
                 attempt = Attempt(envelopes, received_at=self.processor.clock(), is_counted=True)
                 await self.processor.store_decision(attempt, dead)
 
-        return self._build_consumer(replace(self._build_settings(queue), prefetch=50), store)
+        return self._build_consumer(replace(self._build_settings(queue), prefetch=_DEAD_LETTER_PREFETCH), store)
 
     def _process(self, batch: Sequence[Delivered]) -> Awaitable[None]:
         return self._quarantine.process(to_deliveries(batch))
 
     def _build_consumer(
-        self, limits: ConsumerSettings, handle: Callable[[Sequence[Delivered]], Awaitable[None]]
+        self, consumer_settings: ConsumerSettings, handle: Callable[[Sequence[Delivered]], Awaitable[None]]
     ) -> QueueConsumer:
-        return QueueConsumer(self.settings.amqp_url.get_secret_value(), limits, handle, self._failures)
+        return QueueConsumer(self.settings.amqp_url.get_secret_value(), consumer_settings, handle, self._failures)
 
     def _build_settings(self, queue: str) -> ConsumerSettings:
-        limits = ConsumerSettings(
+        consumer_settings = ConsumerSettings(
             queue,
             self.settings.prefetch,
             body_bytes_max=self._find_body_limit,
@@ -176,8 +173,8 @@ class ConsumerBuilder:
             is_slow=self._is_slow if queue in QUEUES_WITH_SLOW_REQUESTS else None,
         )
         if queue in _SLOW_QUEUES:
-            return replace(limits, prefetch=_SLOW_PREFETCH, held_bytes=_SLOW_BYTES)
-        return limits
+            return replace(consumer_settings, prefetch=_SLOW_PREFETCH, held_bytes=_SLOW_BYTES)
+        return consumer_settings
 
     def _is_slow(self, delivered: Delivered) -> bool:
         return is_slow_request(delivered, self.processor.programme.vault)

@@ -25,7 +25,7 @@ from workers.settings import Settings
 from workers.sftp.folder import UploadServices
 from workers.sftp.keys import host_keys, public_key
 from workers.sftp.server import KeyClient, listening_for_uploads, strip_login_suffix
-from workers.sftp.spool import open_spool
+from workers.sftp.spool import Spool, open_spool
 from workers.sftp.spool_publisher import SpoolPublisher
 
 _FINISH_SECONDS = 10.0
@@ -51,43 +51,53 @@ async def serving_sftp(settings: Settings, now: Callable[[], datetime] = factory
     """Serve SFTP while the block runs, and provide the fingerprints of the host keys. Raises as ``run_sftp``."""
     if not settings.sftp_listen:
         raise Misconfigured("The SFTP server is disabled because PMP_SFTP_LISTEN is empty.")
-    amqp_url = settings.amqp_url.get_secret_value()
     key_clients = _load_key_clients(settings)
-    broker_passwords = {client.user: client.password.get_secret_value() for client in settings.sftp_clients.values()}
     async with AsyncExitStack() as stack:
         spool = stack.enter_context(open_spool(settings.sftp_spool, settings.sftp_spool_bytes_max, now))
         listening_socket = open_listener(settings.sftp_listen, "sftp")
         if listening_socket is None:
             raise Misconfigured(f"The SFTP server cannot listen on {settings.sftp_listen} (PMP_SFTP_LISTEN).")
         stack.enter_context(listening_socket)
-        keys = await asyncio.to_thread(host_keys, settings.sftp_host_key)
+        server_keys = await asyncio.to_thread(host_keys, settings.sftp_host_key)
 
-        # Start the spool publisher first. The stack then stops it last, after the server has accepted its last upload.
-        # ``logins`` keeps a RabbitMQ connection for each pharmacy's user. ``health_reporter`` uses the server's own user, to
-        # report problems such as delayed uploads.
-        logins = BrokerLogins(amqp_url, app_id="pmp-sftp")
-        health_reporter = Publisher(amqp_url, app_id="pmp-sftp", attempts_max=2)
-        stack.push_async_callback(logins.close)
-        stack.push_async_callback(health_reporter.close)
-        spool_publisher = SpoolPublisher(spool, logins, broker_passwords, health_reporter, now)
-        publisher_stopping = asyncio.Event()
-        # The argument is the pause between two scans of the spool, which a shutdown cuts short.
-        publishing = spool_publisher.run(lambda seconds: wait_for_any(publisher_stopping, seconds=seconds))
-        publisher_tasks = {"The SFTP server's spool publisher": run_until(publisher_stopping, publishing)}
-        # If a supervised task ends early, ``report_end`` tells the workers why, and the process stops.
-        await stack.enter_async_context(supervise_all(publisher_tasks, publisher_stopping, spool_publisher.report_end))
-        stack.push_async_callback(spool_publisher.finish, _FINISH_SECONDS)  # This waits for the files being sent.
-
-        limits = Limits(file_bytes_max=settings.file_bytes_max)
-        # ``state`` is the abbreviation of the US state, such as CT, which names the clients' upload folder.
+        # The spool publisher starts first, so that it stops after the server has accepted its last upload.
+        spool_publisher = await stack.enter_async_context(_running_spool_publisher(settings, spool, now))
         upload_services = UploadServices(
-            state=settings.programme.state.upper(), limits=limits, spool=spool, courier=spool_publisher, now=now
+            state=settings.programme.state.upper(),
+            limits=Limits(file_bytes_max=settings.file_bytes_max),
+            spool=spool,
+            courier=spool_publisher,
+            now=now,
         )
-        await stack.enter_async_context(listening_for_uploads(listening_socket, upload_services, keys, key_clients))
         server_stopping = asyncio.Event()
-        server_tasks = {"The SFTP server": until_stopped_or_closed(listening_socket, server_stopping)}
-        await stack.enter_async_context(supervise_all(server_tasks, server_stopping, spool_publisher.report_end))
-        yield [f"{key.get_algorithm()} {key.get_fingerprint()}" for key in keys]
+        async with listening_for_uploads(listening_socket, upload_services, server_keys, key_clients):
+            server_tasks = {"The SFTP server": until_stopped_or_closed(listening_socket, server_stopping)}
+            async with supervise_all(server_tasks, server_stopping, spool_publisher.report_end):
+                yield [f"{key.get_algorithm()} {key.get_fingerprint()}" for key in server_keys]
+
+
+@asynccontextmanager
+async def _running_spool_publisher(
+    settings: Settings, spool: Spool, now: Callable[[], datetime]
+) -> AsyncIterator[SpoolPublisher]:
+    """Send the spool's files while the block runs. If that ends early, the workers are told why, and the process stops."""
+    amqp_url = settings.amqp_url.get_secret_value()
+    broker_passwords = {client.user: client.password.get_secret_value() for client in settings.sftp_clients.values()}
+    stopping = asyncio.Event()
+
+    async def pause_between_scans(seconds: float) -> None:
+        await wait_for_any(stopping, seconds=seconds)
+
+    async with AsyncExitStack() as stack:
+        pharmacy_logins = BrokerLogins(amqp_url, app_id="pmp-sftp")
+        health_reporter = Publisher(amqp_url, app_id="pmp-sftp", attempts_max=2)  # It uses the server's own user.
+        stack.push_async_callback(pharmacy_logins.close)
+        stack.push_async_callback(health_reporter.close)
+        spool_publisher = SpoolPublisher(spool, pharmacy_logins, broker_passwords, health_reporter, now)
+        tasks = {"The SFTP server's spool publisher": run_until(stopping, spool_publisher.run(pause_between_scans))}
+        await stack.enter_async_context(supervise_all(tasks, stopping, spool_publisher.report_end))
+        stack.push_async_callback(spool_publisher.finish, _FINISH_SECONDS)  # This waits for the files being sent.
+        yield spool_publisher
 
 
 def _load_key_clients(settings: Settings) -> dict[str, KeyClient]:

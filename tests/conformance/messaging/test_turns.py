@@ -315,7 +315,7 @@ async def test_rule_42_a_consumer_in_any_program_stores_how_far_it_has_read(star
     consumer = ReportConsumer("", ConsumerSettings(QUEUE), worker.reception, worker.turns, failures, reads_alone=True)
 
     async def find_queue_empty(self):
-        self._checkpoint = clock()
+        self._checkpoints._checkpoint = clock()
         async with asyncio.timeout(5):
             while not await worker.store.read(unprocessed.load_watermarks):
                 await asyncio.sleep(0.01)

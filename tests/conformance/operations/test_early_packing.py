@@ -10,7 +10,8 @@ from messages.errors import StoreAway
 from store.engines.postgres import open_postgres
 from store.recovery import changes
 from tests.helpers.databases import rows
-from workers.recovery.change_records import ChangeRecord, ChangeRecordWriter, LineReader
+from workers.recovery.change_records import ChangeRecordWriter
+from workers.recovery.record_format import ChangeRecord, LineReader
 
 pytestmark = pytest.mark.concurrent
 

@@ -23,7 +23,7 @@ from tests.conformance.operations.alert_causes import NOW, fail, mail, pause, re
 from tests.conformance.operations.watched_site import DAY, MINUTE, PROGRAMME, WatchedSite
 from tests.helpers.databases import change, rows
 from tests.helpers.running import load_as_directory, process, sample_queue
-from workers.broker.intake import IntakeCheck
+from workers.broker.intake import IntakeCheck, _BrokerFailure
 from workers.broker.management import Management, MayNotLook
 from workers.broker.replicas import check_nodes, check_replicas
 from workers.broker.topology import JOURNAL
@@ -214,7 +214,7 @@ class Servers:
         return json.dumps(queues if path.startswith("queues") else []).encode()
 
     async def _probe_broker(self):
-        return "RabbitMQ is unavailable" if isinstance(self.error, BrokerAway) else {"pmp.files": 600}
+        return _BrokerFailure("RabbitMQ is unavailable") if isinstance(self.error, BrokerAway) else {"pmp.files": 600}
 
     async def _open_connection(self, *_, **__):
         raise self.error if isinstance(self.error, BrokerAway) else Misconfigured("The login was rejected.")

@@ -12,7 +12,8 @@ from store.recovery import changes
 from store.recovery.change_cursor import ChangeCursor, advance
 from store.statements import statements
 from tests.helpers.databases import change, rows
-from workers.recovery.change_records import ChangeRecord, ChangeRecordWriter, LineReader
+from workers.recovery.change_records import ChangeRecordWriter
+from workers.recovery.record_format import ChangeRecord, LineReader
 
 KEYS = {"k1": bytes(32)}
 PAGE = 3

@@ -10,7 +10,7 @@ from typing import Literal, NamedTuple
 from messages.errors import BrokerAway, StoreAway
 from notifier.transport import Accepted, Temporary, Unknown
 from store.engines.sqlite import SqliteTransaction
-from workers.recovery.change_records import ChangeRecord
+from workers.recovery.record_format import ChangeRecord
 
 JOURNAL_KEYS = {"k": bytes(32)}
 

@@ -150,7 +150,7 @@ def recovered(site, pmp, monkeypatch):
     monkeypatch.setenv("PMP_PUBLISHERS", '{"chain": ["dispensation.file_submitted"]}')
     monkeypatch.setenv("PMP_SPEAKS_FOR", '{"chain": []}')
     monkeypatch.setenv("PMP_SUBMITTERS", '{"chain": "reports@example.org"}')
-    monkeypatch.setattr("workers.recovery.journal._read", no_journal)
+    monkeypatch.setattr("workers.recovery._journal_reader.JournalReader.read_batches", no_journal)
     for module in ("workers.cli.operators.recover", "workers.startup.process"):
         monkeypatch.setattr(f"{module}.now", lambda: CREATED + timedelta(hours=4))
     code, out, _ = pmp("recover", "--json")

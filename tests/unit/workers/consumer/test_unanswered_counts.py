@@ -1,5 +1,6 @@
 """RabbitMQ reports a queue that does not answer as empty and without consumers. That moves no watermark and no checkpoint."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -11,7 +12,7 @@ from store.operations.audit import Operator
 from tests.helpers.databases import sqlite_store
 from tests.helpers.records import PROGRAMME
 from tests.helpers.running import sample_queue
-from workers.backlog import report_consumer
+from workers.backlog import _checkpoints, report_consumer
 from workers.backlog.intake import Intake
 from workers.broker.delivery_buffer import DeliveryBuffer
 from workers.consumer import _watermarks
@@ -43,7 +44,7 @@ class Worker:
         self.intake = Intake(SimpleNamespace(store=self.store, clock=self.clock, programme=PROGRAMME), QUEUE, None)
         failures = FailureTracker(self.store, self.clock, "one")
         self.consumer = report_consumer.ReportConsumer("", ConsumerSettings(QUEUE), self.intake, None, failures)
-        self.consumer._paused_channel = self.channel
+        self.consumer._checkpoints._paused_channel = self.channel
         self.sampler = QueueSampler([self.consumer], self.store, self.clock, self.channel)
 
     async def operate(self, action):
@@ -102,12 +103,12 @@ async def test_a_queue_can_be_empty_again_after_it_was_read(worker, sign_of_a_re
 async def test_a_subscribed_reader_believes_a_zero_only_with_a_consumer(worker, monkeypatch, consumers, expected):
     monkeypatch.setattr(_watermarks, "_COUNT_SECONDS", 0)
     monkeypatch.setattr(_watermarks, "_TRANSIT_SECONDS", 0)
-    monkeypatch.setattr(report_consumer, "_LOOK_SECONDS", 0)
-    worker.consumer._buffer = DeliveryBuffer(1000, 1000)
-    tracker = _watermarks.WatermarkTracker(worker.consumer._buffer)
+    monkeypatch.setattr(_checkpoints, "_POLL_SECONDS", 0)
+    buffer = DeliveryBuffer(1000, 1000)
+    tracker = _watermarks.WatermarkTracker(buffer)
     worker.channel.declare_queue.side_effect = [declared(41, 1), declared(0, consumers), ConnectionError] * 2
     with pytest.raises(ConnectionError):
         await tracker.follow(worker.channel, QUEUE, worker.clock, 60)
     with pytest.raises(ConnectionError):
-        await worker.consumer._track_checkpoint(worker.channel)
+        await worker.consumer._checkpoints.follow(worker.channel, buffer, asyncio.Event())
     assert (tracker.read().watermark, worker.intake.read_to) == (expected, expected)
