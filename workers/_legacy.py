@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -40,6 +40,7 @@ from workers.infrastructure.process import Watchdog
 from workers.operator_tools.key_uses import KeyUse, describe_unusable_keys, log
 from workers.portal.fields import Mistake
 from workers.portal.pasted_names import UNCLEAR_COLUMNS, is_name, read_names
+from workers.recovery._journal_reader import JournalReader
 from workers.recovery.subjects import is_decision, list_declared_ids
 from workers.settings import Settings
 from workers.startup.consumers import RECORDS_QUEUE, ConsumerBuilder
@@ -53,6 +54,31 @@ def consumers_of(settings: Settings, processor: Processor, watchdog: Watchdog) -
     build = ConsumerBuilder(settings, processor, watchdog)
     others = [consumer for consumer in build.interactive(wake_backlog=lambda: None) if consumer.queue != RECORDS_QUEUE]
     return [*build.bulk(), build.build_submission_consumer(RECORDS_QUEUE, build.turns(RECORDS_QUEUE)), *others]
+
+
+async def read_messages(
+    processor: Processor,
+    amqp_url: str,
+    machine: str,
+    since: datetime | None,
+    on_batch: Callable[[Sequence[Envelope]], Awaitable[None]],
+) -> bool:
+    """Do as ``JournalReader.read_messages``."""
+    return await JournalReader(processor, amqp_url, machine).read_messages(since, on_batch)
+
+
+async def read_entries(
+    processor: Processor,
+    amqp_url: str,
+    machine: str,
+    since: datetime | None,
+    *,
+    on_message: Callable[[int, Envelope], Awaitable[None]],
+    on_record: Callable[[int, bytes], Awaitable[None]] | None = None,
+) -> int | None:
+    """Do as ``JournalReader.read_entries``."""
+    reader = JournalReader(processor, amqp_url, machine)
+    return await reader.read_entries(since, on_message=on_message, on_record=on_record)
 
 
 def new_files(folder: Path, now: float) -> Iterator[Path]:
