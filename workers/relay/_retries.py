@@ -1,4 +1,8 @@
-"""Decide what the result of an attempt means for an email: it is sent, due again later, or given up."""
+"""Decide what the result of an attempt means for an email: it is sent, due again later, or given up.
+
+A *recheck* is another attempt at a rejected address (``rejections.py``). Only the stored reply shows that a notice is one. So
+``keep_recheck`` carries that mark into the new reply whenever an attempt has said nothing about the address.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,10 @@ from workers.relay.throttling import add_jitter
 _RETRY_DELAYS_MINUTES = (1, 5, 15, 30, 60, 120, 240)
 """The delay after each failed attempt. RFC 5321 4.5.4.1 recommends at least 30 minutes, for four to five days."""
 _DEFAULT_DEADLINE_DAYS = 5
+# These attempts do not count, so their delays do not grow.
+_DELAY_WHILE_THROTTLED = timedelta(seconds=1)
+_DELAY_WHILE_UNREACHABLE = timedelta(seconds=10)
+_DELAY_UNTIL_REPAIRED = timedelta(minutes=1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,12 +52,12 @@ class RetryRules:
                 reply = keep_recheck(reason, previous=leased.reply)
                 return SendingOutcome(leased.no, "unknown", leased.attempts, now, reply)
             case ServerMisconfigured(reason):
-                due_at = now + add_jitter(timedelta(minutes=1), jitter_seed)
+                due_at = now + add_jitter(_DELAY_UNTIL_REPAIRED, jitter_seed)
                 reply = keep_recheck(MISCONFIGURED + reason, previous=leased.reply)
                 return SendingOutcome(leased.no, "due", leased.attempts, due_at, reply)
             case Temporary(code, reply):
                 if code is None:  # The server did not respond, which does not count as an attempt.
-                    delay = add_jitter(timedelta(seconds=10), jitter_seed)
+                    delay = add_jitter(_DELAY_WHILE_UNREACHABLE, jitter_seed)
                     return self._retry_or_give_up(leased, leased.attempts, reply, now, delay)
                 delay = add_jitter(_choose_retry_delay(attempts, age=now - leased.created_at), jitter_seed)
                 return self._retry_or_give_up(leased, attempts, f"{code} {reply}", now, delay)
@@ -61,7 +69,7 @@ class RetryRules:
         jitter_seed = rejection.notices[0].no
         if verdict.needs_operator:
             return self.build_outcome(notice, Refused(rejection.code, rejection.reply), jitter_seed)
-        if verdict.cause is None:
+        if verdict.blames_recipient:
             return build_undeliverable_outcome(notice, rejection, self.clock(), can_recheck=verdict.can_recheck)
         retry = self.build_outcome(notice, Temporary(rejection.code, rejection.reply), jitter_seed)
         if retry.state == "due" and verdict.cause != "nobody_accepted":
@@ -72,19 +80,13 @@ class RetryRules:
         self, leased: LeasedMessage, sent: Temporary | Refused, jitter_seed: int
     ) -> SendingOutcome:
         """Return the result of a notice that met a site-wide refusal. It is due again, and the attempt does not count."""
-        reply = f"{sent.code} {sent.reply}"
-        # The rechecks of several dead addresses can look like a site-wide refusal, and must not be repeated every minute.
-        if isinstance(sent, Temporary) or find_mailbox_status(sent) is None:
-            reply = keep_recheck(reply, previous=leased.reply)
+        due_at = self.clock() + add_jitter(self._choose_site_refusal_delay(leased, sent), jitter_seed)
+        return SendingOutcome(leased.no, "due", leased.attempts, due_at, _build_site_refusal_reply(leased, sent))
+
+    def _choose_site_refusal_delay(self, leased: LeasedMessage, sent: Temporary | Refused) -> timedelta:
         if isinstance(sent, Refused):
-            delay = timedelta(minutes=1)
-            reply += outbox.ALL_RECIPIENTS_SUFFIX
-        else:
-            delay = timedelta(seconds=0 if leased.name in self.priority_templates else 1)
-        if leased.is_released:  # The stored reply records that an operator released it.
-            reply = leased.reply
-        due_at = self.clock() + add_jitter(delay, jitter_seed)
-        return SendingOutcome(leased.no, "due", leased.attempts, due_at, reply)
+            return _DELAY_UNTIL_REPAIRED
+        return timedelta(0) if leased.name in self.priority_templates else _DELAY_WHILE_THROTTLED
 
     def compute_deadline(self, leased: LeasedMessage) -> datetime:
         """Return when an email is no longer worth sending."""
@@ -104,6 +106,16 @@ class RetryRules:
         if should_give_up:
             return SendingOutcome(leased.no, "refused", attempts, now, f"gave up after {attempts} attempts: {reply}")
         return SendingOutcome(leased.no, "due", attempts, now + pause, keep_recheck(reply, previous=leased.reply))
+
+
+def _build_site_refusal_reply(leased: LeasedMessage, sent: Temporary | Refused) -> str:
+    if leased.is_released:  # The stored reply records that an operator released it.
+        return leased.reply
+    reply = f"{sent.code} {sent.reply}"
+    # The rechecks of several dead addresses can look like a site-wide refusal, and must not be repeated every minute.
+    if isinstance(sent, Temporary) or find_mailbox_status(sent) is None:
+        reply = keep_recheck(reply, previous=leased.reply)
+    return reply + outbox.ALL_RECIPIENTS_SUFFIX if isinstance(sent, Refused) else reply
 
 
 def _choose_retry_delay(attempts: int, *, age: timedelta) -> timedelta:

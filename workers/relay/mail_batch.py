@@ -19,17 +19,21 @@ _CONNECTION_FAILURES_MAX = 8
 
 @dataclass(slots=True)
 class Batch:
-    """The leased emails that have not been started yet, urgent ones first. Each email is a sequence of one or more notices."""
+    """What the concurrent tasks of a ``BatchSender`` share: the emails that are left, and what the server has said so far."""
 
-    waiting: deque[Sequence[LeasedMessage]]
+    waiting: deque[Email]
+    """The emails that can start, urgent ones first."""
     deadline: float
     """The event loop's time after which no email is started."""
     connection_failures: int = 0
     """The number of consecutive emails for which the mail server did not respond."""
     is_misconfigured: bool = False
-    skipped: list[Sequence[LeasedMessage]] = field(default_factory=list)
+    skipped: list[Email] = field(default_factory=list)
+    """The emails that are left for the next batch, so that one of another class can be tried."""
     send_finished: asyncio.Event = field(default_factory=asyncio.Event)
+    """Wakes the tasks that wait for room in the throttle's window."""
     nothing_to_start: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set when all tasks have ended."""
     has_accepted: bool = False
     rejections: list[Rejection] = field(default_factory=list)
     """They are judged when the batch ends, because the server rejects an email faster than it accepts one."""
@@ -38,11 +42,11 @@ class Batch:
     lines: AddressLines = field(default_factory=AddressLines)
     """An email joins ``waiting`` only when the earlier ones to its address are finished."""
 
-    def has_next(self) -> bool:
+    def can_start_now(self) -> bool:
         """Return False if no email is left, the time is up or the mail server does not work."""
         return bool(self.waiting) and self._can_continue()
 
-    def has_more(self) -> bool:
+    def has_remaining(self) -> bool:
         """Return whether an email can start now, or once an earlier one to its address is finished."""
         return bool(self.waiting or self.lines.waiting) and self._can_continue()
 
@@ -56,6 +60,16 @@ class Batch:
         """Return the template name of the next email."""
         next_email = self.waiting[0]
         return next_email[0].name
+
+    def list_unsettled(self) -> list[Email]:
+        """Return the emails that were not started, and those whose rejection is not judged yet."""
+        unjudged = [rejection.notices for rejection in self.rejections]
+        return [*self.skipped, *self.waiting, *self.lines.waiting, *unjudged]
+
+    async def until_send_finishes(self) -> None:
+        """Wait until another task has finished its email."""
+        self.send_finished.clear()
+        await self.send_finished.wait()
 
     def finish(self, email: Email, postponed: Sequence[Email]) -> None:
         """Let the next email to the same address start, right after the urgent ones. ``postponed`` leave the line too."""

@@ -10,8 +10,8 @@ import json
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
-from typing import Final
+from datetime import date, datetime, timedelta
+from typing import Final, NamedTuple
 
 from pydantic import JsonValue
 
@@ -29,6 +29,7 @@ _REFRESH_INTERVAL: Final = timedelta(minutes=1)
 _BATCH_PERCENT: Final = 2
 """Relays do not wait for each other's counts. Each can exceed a share by one batch, so batches are small beside the reserve."""
 _OUTDATED_RANK: Final = -1
+"""Outdated notices lead the line, because the relay only has to discard them."""
 
 _Email = tuple[int, ...]
 """The outbox numbers of the notices that are sent as one email."""
@@ -43,6 +44,18 @@ class _Room:
     allows_invitations: bool
 
 
+class _Place(NamedTuple):
+    """The sort key of a scheduled notice."""
+
+    was_just_rejected: bool
+    """Such a notice comes last for a minute, so that it cannot block the others."""
+    rank: int
+    created_on: date
+    lot: bytes
+    """Decides among equals, and differently each day, so that the same people are not always last."""
+    number: int
+
+
 @dataclass(slots=True)
 class MailQueue:
     """One relay's view of the emails that are not urgent. Call ``refresh`` before each batch."""
@@ -51,54 +64,69 @@ class MailQueue:
     templates: Sequence[Template]
     urgent: frozenset[str]
     """The templates that the quota never delays."""
-    _room: _Room | None = None
-    """None if there is no quota."""
-    _measured_at: datetime | None = None
-    """When the room was measured, or None if this relay has leased emails since."""
-    _line: list[_Email] = field(default_factory=list)
-    """The scheduled emails that were due at ``_lined_up_at``, the most urgent first."""
-    _lined_up_at: datetime | None = None
-    """None after the end of the line was reached."""
-    _positions: dict[int, int] = field(default_factory=dict)
+    _meter: _QuotaMeter = field(init=False)
+    _line: _ScheduledLine = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._meter = _QuotaMeter(self.policy.mails_per_day, self.templates, self.urgent)
+        self._line = _ScheduledLine(self.policy, {template.name: template.listed_in for template in self.templates})
 
     async def refresh(self, store: Store, now: datetime) -> None:
         """Measure the quota's usage and line up the scheduled emails, unless that was done a moment ago."""
-        if self.policy.mails_per_day is not None and not _is_recent(self._measured_at, now):
-            await self._measure_room(store, self.policy.mails_per_day, now)
-        if self._room is not None and self._room.scheduled == 0:
-            self._lined_up_at = None
-        elif not _is_recent(self._lined_up_at, now):
-            await self._line_up(store, now)
+        await self._meter.refresh(store, now)
+        room = self._meter.room
+        if room is None:
+            await self._line.refresh(store, SCHEDULED_TEMPLATES, now)
+        elif room.scheduled:
+            names = SCHEDULED_TEMPLATES if room.allows_invitations else SCHEDULED_TEMPLATES - {INVITATION}
+            await self._line.refresh(store, names, now)
+        else:
+            self._line.invalidate()
 
     async def lease(self, tx: Transaction, limit: int, *, terms: Lease) -> list[LeasedMessage]:
         """Reserve as many emails as the limit and the quota allow."""
-        room = self._room or _Room(ordinary=limit, scheduled=limit, allows_invitations=True)
+        room = self._meter.room or _Room(ordinary=limit, scheduled=limit, allows_invitations=True)
         leased = []
         if room.ordinary:
             skipped_names = SCHEDULED_TEMPLATES | self.urgent
             leased += await mail_queue.lease_except(tx, skipped_names, terms, limit=min(limit, room.ordinary))
-        leased += await self._lease_scheduled(tx, min(limit, room.scheduled) - len(leased), terms)
+        leased += await self._line.lease(tx, min(limit, room.scheduled) - len(leased), terms)
         return leased
 
     def record_leased(self) -> None:
         """Note that this relay is using some of the quota, so that the next batch measures it again."""
-        self._measured_at = None
+        self._meter.invalidate()
 
     def get_position(self, notice: LeasedMessage) -> int:
         """Return a scheduled notice's place in line. Other notices come before all of them."""
-        return self._positions.get(notice.no, -1)
+        return self._line.positions.get(notice.no, -1)
 
-    async def _measure_room(self, store: Store, quota: int, now: datetime) -> None:
+
+@dataclass(slots=True)
+class _QuotaMeter:
+    """Measures what is left of the daily quota, and marks the emails that it delays."""
+
+    quota: int | None
+    templates: Sequence[Template]
+    urgent: frozenset[str]
+    room: _Room | None = None
+    """None if there is no quota."""
+    _measured_at: datetime | None = None
+
+    async def refresh(self, store: Store, now: datetime) -> None:
+        if self.quota is None or _is_recent(self._measured_at, now):
+            return
         combinable = [template.name for template in self.templates if template.listed_in]
         since = now - mail_quota.QUOTA_PERIOD
         usage = await store.read(lambda tx: mail_queue.measure_usage(tx, since, combinable=combinable))
-        room = _compute_room(quota, usage)
-        if self._room is not None and room.allows_invitations != self._room.allows_invitations:
-            self._lined_up_at = None
+        room = _compute_room(self.quota, usage)
         if delayed_names := self._list_delayed_templates(room):
             await store.write(lambda tx: mail_queue.mark_delayed(tx, delayed_names, now))
-        self._room = room
+        self.room = room
         self._measured_at = now
+
+    def invalidate(self) -> None:
+        self._measured_at = None
 
     def _list_delayed_templates(self, room: _Room) -> frozenset[str]:
         if room.ordinary == 0:
@@ -107,36 +135,85 @@ class MailQueue:
             return SCHEDULED_TEMPLATES
         return frozenset() if room.allows_invitations else frozenset({INVITATION})
 
-    async def _line_up(self, store: Store, now: datetime) -> None:
-        allows_invitations = self._room is None or self._room.allows_invitations
-        names = SCHEDULED_TEMPLATES if allows_invitations else SCHEDULED_TEMPLATES - {INVITATION}
+
+@dataclass(slots=True)
+class _ScheduledLine:
+    """The scheduled emails that were due when the line was formed, the most urgent first."""
+
+    policy: Policy
+    summary_templates: Mapping[str, str]
+    """For each template, the one that combines several of its notices into one email, or an empty string."""
+    positions: dict[int, int] = field(default_factory=dict)
+    """Each notice's place when the line was formed, by outbox number."""
+    _emails: list[_Email] = field(default_factory=list)
+    _names: frozenset[str] = frozenset()
+    _formed_at: datetime | None = None
+
+    async def refresh(self, store: Store, names: frozenset[str], now: datetime) -> None:
+        """Line up the due emails with these templates, unless they were lined up a moment ago."""
+        if names == self._names and _is_recent(self._formed_at, now):
+            return
         notices = await store.read(lambda tx: mail_queue.list_due(tx, names, now))
-        summaries = {template.name: template.listed_in for template in self.templates}
-        self._line = _order_emails(notices, summaries, self.policy, now)
-        self._positions = {number: position for position, email in enumerate(self._line) for number in email}
-        self._lined_up_at = now
+        self._emails = self._order_emails(notices, now)
+        self.positions = {number: position for position, email in enumerate(self._emails) for number in email}
+        self._names = names
+        self._formed_at = now
 
-    async def _lease_scheduled(self, tx: Transaction, limit: int, terms: Lease) -> list[LeasedMessage]:
-        """Reserve the first emails in line that are still due, and remove those that are not.
+    def invalidate(self) -> None:
+        """Lease nothing until ``refresh`` has formed a new line."""
+        self._formed_at = None
 
-        A leased email stays in line, because the relay may return it unsent. One that has failed since the line was formed
-        waits for the next line.
+    async def lease(self, tx: Transaction, limit: int, terms: Lease) -> list[LeasedMessage]:
+        """Reserve the first emails that are still due, and remove those that are not.
+
+        A leased email stays in line, because the relay may return it unsent.
         """
-        if self._lined_up_at is None:
+        if self._formed_at is None:
             return []
-        terms = Lease(terms.relay, now=self._lined_up_at, ends_at=terms.ends_at)
-        leased: list[LeasedMessage] = []
-        email_count = 0
-        while email_count < limit and (emails := self._line[email_count:limit]):
-            notices = await mail_queue.lease_numbered(tx, [number for email in emails for number in email], terms)
+        # Leasing as of that time leaves out an email that has failed since. It waits for the next line.
+        terms_when_formed = Lease(terms.relay, now=self._formed_at, ends_at=terms.ends_at)
+        leased_notices: list[LeasedMessage] = []
+        leased_emails: list[_Email] = []
+        while len(leased_emails) < limit and (candidates := self._emails[len(leased_emails) : limit]):
+            numbers = [number for email in candidates for number in email]
+            notices = await mail_queue.lease_numbered(tx, numbers, terms_when_formed)
             leased_numbers = {notice.no for notice in notices}
-            leased_emails = [email for email in emails if not leased_numbers.isdisjoint(email)]
-            self._line[email_count:limit] = leased_emails
-            email_count += len(leased_emails)
-            leased += notices
-        if email_count == len(self._line):
-            self._lined_up_at = None
-        return leased
+            leased_notices += notices
+            leased_emails += [email for email in candidates if not leased_numbers.isdisjoint(email)]
+            self._emails = leased_emails + self._emails[limit:]
+        if len(leased_emails) == len(self._emails):
+            self.invalidate()
+        return leased_notices
+
+    def _order_emails(self, notices: Sequence[DueNotice], now: datetime) -> list[_Email]:
+        """Group notices into emails, and sort these by their most urgent notice."""
+        today = self.policy.local_date(now)
+        places_by_email: dict[object, list[_Place]] = defaultdict(list)
+        for notice in notices:
+            created_on = self.policy.local_date(notice.created_at)
+            is_outdated = notice.name in DAILY_TEMPLATES and created_on < today
+            place = _Place(
+                was_just_rejected=_has_smtp_code(notice.reply) and _is_recent(notice.due_at, now),
+                rank=_OUTDATED_RANK if is_outdated else self._rank_urgency(notice),
+                created_on=created_on,
+                lot=hashlib.sha256(f"{notice.no} {today}".encode()).digest(),
+                number=notice.no,
+            )
+            places_by_email[notice.no if is_outdated else self._identify_email(notice)].append(place)
+        return [tuple(place.number for place in places) for places in sorted(places_by_email.values(), key=min)]
+
+    def _rank_urgency(self, notice: DueNotice) -> int:
+        return mail_quota.rank_urgency(notice.name, _read_variables(notice), self.policy)
+
+    def _identify_email(self, notice: DueNotice) -> object:
+        """Return a key that the notices of one email share."""
+        summary_template = self.summary_templates[notice.name]
+        return (summary_template, notice.destination.casefold()) if summary_template else notice.no
+
+
+def _has_smtp_code(reply: str) -> bool:
+    """Return whether a stored reply is the mail server's, such as "451 Try again later", instead of a reason of ours."""
+    return reply[:1].isdigit()
 
 
 def _is_recent(moment: datetime | None, now: datetime) -> bool:
@@ -155,33 +232,6 @@ def _compute_room(quota: int, usage: QuotaUsage) -> _Room:
         scheduled=room_within(mail_quota.SCHEDULED_PERCENT),
         allows_invitations=usage.invitations < share(mail_quota.INVITATION_PERCENT),
     )
-
-
-def _order_emails(
-    notices: Sequence[DueNotice], summaries: Mapping[str, str], policy: Policy, now: datetime
-) -> list[_Email]:
-    """Group notices into emails, and sort these by their most urgent notice.
-
-    Among equally urgent notices, those of earlier days come first, and lots decide the rest. Outdated notices lead the line,
-    because the relay only has to discard them. A notice that the server has just rejected comes last for a minute, so that it
-    cannot block the others.
-    """
-    today = policy.local_date(now)
-    emails = defaultdict(list)
-    for notice in notices:
-        created_on = policy.local_date(notice.created_at)
-        if notice.name in DAILY_TEMPLATES and created_on < today:
-            rank, summary = _OUTDATED_RANK, ""
-        else:
-            rank, summary = (
-                mail_quota.rank_urgency(notice.name, _read_variables(notice), policy),
-                summaries[notice.name],
-            )
-        lot = hashlib.sha256(f"{notice.no} {today}".encode()).digest()
-        was_just_rejected = notice.reply[:1].isdigit() and _is_recent(notice.due_at, now)
-        email_key = (summary, notice.destination.casefold()) if summary else notice.no
-        emails[email_key].append((was_just_rejected, rank, created_on, lot, notice.no))
-    return [tuple(number for *_, number in parts) for parts in sorted(emails.values(), key=min)]
 
 
 def _read_variables(notice: DueNotice) -> Mapping[str, JsonValue]:

@@ -8,8 +8,6 @@ an address: ``rejections.py`` gets the refusals that might, and permanent ones w
 For example, the content of emails to A and B gets "550 5.7.1", and they are treated as refused. When C gets it too, the refusal
 is site-wide, and A and B become due again. An email that keeps being refused while others are accepted in between is eventually
 blamed after all.
-
-An email is a sequence of *notices*, which are the outbox rows that it combines.
 """
 
 from __future__ import annotations
@@ -17,7 +15,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import TypeAlias
+from typing import NamedTuple
 
 from messages.mail import UNDEFINED_STATUS, correct_status, is_about_sender_alone, is_mailbox_gone
 from notifier.transport import Refused, Temporary
@@ -37,8 +35,33 @@ _PERMANENT_RECURRENCES_MAX = 1
 _SPARED_MAX = 10_000
 """Emails that are never accepted would otherwise be remembered forever. Forgetting one only delays the blame for it."""
 
-_Codes: TypeAlias = tuple[int | None, str]
-"""The SMTP reply code and the enhanced status without its class, such as ``(550, "7.1")``."""
+
+class _Codes(NamedTuple):
+    """The numbers in a refusal. For "550 5.7.1 Relaying denied", they are ``_Codes(550, "7.1")``."""
+
+    reply_code: int | None
+    detail: str
+    """The enhanced status without its class digit, which servers often get wrong. It is empty if the reply has no status."""
+
+    @property
+    def is_permanent(self) -> bool:
+        return self.reply_code is not None and self.reply_code >= 500
+
+    @property
+    def permanent_status(self) -> str:
+        return f"5.{self.detail}"
+
+    @property
+    def temporary_status(self) -> str:
+        return f"4.{self.detail}"
+
+
+class _Spared(NamedTuple):
+    """What is remembered of a notice that was not blamed for a refusal."""
+
+    accepted_count: int
+    """How many emails the server had accepted at that time."""
+    recurrences: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,89 +76,106 @@ class SiteWideRefusal:
 class Refusals:
     """Tracks the refusals since the server last accepted an email."""
 
-    _rows: dict[_Codes, list[LeasedMessage]] = field(default_factory=dict)
-    """The notices in each unfinished streak."""
-    _of_site: set[_Codes] = field(default_factory=set)
-    """The codes that are known to be site-wide."""
-    _accepted: int = 0
-    """How many emails the server has accepted."""
-    _spared: dict[int, tuple[int, int]] = field(default_factory=dict)
-    """For each notice that was not blamed, by outbox number: ``_accepted`` at that time, and its number of recurrences."""
+    _streaks: dict[_Codes, list[LeasedMessage]] = field(default_factory=dict)
+    """The notices in each streak that is still too short."""
+    _site_wide_codes: set[_Codes] = field(default_factory=set)
+    _accepted_count: int = 0
+    _spared: dict[int, _Spared] = field(default_factory=dict)
+    """By outbox number, oldest first."""
 
-    def accepted(self, notices: Sequence[LeasedMessage]) -> None:
+    def record_acceptance(self, notices: Sequence[LeasedMessage]) -> None:
         """End all streaks. Temporary (4xx) codes stay site-wide, because a server that throttles accepts emails in between."""
-        self._accepted += 1
-        self._rows.clear()
-        self._of_site = {(code, status) for code, status in self._of_site if (code or 0) < 500}
+        self._accepted_count += 1
+        self._streaks.clear()
+        self._site_wide_codes = {codes for codes in self._site_wide_codes if not codes.is_permanent}
         for notice in notices:
             self._spared.pop(notice.no, None)
 
     def judge(self, notices: Sequence[LeasedMessage], refusal: Temporary | Refused) -> SiteWideRefusal | None:
-        """Classify the refusal of an email. Return None if it concerns this email alone."""
+        """Record and classify the refusal of one email's notices. Return None if it concerns this email alone."""
         # The transport sets ``is_about_site`` if the SMTP step or the code already shows that all our emails are affected.
         if isinstance(refusal, Temporary) and refusal.is_about_site:
             return SiteWideRefusal()
         first_notice = notices[0]
-        status_match = _ENHANCED_STATUS.match(refusal.reply)
-        status = status_match[1] if status_match else ""
-        if is_mailbox_gone(f"5.{status}", refusal.reply):  # This also applies if the server uses a temporary code.
+        codes = _read_codes(refusal)
+        if is_mailbox_gone(codes.permanent_status, refusal.reply) or self._keeps_recurring(first_notice, refusal):
             return None
-        if self._keeps_recurring(first_notice, refusal, status):
+        is_known = codes in self._site_wide_codes or _was_site_wide_before(first_notice, refusal)
+        if not is_known and not self._completes_streak(first_notice, refusal):
+            self._streaks.setdefault(codes, []).extend(notices)
             return None
-        codes = (refusal.code, status)
-        if codes not in self._of_site and not _was_site_wide_before(first_notice, refusal, status):
-            streak = self._rows.setdefault(codes, [])
-            recipients = {notice.destination.casefold() for notice in (*streak, first_notice)}
-            is_recipient_rejected = isinstance(refusal, Refused) and not refusal.is_after_recipient
-            if len(recipients) < (_REJECTED_RECIPIENTS_MIN if is_recipient_rejected else _STREAK_RECIPIENTS):
-                streak += notices
-                return None
-        self._of_site.add(codes)
-        wrongly_blamed = self._rows.pop(codes, [])
-        for notice in (*wrongly_blamed, first_notice):
-            self._spared[notice.no] = (self._accepted, self._count_recurrences(notice.no))
-        while len(self._spared) > _SPARED_MAX:
-            del self._spared[next(iter(self._spared))]
+        self._site_wide_codes.add(codes)
+        wrongly_blamed = self._streaks.pop(codes, [])
+        self._spare([*wrongly_blamed, first_notice])
         return SiteWideRefusal(wrongly_blamed)
 
-    def _keeps_recurring(self, notice: LeasedMessage, refusal: Temporary | Refused, status: str) -> bool:
+    def _completes_streak(self, notice: LeasedMessage, refusal: Temporary | Refused) -> bool:
+        streak = [*self._streaks.get(_read_codes(refusal), ()), notice]
+        recipients = {refused.destination.casefold() for refused in streak}
+        is_recipient_rejected = isinstance(refusal, Refused) and not refusal.is_after_recipient
+        return len(recipients) >= (_REJECTED_RECIPIENTS_MIN if is_recipient_rejected else _STREAK_RECIPIENTS)
+
+    def _spare(self, notices: Sequence[LeasedMessage]) -> None:
+        """Remember that these notices were not blamed, in order to notice if they keep being refused."""
+        for notice in notices:
+            self._spared[notice.no] = _Spared(self._accepted_count, self._count_recurrences(notice))
+        while len(self._spared) > _SPARED_MAX:
+            oldest_number = next(iter(self._spared))
+            del self._spared[oldest_number]
+
+    def _keeps_recurring(self, notice: LeasedMessage, refusal: Temporary | Refused) -> bool:
         """Return whether this email was refused so often, while others were accepted, that it must be the cause."""
-        recurrences = self._count_recurrences(notice.no)
+        recurrences = self._count_recurrences(notice)
         if isinstance(refusal, Refused):
-            return _may_concern_address(refusal, status) and recurrences >= _PERMANENT_RECURRENCES_MAX
+            return _may_concern_address(refusal) and recurrences >= _PERMANENT_RECURRENCES_MAX
         return recurrences >= _TEMPORARY_RECURRENCES_MAX
 
-    def _count_recurrences(self, outbox_number: int) -> int:
+    def _count_recurrences(self, notice: LeasedMessage) -> int:
         """Return how often a notice was refused again after other emails had been accepted, including this time."""
-        accepted_then, recurrences = self._spared.get(outbox_number, (self._accepted, 0))
-        return recurrences + 1 if accepted_then < self._accepted else recurrences
+        spared = self._spared.get(notice.no)
+        if spared is None:
+            return 0
+        were_others_accepted = spared.accepted_count < self._accepted_count
+        return spared.recurrences + 1 if were_others_accepted else spared.recurrences
 
 
 def find_mailbox_status(refusal: Temporary | Refused) -> str | None:
     """Return the status that a bounce would have, or None if the refusal is about the sender, the server or the content."""
+    status = _find_temporary_status(refusal) if isinstance(refusal, Temporary) else _find_permanent_status(refusal)
+    if status is None:
+        return None
+    _class_digit, _, detail = status.partition(".")
+    return None if is_about_sender_alone(status) or detail.startswith(_SYSTEM) else status
+
+
+def _find_temporary_status(refusal: Temporary) -> str | None:
+    codes = _read_codes(refusal)
+    if not codes.detail or refusal.is_about_site:
+        return None
+    return correct_status(codes.temporary_status, refusal.reply)
+
+
+def _find_permanent_status(refusal: Refused) -> str | None:
+    codes = _read_codes(refusal)
+    if not codes.detail and refusal.code in _CODES_ABOUT_EMAIL:
+        return None
+    status = correct_status(codes.permanent_status if codes.detail else UNDEFINED_STATUS, refusal.reply)
+    # After the content, Microsoft 365 reports the sender's own mailbox as full.
+    return None if refusal.is_after_recipient and not is_mailbox_gone(status) else status
+
+
+def _read_codes(refusal: Temporary | Refused) -> _Codes:
     status_match = _ENHANCED_STATUS.match(refusal.reply)
-    if isinstance(refusal, Temporary):
-        if status_match is None or refusal.is_about_site:
-            return None
-        status = correct_status(f"4.{status_match[1]}", refusal.reply)
-    else:
-        if status_match is None and refusal.code in _CODES_ABOUT_EMAIL:
-            return None
-        status = correct_status(f"5.{status_match[1]}" if status_match else UNDEFINED_STATUS, refusal.reply)
-        # After the content, Microsoft 365 reports the sender's own mailbox as full.
-        if refusal.is_after_recipient and not is_mailbox_gone(status):
-            return None
-    return None if is_about_sender_alone(status) or status[2:].startswith(_SYSTEM) else status
+    return _Codes(refusal.code, detail=status_match[1] if status_match else "")
 
 
-def _may_concern_address(refusal: Refused, status: str) -> bool:
-    """Return whether a permanent refusal could be caused by the recipient's address."""
-    # ``is_after_recipient`` means that the server had already accepted the recipient.
-    return not refusal.is_after_recipient and not status.startswith(_SYSTEM_OR_POLICY)
+def _may_concern_address(refusal: Refused) -> bool:
+    """Return whether the server refused before it had accepted the recipient, and names neither its system nor a policy."""
+    return not refusal.is_after_recipient and not _read_codes(refusal).detail.startswith(_SYSTEM_OR_POLICY)
 
 
-def _was_site_wide_before(notice: LeasedMessage, refusal: Temporary | Refused, status: str) -> bool:
+def _was_site_wide_before(notice: LeasedMessage, refusal: Temporary | Refused) -> bool:
     """Return whether the stored reply shows that another relay, or this one before a restart, found the refusal site-wide."""
-    if not isinstance(refusal, Refused) or _may_concern_address(refusal, status):
+    if not isinstance(refusal, Refused) or _may_concern_address(refusal):
         return False
     return notice.reply.endswith(ALL_RECIPIENTS_SUFFIX)

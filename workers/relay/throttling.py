@@ -1,20 +1,22 @@
 """Learn from a mail server's replies how many concurrent emails it accepts, and how long to back off.
 
 This works like TCP congestion control. The *window* is the current limit on concurrent sends. It grows quickly up to a threshold
-and slowly beyond it, and it shrinks at a refusal. A *rest* is a backoff period in which nothing is sent.
+and slowly beyond it, and it shrinks at a refusal. During a *backoff*, nothing is sent.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-_REST_MIN_SECONDS = 0.05
-_REST_MAX_SECONDS = 30.0
-_REST_SHARE = 0.12
-"""Each additional rest is this fraction of the total wait so far, so we resume at most that much later than necessary."""
-_FIRST_REST_SHARE = 0.7
-"""The first rest is this share of the last wait. A server with a rate limit makes us wait about as long each time."""
+_BACKOFF_MIN_SECONDS = 0.05
+_BACKOFF_MAX_SECONDS = 30.0
+_BACKOFF_SHARE = 0.12
+"""Each additional backoff is this fraction of the total wait so far, so we resume at most that much later than necessary."""
+_FIRST_BACKOFF_SHARE = 0.7
+"""The first backoff is this share of the last wait. A server with a rate limit makes us wait about as long each time."""
 _HISTORY_DURATION = timedelta(minutes=2)
 _ROUNDS_BEFORE_ONE_MORE = 3
 """While the window grows slowly, it gains one send after this many full windows of accepted emails."""
@@ -32,8 +34,8 @@ class Throttle:
     """The limit on concurrent sends, and the backoff.
 
     If the server refuses an email while it is working on others, their number is its limit, and one more is tried now and then.
-    If it refuses the only email, concurrency is not the cause. Sending then rests, restarts with one email, and adds one for
-    each success.
+    If it refuses the only email, concurrency is not the cause. Sending then backs off, restarts with one email, and adds one
+    for each success.
     """
 
     most: int
@@ -41,15 +43,16 @@ class Throttle:
     in_work: int = 0
     """The number of sends in progress."""
     rests_until: datetime | None = None
+    """The end of the current backoff."""
     in_preparation: int = field(default=0, init=False)
     """Emails that are being checked against the database. Each is about to need a connection."""
     _window: float = field(init=False)
     _fast_growth_limit: int = field(init=False)
     _waited_seconds: float = 0.0
-    """The total of the rests since the last accepted email."""
+    """The total of the backoffs since the last accepted email."""
     _last_wait_seconds: float = 0.0
     """The total wait that preceded the last recovery."""
-    _rested_at: datetime | None = None
+    _backed_off_at: datetime | None = None
 
     def __post_init__(self) -> None:
         self._window = self._fast_growth_limit = self.most
@@ -59,16 +62,34 @@ class Throttle:
         """Return whether the next email must wait until another has ended."""
         return self.in_work + self.in_preparation >= int(self._window)
 
+    @contextmanager
+    def preparing(self) -> Iterator[None]:
+        """Reserve a place in the window while an email is checked against the database."""
+        self.in_preparation += 1
+        try:
+            yield
+        finally:
+            self.in_preparation -= 1
+
+    @contextmanager
+    def sending(self) -> Iterator[None]:
+        """Take a place in the window while the transport sends an email."""
+        self.in_work += 1
+        try:
+            yield
+        finally:
+            self.in_work -= 1
+
     def has_backed_off_recently(self, now: datetime) -> bool:
         """Return whether the server made us wait in the last minutes."""
-        return self._rested_at is not None and now - self._rested_at < _HISTORY_DURATION
+        return self._backed_off_at is not None and now - self._backed_off_at < _HISTORY_DURATION
 
     def get_backoff_seconds(self, now: datetime) -> float:
-        """Return how long sending still rests. A clock that was set back ends the rest."""
+        """Return how long the backoff still lasts. A clock that was set back ends it."""
         seconds = 0.0 if self.rests_until is None else (self.rests_until - now).total_seconds()
-        return seconds if 0 < seconds <= _REST_MAX_SECONDS else 0.0
+        return seconds if 0 < seconds <= _BACKOFF_MAX_SECONDS else 0.0
 
-    def accepted(self) -> None:
+    def record_acceptance(self) -> None:
         """Record that the server accepted an email: widen the window and end the backoff."""
         is_growing_fast = self._window < self._fast_growth_limit
         step = 1 if is_growing_fast else 1 / (_ROUNDS_BEFORE_ONE_MORE * int(self._window))
@@ -77,7 +98,7 @@ class Throttle:
             is_outage = self._waited_seconds > _HISTORY_DURATION.total_seconds()
             self._last_wait_seconds = 0.0 if is_outage else self._waited_seconds
         self._waited_seconds = 0.0
-        self.rests_until = None
+        self.end_backoff()
 
     def record_refusal(self, now: datetime) -> None:
         """Shrink the window after a refusal that concerns all emails. The refused email no longer counts in ``in_work``."""
@@ -85,17 +106,21 @@ class Throttle:
         is_rate_limit = not self.in_work or self.has_backed_off_recently(now)
         self._fast_growth_limit = self.most if is_rate_limit else self.in_work
 
-    def rest(self, now: datetime) -> None:
-        """Begin a rest, unless one has begun."""
+    def begin_backoff(self, now: datetime) -> None:
+        """Begin a backoff, unless one has begun. Each is longer than the one before, until the server accepts an email."""
         if self.rests_until is not None:
             return
         if self._waited_seconds:
-            seconds = self._waited_seconds * _REST_SHARE
+            seconds = self._waited_seconds * _BACKOFF_SHARE
         elif self.has_backed_off_recently(now):
-            seconds = self._last_wait_seconds * _FIRST_REST_SHARE
+            seconds = self._last_wait_seconds * _FIRST_BACKOFF_SHARE
         else:
             seconds = 0.0
-        seconds = min(max(seconds, _REST_MIN_SECONDS), _REST_MAX_SECONDS)
+        seconds = min(max(seconds, _BACKOFF_MIN_SECONDS), _BACKOFF_MAX_SECONDS)
         self._waited_seconds += seconds
-        self._rested_at = now
+        self._backed_off_at = now
         self.rests_until = now + timedelta(seconds=seconds)
+
+    def end_backoff(self) -> None:
+        """Let sending resume, so that the next refusal can begin another backoff."""
+        self.rests_until = None

@@ -16,7 +16,7 @@ from tests.helpers.databases import sqlite_store
 from tests.helpers.mail_sink import TOO_FAST, MailSink, Say
 from tests.helpers.site import Counted, until
 from tests.unit.workers.relay.bench import BEGIN, RelayBench
-from workers.relay import mail
+from workers.relay import _batch_sender, mail
 from workers.relay.throttling import Throttle
 
 RESET = {"name": "Robin", "link": "/reset/1", "minutes_valid": 20}
@@ -85,10 +85,10 @@ def test_rests_end_soon_after_the_server_takes_mail_again_and_get_fewer():
     for _ in range(2):
         opens_at, number = now + timedelta(seconds=60), 0
         while now < opens_at:
-            pace.rest(now)
+            pace.begin_backoff(now)
             now, pace.rests_until, number = pace.rests_until, None, number + 1
         assert now - opens_at < timedelta(seconds=8)
-        pace.accepted()
+        pace.record_acceptance()
         rests.append(number)
     assert rests[1] < 10 < rests[0]
 
@@ -147,7 +147,7 @@ async def test_bad_addresses_are_refused_and_block_nobody(bench, sink, reply, ba
     assert bench.states() == ["refused"] * bad + ["sent"] * (8 - bad)
 
 
-@pytest.mark.parametrize("seconds_each", [0, 2 * mail._URGENT_POLL_SECONDS], ids=["fast server", "slow server"])
+@pytest.mark.parametrize("seconds_each", [0, 2 * _batch_sender._URGENT_POLL_SECONDS], ids=["fast server", "slow server"])
 async def test_an_urgent_mail_that_alone_is_turned_away_blocks_nobody(bench, sink, seconds_each):
     sink.seconds_each = seconds_each
     sink.fail("rcpt", Say("450 4.2.0 Later"), times=3)
