@@ -1,8 +1,9 @@
 """Take a message from its delivery by RabbitMQ to its acknowledgment.
 
-Suppose that three new tickets arrive together. ``QueueConsumer._work`` (``queue_consumer.py``) takes them as one batch, and
-passes it to ``Quarantine.process`` (``quarantine.py``). That makes one ``Attempt`` of the new messages, and would make a separate
-one of each suspect message. ``Processor.process`` (``processor.py``) runs each attempt through five steps:
+Suppose that three new tickets arrive together. ``QueueConsumer`` (``queue_consumer.py``) receives them, and its ``Lanes``
+(``_lanes.py``) pass them as one batch to ``Quarantine.process`` (``quarantine.py``). That makes one ``Attempt`` of the new
+messages, and would make a separate one of each suspect message. ``Processor.process`` (``processor.py``)
+runs each attempt through five steps:
 
 1. **Prepare.** Check the sender, decode the body and do slow work, all outside the transaction.
 2. **Claim.** Insert the messages into the inbox table (``sources.py``). A message that is already there is a duplicate.
@@ -12,7 +13,7 @@ one of each suspect message. ``Processor.process`` (``processor.py``) runs each 
 5. **Reply.** Wake the relay, which sends what is in the outbox table, and send the replies that bypass that table
    (``replies.py``). The handler's reply policy decides which way a reply takes.
 
-When the batch returns, ``QueueConsumer._settle`` acknowledges it. After a crash at any earlier point RabbitMQ delivers the batch
+When the batch returns, ``Lanes._settle`` acknowledges it. After a crash at any earlier point RabbitMQ delivers the batch
 again, and step 2 recognizes the messages that were already committed.
 
 Two detours lead into the same five steps:

@@ -26,6 +26,7 @@ from store.operations.overview import RETRIED
 from workers.consumer.sources import (
     BacklogTurn,
     DeferredRow,
+    FirstDelivery,
     FirstRedelivery,
     JournalCopy,
     Recovery,
@@ -72,21 +73,21 @@ class Attempt:
     """Where the messages come from. It is derived from the fields above."""
 
     def __post_init__(self) -> None:
+        object.__setattr__(self, "source", self._choose_source())
+
+    def _choose_source(self) -> Source:
+        """Return the source. A stored row or the journal decides it, and only otherwise what the broker says."""
         if self.deferred is not None:
-            source: Source = DeferredRow(self.deferred)
-        elif self.turn is not None:
-            source = BacklogTurn(self.turn)
-        elif self.recovered_at is not None and self.journal_place is not None:
-            source = JournalCopy(self.received_at, self.recovered_at, self.journal_place, self.number - 1)
-        elif self.recovered_at is not None:
-            source = Recovery(self.received_at, self.recovered_at, self.accepted_for)
-        elif self.is_first_redelivery:
-            source = FirstRedelivery()
-        elif self.is_counted:
-            source = Redelivery(lost_attempts=self.number - 1)
-        else:
-            source = Source()  # The base class stands for a first delivery.
-        object.__setattr__(self, "source", source)
+            return DeferredRow(self.deferred)
+        if self.turn is not None:
+            return BacklogTurn(self.turn)
+        if self.recovered_at is not None:
+            if self.journal_place is None:
+                return Recovery(self.received_at, self.recovered_at, self.accepted_for)
+            return JournalCopy(self.received_at, self.recovered_at, self.journal_place, lost_attempts=self.number - 1)
+        if self.is_first_redelivery:
+            return FirstRedelivery()
+        return Redelivery(lost_attempts=self.number - 1) if self.is_counted else FirstDelivery()
 
     def received_at_of(self, envelope: Envelope) -> datetime:
         """Return when a message first arrived. The messages of a backlog batch arrived on the same day, but not together."""
@@ -109,7 +110,7 @@ class Attempt:
 
     @property
     def is_sender_informed(self) -> bool:
-        """Return whether the sender knows already that the message waits."""
+        """Return whether the sender knows already that the message waits. It gets no interim reply after a failure."""
         return not self.source.follows_failure
 
 

@@ -37,6 +37,16 @@ class Delivery:
     earlier_deliveries: int | None = None
     """The broker's count for a redelivered message, if it has one."""
 
+    @property
+    def is_suspect(self) -> bool:
+        """Return whether the message was delivered at least twice before, or an unknown number of times."""
+        return self.is_redelivered and self.earlier_deliveries != 1
+
+    @property
+    def is_last(self) -> bool:
+        """Return whether the broker gives up on the message if this delivery is not acknowledged."""
+        return self.earlier_deliveries == DELIVERY_LIMIT
+
 
 def to_deliveries(batch: Sequence[Delivered]) -> list[Delivery]:
     """Return a consumer's batch with an envelope for each message."""
@@ -55,7 +65,7 @@ class Quarantine:
     """Turns deliveries into attempts. It stores the number of a redelivery's attempt before the attempt begins."""
 
     processor: Processor
-    _numbers: dict[Key, int] = field(default_factory=dict)
+    _running_attempts: dict[Key, int] = field(default_factory=dict)
     """The number of each running attempt, by message, so that a retry during a store outage is not counted again."""
     limit: Callable[[], AbstractContextManager[None]] = field(default=nullcontext, kw_only=True)
     """The time limit of one attempt (``workers.infrastructure.process.Watchdog``)."""
@@ -66,12 +76,13 @@ class Quarantine:
         Raises:
             StoreAway: not all messages are committed. Call this again with the same deliveries when the store is back.
         """
-        for (is_redelivered, count), group in groupby(deliveries, attrgetter("is_redelivered", "earlier_deliveries")):
-            envelopes = [delivery.envelope for delivery in group]
-            if not is_redelivered or count == 1:
-                await self.run(Attempt(envelopes, self.processor.clock(), is_first_redelivery=is_redelivered))
+        for _, group in groupby(deliveries, attrgetter("is_redelivered", "earlier_deliveries")):
+            first, *others = group
+            envelopes = [delivery.envelope for delivery in (first, *others)]
+            if not first.is_suspect:
+                await self.run(Attempt(envelopes, self.processor.clock(), is_first_redelivery=first.is_redelivered))
                 continue
-            run_alone = self._run_last_delivery if count == DELIVERY_LIMIT else self.run_counted
+            run_alone = self._run_last_delivery if first.is_last else self.run_counted
             for envelope in envelopes:
                 await run_alone(Attempt([envelope], received_at=self.processor.clock()))
 
@@ -80,7 +91,9 @@ class Quarantine:
         (envelope,) = attempt.envelopes
         with self.limit():
             crashes = await self.processor.store.read(lambda tx: inbox.count_attempts(tx, envelope))
-        if crashes == LOST_ATTEMPTS_MAX - 1 and envelope.key not in self._numbers:
+        has_one_attempt_left = crashes == LOST_ATTEMPTS_MAX - 1
+        is_retry_after_outage = envelope.key in self._running_attempts  # The count then includes this very attempt.
+        if has_one_attempt_left and not is_retry_after_outage:
             dead_letter = decide_after_crashes(crashes, self.processor.limit_seconds)
             await self.processor.store_decision(replace(attempt, is_counted=True), dead_letter)
         else:
@@ -103,16 +116,17 @@ class Quarantine:
         with self.limit():
             inbox_row = await self.processor.store.read(lambda tx: inbox.find_message(tx, *envelope.key))
             is_duplicate = inbox_row is not None
+            # A duplicate only gets its reply again, so it is not counted. Its outcome still deletes any old counter.
             number = 1 if is_duplicate else await self._count_attempt(envelope)
         await self.run(replace(attempt, number=number, is_counted=True))
-        self._numbers.pop(envelope.key, None)
+        self._running_attempts.pop(envelope.key, None)
 
     async def _count_attempt(self, envelope: Envelope) -> int:
         """Store that another attempt of this message begins, and return its number."""
         store = self.processor.store
-        if envelope.key not in self._numbers:
-            self._numbers[envelope.key] = 1 + await store.read(lambda tx: inbox.count_attempts(tx, envelope))
-        number = self._numbers[envelope.key]
+        if envelope.key not in self._running_attempts:
+            self._running_attempts[envelope.key] = 1 + await store.read(lambda tx: inbox.count_attempts(tx, envelope))
+        number = self._running_attempts[envelope.key]
         now = self.processor.clock()
         await store.write(lambda tx: _record_attempt_start(tx, envelope, number, now))
         return number

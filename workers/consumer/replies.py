@@ -7,7 +7,6 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from itertools import starmap
 from typing import Any
 
 import structlog
@@ -29,6 +28,9 @@ log = structlog.get_logger("pmp.process")
 
 _LOG_DELAY_SECONDS = 0.002
 
+_Send = Callable[[Envelope, str], Awaitable[None]]
+"""Sends a reply, as JSON, to the sender of a message."""
+
 
 @dataclass(slots=True)
 class Summary:
@@ -48,25 +50,29 @@ class Summary:
     """The messages that were answered with an error, for the log."""
 
 
-async def send_replies(summary: Summary, store: Store, send: Callable[[Envelope, str], Awaitable[None]]) -> None:
+async def send_replies(summary: Summary, store: Store, send: _Send) -> None:
     """Send the replies that are never stored. If one is lost, the sender repeats its message and gets a new one."""
-
-    async def reply(context: HandlerContext[Any, Any], result: Mapping[str, JsonValue] | None) -> None:
-        policy = handlers()[context.envelope.kind].reply
-        with _log_lost_reply(context.envelope):
-            if result is None and (build_result := policy.build_result) is not None:
-                with long_reads(policy.is_slow(context.message)):
-                    result = await store.read(lambda tx: build_result(replace(context, tx=tx)))
-            reply_json = accepted(context.envelope, Done(result))
-            await send(context.envelope, reply_json)
-            if context.writes_after_reply:
-                await store.write(lambda tx: _write_after_reply(replace(context, tx=tx)))
-
     if summary.private_answers:  # They run concurrently, so that they wait for the store only once.
-        await asyncio.gather(*starmap(reply, summary.private_answers))
+        await asyncio.gather(
+            *(_send_private_reply(context, result, store, send) for context, result in summary.private_answers)
+        )
     for envelope, answer in summary.unrecorded_answers:
         with _log_lost_reply(envelope):
             await send(envelope, answer)
+
+
+async def _send_private_reply(
+    context: HandlerContext[Any, Any], result: Mapping[str, JsonValue] | None, store: Store, send: _Send
+) -> None:
+    """Build a result unless the handler has, and send it. Then store what building it has asked for, which may be lost too."""
+    policy = handlers()[context.envelope.kind].reply
+    with _log_lost_reply(context.envelope):
+        if result is None and (build_result := policy.build_result) is not None:
+            with long_reads(policy.is_slow(context.message)):
+                result = await store.read(lambda tx: build_result(replace(context, tx=tx)))
+        await send(context.envelope, accepted(context.envelope, Done(result)))
+        if context.writes_after_reply:
+            await store.write(lambda tx: _write_after_reply(replace(context, tx=tx)))
 
 
 async def _write_after_reply(context: HandlerContext[Any, Any]) -> None:

@@ -39,7 +39,7 @@ class QueueSampler:
 
     async def run_once(self) -> int:
         """Store what has changed. Return 0, so that the service loop sleeps."""
-        readings = await self._count_unread_queues()
+        readings = await self._count_queues(self._update_unread_queues())
         for consumer in self.consumers:
             if consumer.tracker and (reading := consumer.tracker.read()):
                 readings[consumer.queue] = reading
@@ -54,14 +54,20 @@ class QueueSampler:
         self._stored = readings
         return 0
 
-    async def _count_unread_queues(self) -> dict[str, Reading]:
-        """Count the queues that are paused, or whose consumers keep failing."""
+    def _update_unread_queues(self) -> list[str]:
+        """Return the queues that are paused or whose consumers keep failing, and forget the counts of all others."""
         queues = []
         for consumer in self.consumers:
-            if consumer.tracker is None and (consumer.is_paused or consumer.deliveries.cause):
+            is_subscribed = consumer.tracker is not None
+            is_failing = bool(consumer.deliveries.cause)
+            if not is_subscribed and (consumer.is_paused or is_failing):
                 queues.append(consumer.queue)
             else:
                 self._unread.forget(consumer.queue)
+        return queues
+
+    async def _count_queues(self, queues: Sequence[str]) -> dict[str, Reading]:
+        """Ask the broker for the length of each queue. Leave out those whose counts cannot be believed."""
         if not queues:
             await self.channel.close()
         readings = {}
@@ -73,8 +79,11 @@ class QueueSampler:
             except (AMQPError, BrokerAway, Misconfigured, OSError, RuntimeError) as error:
                 log.warning("queue_not_counted", queue=queue, error=type(error).__name__)
                 break  # These samples go stale, but the others must still be stored.
-            is_known = await self._unread.accept_count(self.store, queue, counts, counted_at)
+            is_believable = await self._unread.accept_count(self.store, queue, counts, counted_at)
             # A consumer's unacknowledged messages would be missing from the count.
-            if is_known and not counts.consumers:
-                readings[queue] = Reading(counted_at, counts.messages, None if counts.messages else counted_at)
+            if is_believable and not counts.consumers:
+                watermark = (
+                    None if counts.messages else counted_at
+                )  # Everything that was sent to an empty queue is processed.
+                readings[queue] = Reading(sampled_at=counted_at, message_count=counts.messages, watermark=watermark)
         return readings

@@ -2,11 +2,25 @@
 
 A source *claims* its messages by entering them in the inbox, the table that detects duplicates. It removes its own rows in the
 same transaction, so a message is never in both places or in neither.
+
+Each class says what it changes. These are all the differences in how a message is then treated:
+
+=================  ============  ==================  ================================================================
+Source             ``is_late``   Crashes counted     Other differences
+=================  ============  ==================  ================================================================
+FirstDelivery      no            no
+FirstRedelivery    yes           no
+Redelivery         yes           yes
+BacklogTurn        yes           yes                 Each message has its own time of receipt.
+DeferredRow        yes           yes                 Not ``is_first_outcome``. The row says what it has waited for.
+Recovery           no            no                  ``is_overtaken``, and its sender's authorizations hold again.
+JournalCopy        yes           yes                 ``is_overtaken`` if its place in the journal says so.
+=================  ============  ==================  ================================================================
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence, Set
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -24,7 +38,7 @@ from store.operations.overview import RETRIED
 
 
 class Source:
-    """A first delivery from the broker, which the store knows nothing about. The subclasses override what differs."""
+    """The defaults, which suit a message that the store knows nothing about. The subclasses override what differs."""
 
     lost_attempts = 0
     """How often the process crashed while it was processing this message alone."""
@@ -62,42 +76,8 @@ class Source:
         """Delete what the source has stored about the messages."""
 
 
-@dataclass
-class Recovery(Source):
-    """A message from the journal, whose first outcome a database failover has lost."""
-
-    arrived_at: datetime
-    recovered_at: datetime
-    accepted_for: Collection[str] = ()
-    """The numbers of the dispensers for which its sender was allowed to report when it arrived."""
-    _claimed: Mapping[Key, int] = field(default_factory=dict, init=False)
-    _allowed_again: Set[tuple[str, str]] = field(default=frozenset(), init=False)
-    """Each sender and dispenser whose authorization has ended since. It holds again, but only within the transaction."""
-    is_overtaken = True
-
-    async def claim(self, tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed:
-        """Enter the messages in the inbox, with their original place in the order of receipt (rule 49)."""
-        claimed = await inbox.claim_all(tx, envelopes, now)
-        for seq in claimed.values():
-            await receipts.store_recovery(tx, seq, arrived_at=self.arrived_at, recovered_at=self.recovered_at)
-        self._claimed = claimed
-        registered = await dispensers.load_by_number(tx, self.accepted_for) if self.accepted_for else None
-        self._allowed_again = {
-            (sender, dispenser.dispenser)
-            for sender, _message_id in claimed
-            for dispenser in (registered or {}).values()
-            if sender not in dispenser.submitters
-        }
-        for sender, dispenser in self._allowed_again:
-            await publishers.allow(tx, sender, dispenser)
-        return claimed
-
-    async def finish(self, tx: Transaction, _envelopes: Sequence[Envelope]) -> None:
-        """End the authorizations again, and apply the later changes that could not find the recovered records."""
-        for sender, dispenser in self._allowed_again:
-            await publishers.disallow(tx, sender, [dispenser])
-        for seq in self._claimed.values():
-            await apply_early_changes(tx, seq, now=self.recovered_at)
+class FirstDelivery(Source):
+    """New messages from the broker."""
 
 
 class FirstRedelivery(Source):
@@ -114,7 +94,7 @@ class FirstRedelivery(Source):
     async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
         """Delete any attempt counters. Another copy of a message may have left one."""
         if await inbox.has_counted_attempts(tx):
-            await Redelivery(lost_attempts=0).finish(tx, envelopes)
+            await _delete_attempt_counters(tx, envelopes)
 
 
 @dataclass
@@ -130,30 +110,7 @@ class Redelivery(Source):
 
     async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
         """Delete the attempt counters."""
-        for envelope in envelopes:
-            await inbox.delete_attempts(tx, envelope)
-
-
-class JournalCopy(Recovery):
-    """A message from the journal of which no change record tells. Its decisions are checked like those of a redelivery."""
-
-    is_late = True
-
-    def __init__(self, arrived_at: datetime, recovered_at: datetime, place: JournalPlace, lost_attempts: int) -> None:
-        super().__init__(arrived_at, recovered_at)
-        self.is_overtaken = place.is_overtaken
-        self.lost_attempts = lost_attempts
-        self._redelivery = Redelivery(lost_attempts)
-
-    async def end_attempt(self, tx: Transaction, key: Key) -> None:
-        """Close the attempt, which is logged after an interrupted recovery."""
-        await self._redelivery.end_attempt(tx, key)
-
-    async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
-        """Apply any later changes to the recovered records, and delete the attempt counters."""
-        if self.is_overtaken:
-            await super().finish(tx, envelopes)
-        await self._redelivery.finish(tx, envelopes)
+        await _delete_attempt_counters(tx, envelopes)
 
 
 class BacklogTurn(Redelivery):
@@ -206,3 +163,80 @@ class DeferredRow(Redelivery):
     async def finish(self, tx: Transaction, _envelopes: Sequence[Envelope]) -> None:
         """Delete the deferred row, unless this attempt has deferred the message again."""
         await deferred.remove(tx, self._row)
+
+
+@dataclass(slots=True)
+class _FormerAuthorizations:
+    """Lets senders report for dispensers as they could when their message arrived. That must end before the commit."""
+
+    _granted: set[tuple[str, str]] = field(default_factory=set)
+    """Each sender and dispenser whose authorization had ended."""
+
+    async def grant(self, tx: Transaction, senders: Collection[str], dispenser_numbers: Collection[str]) -> None:
+        registered = await dispensers.load_by_number(tx, dispenser_numbers) if dispenser_numbers else None
+        self._granted = {
+            (sender, dispenser.dispenser)
+            for sender in senders
+            for dispenser in (registered or {}).values()
+            if sender not in dispenser.submitters
+        }
+        for sender, dispenser in self._granted:
+            await publishers.allow(tx, sender, dispenser)
+
+    async def revoke(self, tx: Transaction) -> None:
+        for sender, dispenser in self._granted:
+            await publishers.disallow(tx, sender, [dispenser])
+
+
+@dataclass
+class Recovery(Source):
+    """A message from the journal, whose first outcome a database failover has lost."""
+
+    arrived_at: datetime
+    recovered_at: datetime
+    accepted_for: Collection[str] = ()
+    """The numbers of the dispensers for which its sender was allowed to report when it arrived."""
+    _claimed: Mapping[Key, int] = field(default_factory=dict, init=False)
+    _authorizations: _FormerAuthorizations = field(default_factory=_FormerAuthorizations, init=False)
+    is_overtaken = True
+
+    async def claim(self, tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed:
+        """Enter the messages in the inbox, with their original place in the order of receipt (rule 49)."""
+        claimed = await inbox.claim_all(tx, envelopes, now)
+        for seq in claimed.values():
+            await receipts.store_recovery(tx, seq, arrived_at=self.arrived_at, recovered_at=self.recovered_at)
+        self._claimed = claimed
+        await self._authorizations.grant(tx, [sender for sender, _message_id in claimed], self.accepted_for)
+        return claimed
+
+    async def finish(self, tx: Transaction, _envelopes: Sequence[Envelope]) -> None:
+        """End the authorizations again, and apply the later changes that could not find the recovered records."""
+        await self._authorizations.revoke(tx)
+        for seq in self._claimed.values():
+            await apply_early_changes(tx, seq, now=self.recovered_at)
+
+
+class JournalCopy(Recovery):
+    """A message from the journal of which no change record tells. Its decisions are checked like those of a redelivery."""
+
+    is_late = True
+
+    def __init__(self, arrived_at: datetime, recovered_at: datetime, place: JournalPlace, lost_attempts: int) -> None:
+        super().__init__(arrived_at, recovered_at)
+        self.is_overtaken = place.is_overtaken
+        self.lost_attempts = lost_attempts
+
+    async def end_attempt(self, tx: Transaction, key: Key) -> None:
+        """Close the attempt, which is logged after an interrupted recovery."""
+        await attempt_log.end(tx, key)
+
+    async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
+        """Apply any later changes to the recovered records, and delete the attempt counters."""
+        if self.is_overtaken:
+            await super().finish(tx, envelopes)
+        await _delete_attempt_counters(tx, envelopes)
+
+
+async def _delete_attempt_counters(tx: Transaction, envelopes: Sequence[Envelope]) -> None:
+    for envelope in envelopes:
+        await inbox.delete_attempts(tx, envelope)

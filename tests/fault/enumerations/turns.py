@@ -112,14 +112,18 @@ class _CheckedConsumer(QueueConsumer):
 
     committed_tags: set[int]
 
-    async def _acknowledge(self, batch, raw_channel):
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self._acknowledge, self._lanes._acknowledge = self._lanes._acknowledge, self._check_and_acknowledge
+
+    async def _check_and_acknowledge(self, batch, raw_channel):
         async def basic_ack(tag, *, multiple):
             tags = range(1, tag + 1) if multiple else [tag]
             if not self.committed_tags.issuperset(tags):
                 problems.append(f"Of {list(tags)}, only {self.committed_tags} were committed when acknowledged.")
             await raw_channel.basic_ack(tag, multiple=multiple)
 
-        await super()._acknowledge(batch, SimpleNamespace(basic_ack=basic_ack))
+        await self._acknowledge(batch, SimpleNamespace(basic_ack=basic_ack))
 
     async def _consume(self, connection, buffer):
         await super()._consume(connection, buffer)

@@ -7,7 +7,8 @@ import gzip
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from workers.consumer.queue_consumer import ConsumerSettings, _gather
+from workers.consumer._lanes import _gather
+from workers.consumer.queue_consumer import ConsumerSettings
 
 
 @dataclass

@@ -83,14 +83,14 @@ async def test_two_slow_messages_run_beside_the_quick_ones_and_a_stop_waits_for_
     worker = Worker()
     worker.deliver("slow", "quick", "slow", "slow", "quick")
     await until(lambda: (worker.acknowledged, worker.running) == ([2, 5], {1, 3}), "the quick ones are answered")
-    assert not worker.consumer._idle.is_set()
+    assert not worker.consumer._lanes.is_idle
     worker.consumer.stop()
     for tag in (3, 4, 1):
         assert not worker.consuming.done()
         worker.may_end[tag].set()
         await until(lambda tag=tag: worker.acknowledged[-1] == tag, "it is acknowledged")
     await worker.consuming
-    assert worker.consumer._idle.is_set()
+    assert worker.consumer._lanes.is_idle
 
 
 async def test_every_batch_that_an_outage_interrupted_is_committed_before_the_next_connection():
@@ -99,25 +99,25 @@ async def test_every_batch_that_an_outage_interrupted_is_committed_before_the_ne
     worker.deliver("slow", "slow", "quick")
     await until(lambda: worker.acknowledged == [3], "the quick one is answered")
     worker.deliver("quick")
-    await until(lambda: worker.consumer._main_lane.uncommitted_batch, "the outage is noticed")
+    await until(lambda: worker.consumer._lanes._main_lane.uncommitted_batch, "the outage is noticed")
     worker.close()
     with pytest.raises(BrokerAway):
         await worker.consuming
     worker.failing = set()
     for tag in (1, 2):
         worker.may_end[tag].set()
-    assert await worker.consumer._wait_for_store()
+    assert await worker.consumer._lanes.commit_interrupted_batches(asyncio.Event())
     assert (sorted(worker.committed), worker.acknowledged) == ([1, 2, 3, 4], [3])
 
 
 async def test_a_careful_consumer_keeps_its_subscription_until_the_redeliveries_end(monkeypatch):
     monkeypatch.setattr(queue_consumer, "_CAREFUL_SECONDS", 0.02)
     worker = Worker()
-    worker.consumer._is_careful = True
+    worker.consumer._carefulness.is_on = True
     ends_at = time.monotonic() + 0.08
     while time.monotonic() < ends_at:
         worker.deliver("quick", is_redelivered=True)
         await asyncio.sleep(0)
-    assert worker.consumer._is_careful
+    assert worker.consumer._carefulness.is_on
     await worker.consuming
-    assert (worker.consumer._is_careful, len(worker.acknowledged)) == (False, worker.buffer.taken)
+    assert (worker.consumer._carefulness.is_on, len(worker.acknowledged)) == (False, worker.buffer.taken)

@@ -45,7 +45,7 @@ class Worker:
         buffer = DeliveryBuffer(1000)
         for tag in range(messages):
             buffer.put_nowait(Delivered(tag, False, "ticket.opened", {}, b"{}"))
-        working = asyncio.create_task(self.consumer._work(buffer, self))
+        working = asyncio.create_task(self.consumer._lanes._work(buffer, self))
         await until(lambda: self.consumer.deliveries.is_waiting, "the batch is taken")
         yield
         working.cancel()

@@ -260,7 +260,7 @@ async def test_a_lane_that_raises_is_tried_again(site: FailingSite, monkeypatch:
     acknowledged: list[int] = []
     buffer = DeliveryBuffer(1000)
     buffer.put_nowait(Delivered(7, False, "mail.bounced", {}, b"{}"))
-    working = asyncio.create_task(consumer._work(buffer, Line(acknowledged)))  # type: ignore[arg-type]
+    working = asyncio.create_task(consumer._lanes._work(buffer, Line(acknowledged)))  # type: ignore[arg-type]
     while await site.open_failures():
         await asyncio.sleep(0.001)
     working.cancel()

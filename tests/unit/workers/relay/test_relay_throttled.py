@@ -147,7 +147,9 @@ async def test_bad_addresses_are_refused_and_block_nobody(bench, sink, reply, ba
     assert bench.states() == ["refused"] * bad + ["sent"] * (8 - bad)
 
 
-@pytest.mark.parametrize("seconds_each", [0, 2 * _batch_sender._URGENT_POLL_SECONDS], ids=["fast server", "slow server"])
+@pytest.mark.parametrize(
+    "seconds_each", [0, 2 * _batch_sender._URGENT_POLL_SECONDS], ids=["fast server", "slow server"]
+)
 async def test_an_urgent_mail_that_alone_is_turned_away_blocks_nobody(bench, sink, seconds_each):
     sink.seconds_each = seconds_each
     sink.fail("rcpt", Say("450 4.2.0 Later"), times=3)
