@@ -24,7 +24,7 @@ from store.contract import Store
 from store.reviews import treatments
 from tests.conformance.shared_keys import NAMES, ZIPS, StoreAndModel, key, open_both
 from tests.helpers.databases import Fault, FaultyStore, rows, sqlite_store
-from workers.scheduler import projection
+from workers.scheduler import _projected_messages, _stale_patients
 from workers.scheduler.projection import TreatmentsProjection
 
 _STEPS = 60
@@ -47,7 +47,11 @@ async def compare(store: Store, seed: int) -> int:
     if seed % 2:
         return await _live(store, seed)
     # Small limits divide a few records as a large backlog is divided.
-    with patch.multiple(projection, _PAGE_RECORDS=1, _BACKLOG_MAX=5), patch.multiple(backlog, _SLICE_MIN=2):
+    with (
+        patch.multiple(_projected_messages, _PAGE_RECORDS=1, _BACKLOG_MAX=5),
+        patch.multiple(_stale_patients, _MISSED_REVIEWS_AT_ONCE=1),
+        patch.multiple(backlog, _SLICE_MIN=2),
+    ):
         return await _live(store, seed)
 
 

@@ -19,7 +19,8 @@ Words with a special meaning:
 Read the main modules in this order:
 
 1. ``scheduler.py`` decides which job is due, ``_waits.py`` whether it waits for a queue, and ``steps.py`` splits its work.
-2. ``isolation.py`` keeps one person's failing change from stopping the others.
+2. ``_daily_runs.py`` writes the steps of a daily job, and ``isolation.py`` keeps one person's failing change from stopping the
+   others.
 3. ``projection.py`` decides what the projection computes next. Its rules are in ``handlers.reviews``.
 4. ``nightly_integrity_check.py`` runs `pmp prove` every night.
 5. ``alert_emails.py`` runs the one job that relays run too.

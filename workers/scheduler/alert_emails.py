@@ -12,6 +12,9 @@ from handlers.operations.sweeps import operators_on_call, report_wrong_clock
 from workers.infrastructure.clock_check import ClockCheck
 from workers.scheduler.scheduler import Scheduler
 
+_WRONG_CLOCK_JOB = replace(operators_on_call, notices=report_wrong_clock)
+"""A variant of the job that emails only ``clock_wrong``, because a wrong clock would falsify the other alerts."""
+
 
 @dataclass(slots=True)
 class AlertEmails:
@@ -20,6 +23,7 @@ class AlertEmails:
     scheduler: Scheduler
     clock_check: ClockCheck
     _on_earlier_clock: Scheduler = field(init=False)
+    """Goes by the earlier of this machine's clock and the database's, so that a fast clock makes nothing look overdue."""
 
     def __post_init__(self) -> None:
         self._on_earlier_clock = replace(self.scheduler, clock=self.clock_check.read_earlier_clock)
@@ -31,13 +35,18 @@ class AlertEmails:
         return 0
 
     async def check_clock(self) -> int:
-        """Do as ``ClockCheck.run_once``, and email a wrong clock. This claims no slot, so others still run the job.
+        """Run the clock check, and email its alert if the clock is wrong. Return what ``ClockCheck.run_once`` returns.
 
-        The email follows the check at once, because this relay might not find it due if another clock had dated it.
+        The email follows the check at once. By the next minute, a process with a different clock may have dated the alert, and
+        by this relay's clock the email might then not be due.
         """
-        released_count = await self.clock_check.run_once()
-        scheduler = self.scheduler
-        if operators_on_call.name not in scheduler.paused() and await self.clock_check.is_wrong():
-            today = scheduler.programme.policy.local_date(scheduler.clock())
-            await scheduler.run_sweep(replace(operators_on_call, notices=report_wrong_clock), today)
-        return released_count
+        freed_work_count = await self.clock_check.run_once()
+        is_job_paused = operators_on_call.name in self.scheduler.paused()
+        if not is_job_paused and await self.clock_check.is_wrong():
+            await self._email_wrong_clock()
+        return freed_work_count
+
+    async def _email_wrong_clock(self) -> None:
+        """Run the variant. It claims no slot, so that machines with a right clock still run the whole job."""
+        today = self.scheduler.programme.policy.local_date(self.scheduler.clock())
+        await self.scheduler.run_sweep(_WRONG_CLOCK_JOB, today)

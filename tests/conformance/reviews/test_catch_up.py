@@ -12,6 +12,7 @@ from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.merges import BORN_ON, LICENSE, repeat_migration, settle
 from tests.helpers.records import NOW, PROGRAMME, bring, know_drugs, record
+from workers.scheduler import _stale_patients
 from workers.scheduler import projection as module
 from workers.scheduler.projection import TreatmentsProjection
 
@@ -43,8 +44,8 @@ async def history(store, monkeypatch):
     await know_drugs(store)
     await bring(store, *map(high_dose, range(PATIENTS)), high_dose(0, status="revise"))
     await settle(SearchOffice(store, now=NOW))
-    monkeypatch.setattr(module, "_PATIENTS_FLAGGED_AT_ONCE", 2)
-    monkeypatch.setattr(module, "_PATIENTS_CAUGHT_UP_AT_ONCE", 1)
+    monkeypatch.setattr(_stale_patients, "_PATIENTS_FLAGGED_AT_ONCE", 2)
+    monkeypatch.setattr(_stale_patients, "_PATIENTS_CAUGHT_UP_AT_ONCE", 1)
     monkeypatch.setattr(module, "_RECORDS_SEARCHED_AGAIN_AT_ONCE", 1)
     return store
 
@@ -76,8 +77,8 @@ async def test_a_queued_patient_with_a_new_fill_goes_first(history):
 
 @pytest.mark.long
 async def test_the_history_finishes_although_every_step_has_a_new_message(history, monkeypatch):
-    monkeypatch.setattr(module, "_PATIENTS_FLAGGED_AT_ONCE", 100)
-    monkeypatch.setattr(module, "_PATIENTS_CAUGHT_UP_AT_ONCE", 10)
+    monkeypatch.setattr(_stale_patients, "_PATIENTS_FLAGGED_AT_ONCE", 100)
+    monkeypatch.setattr(_stale_patients, "_PATIENTS_CAUGHT_UP_AT_ONCE", 10)
     projection = start(history)
     for _ in range(40):
         await bring(history, high_dose(20, status="revise"))

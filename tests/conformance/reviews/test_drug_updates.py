@@ -11,6 +11,7 @@ from tests.conformance.reviews.projecting import project
 from tests.helpers.databases import change, rows
 from tests.helpers.drug_files import CSV, MENTHOL, PRODUCTS, correction, load, oxycodone, powder, take_back
 from tests.helpers.records import NOW, PROGRAMME, bring, record
+from workers.scheduler import _stale_patients
 from workers.scheduler import projection as module
 
 LISTED, OTHER_PACKAGE, CORRECTED, UNKNOWN, STRIPS = (
@@ -80,20 +81,20 @@ async def history(store, monkeypatch):
     await change(store, f"UPDATE dispensations SET ingredients = '{COMPOUND}' WHERE product_id = '99911000801'")
     await load(store, oxycodone(5), correction(30, "99911-003"), "device_labeler\n99912\n")
     await project(start(store))
-    monkeypatch.setattr(module, "_PATIENTS_FLAGGED_AT_ONCE", 3)
+    monkeypatch.setattr(_stale_patients, "_PATIENTS_FLAGGED_AT_ONCE", 3)
     return store
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(("text", "expected"), UPDATES.values(), ids=UPDATES)
 async def test_only_the_patients_of_a_changed_drug_are_recomputed(history, monkeypatch, text, expected):
-    recount, recounted = module.recount_patients, set()
+    recount, recounted = _stale_patients.recount_patients, set()
 
     async def observe(tx, marks, *arguments):
         recounted.update(mark.patient_key for mark in marks)
         return await recount(tx, marks, *arguments)
 
-    monkeypatch.setattr(module, "recount_patients", observe)
+    monkeypatch.setattr(_stale_patients, "recount_patients", observe)
     await update(history, text)
     await project(start(history))
     keys = dict(await rows(history, "SELECT product_id, patient_key FROM patient_records"))

@@ -11,7 +11,8 @@ from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW, bring, envelope, handle, know_drugs, receive, record
-from workers.scheduler import projection as projection_module
+from workers.scheduler import _projected_messages
+from workers.scheduler._projection_store import ProjectionStore
 from workers.scheduler.projection import TreatmentsProjection
 
 pytestmark = pytest.mark.long
@@ -116,15 +117,15 @@ async def test_a_deferred_record_is_no_problem_before_the_projection_reads_it(of
 
 async def test_no_moment_of_arriving_records_or_of_a_rebuild_is_a_problem(office, patient, monkeypatch):
     results = []
-    write = TreatmentsProjection._write
+    write = ProjectionStore.write
 
     async def write_and_check(projection, write_results):
         await write(projection, write_results)
         results.append(await check(office))
 
-    monkeypatch.setattr(TreatmentsProjection, "_write", write_and_check)
-    monkeypatch.setattr(projection_module, "_PAGE_RECORDS", 1)
-    monkeypatch.setattr(projection_module, "_BACKLOG_MAX", 2)
+    monkeypatch.setattr(ProjectionStore, "write", write_and_check)
+    monkeypatch.setattr(_projected_messages, "_PAGE_RECORDS", 1)
+    monkeypatch.setattr(_projected_messages, "_BACKLOG_MAX", 2)
     changes = [
         record("1", status="void", patient=patient),
         record("2", status="revise", patient={"first_name": "ALEX"}),

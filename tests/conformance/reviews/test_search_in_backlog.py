@@ -13,12 +13,12 @@ from store.reviews import projection_progress
 from tests.conformance.reviews.projecting import KIM, ROBIN, Sleeper, expected, project, projection, treatments_of
 from tests.helpers.databases import Fault, FaultyStore, change, rows
 from tests.helpers.records import NOW, bring, know_drugs, record
-from workers.scheduler import projection as module
+from workers.scheduler import _projected_messages
 
 
 async def test_records_may_change_between_two_pages(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     """One record was read before it changed, and one after."""
-    monkeypatch.setattr(module, "_PAGE_RECORDS", 1)
+    monkeypatch.setattr(_projected_messages, "_PAGE_RECORDS", 1)
     await know_drugs(store)
     await bring(store, *(record(f"{no}") for no in range(5)))
 

@@ -37,7 +37,7 @@ from tests.helpers.records import (
     receive,
     record,
 )
-from workers.scheduler import projection as module
+from workers.scheduler import _projected_messages, _stale_patients
 from workers.scheduler.projection import TreatmentsProjection
 
 pytestmark = pytest.mark.concurrent
@@ -212,11 +212,12 @@ async def test_a_store_that_goes_away_loses_nothing(pharmacy: Store) -> None:
 
 async def test_any_size_of_page_makes_the_same(pharmacy: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     """Pages of one message, slices of two rows, one patient at once: the same rows as in one go."""
-    for name, size in (
-        ("_PAGE_RECORDS", 1),
-        ("_BACKLOG_MAX", 5),
-        ("_PATIENTS_RECOMPUTED_AT_ONCE", 1),
-        ("_PATIENTS_FLAGGED_AT_ONCE", 1),
+    for module, name, size in (
+        (_projected_messages, "_PAGE_RECORDS", 1),
+        (_projected_messages, "_BACKLOG_MAX", 5),
+        (_stale_patients, "_MISSED_REVIEWS_AT_ONCE", 1),
+        (_stale_patients, "_PATIENTS_RECOMPUTED_AT_ONCE", 1),
+        (_stale_patients, "_PATIENTS_FLAGGED_AT_ONCE", 1),
     ):
         monkeypatch.setattr(module, name, size)
     monkeypatch.setattr(backlog, "_SLICE_MIN", 2)

@@ -23,6 +23,7 @@ from tests.helpers.fill_imports import FIRST, LAST, LATER, Operator
 from tests.portal.in_process import DirectPublisher, portal_in
 from workers.cli.importing import commands, run
 from workers.data_import import fills as fill_reader
+from workers.scheduler import _stale_patients
 from workers.scheduler import projection as scheduling
 from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import load_settings
@@ -112,7 +113,7 @@ def open_site(tmp_path_factory, monkeypatch, capsys):
     monkeypatch.setattr(run, "require_broker_url", lambda _: "")
     monkeypatch.setattr(fill_reader, "_BATCH_ROWS", 30)
     monkeypatch.setattr(scheduling, "_IMPORT_BATCHES_AT_ONCE", 1)
-    monkeypatch.setattr(scheduling, "_IMPORTED_PATIENTS_AT_ONCE", 5)
+    monkeypatch.setattr(_stale_patients, "_IMPORTED_PATIENTS_AT_ONCE", 5)
 
     @asynccontextmanager
     async def open_site(store_url=None, alerts=WITH_ALERTS):
@@ -192,7 +193,7 @@ async def test_the_history_under_a_merged_spelling_comes_along(open_site, store_
         assert len(merges) == 1
         await site.import_history(add_course(misspelled), (), extracted_at=LAST)
         with monkeypatch.context() as paused:
-            paused.setattr(scheduling, "_IMPORTED_PATIENTS_AT_ONCE", 0)
+            paused.setattr(_stale_patients, "_IMPORTED_PATIENTS_AT_ONCE", 0)
             for _ in range(steps_before):
                 await site.start_projection().run_once()
             await site.import_history(VISITS[: 90 * (1 - steps_before)] or VISITS[:1], (), extracted_at=LAST)
@@ -255,7 +256,7 @@ async def test_a_projection_that_dies_again_and_again_ends_with_the_same_tables(
 
 async def test_the_cost_of_an_import_in_statements(open_site, store_url, monkeypatch):
     monkeypatch.setattr(fill_reader, "_BATCH_ROWS", 300)
-    monkeypatch.setattr(scheduling, "_IMPORTED_PATIENTS_AT_ONCE", 300)
+    monkeypatch.setattr(_stale_patients, "_IMPORTED_PATIENTS_AT_ONCE", 300)
     async with open_site(store_url) as site:
         store = CountingStore(site.portal.store)
         site.publisher = DirectPublisher("test", replace(site.portal.processor, store=store), site.portal.counted)
