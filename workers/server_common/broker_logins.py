@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from ipaddress import ip_network
+from typing import NamedTuple
 
 import structlog
 from yarl import URL
@@ -79,23 +80,37 @@ class RateLimit:
             self._free_at = {other_key: full_at for other_key, full_at in self._free_at.items() if full_at > now}
         self._free_at[key] = max(now, self._free_at.get(key, 0.0)) + 1 / self.per_second
 
-    def admit_address(self, address: str, what: str) -> float:
-        """Count an event and return 0, or return how long the address must wait.
+    def try_count(self, key: str) -> float:
+        """Count an event and return 0, or return how long the key must wait."""
+        wait_seconds = self.wait_seconds(key)
+        if not wait_seconds:
+            self.count(key)
+        return wait_seconds
 
-        The log gets a warning about each limited address once a minute. ``what`` names the events, such as "public forms".
+    def allows(self, key: str) -> bool:
+        """Count an event if the key need not wait, and return whether it was counted."""
+        return not self.try_count(key)
+
+    def admit_address(self, address: str, what: str) -> float:
+        """Do as ``try_count``, and log a warning about each limited address once a minute.
+
+        ``what`` names the events, such as "public forms".
         """
-        if not (wait := self.wait_seconds(address)):
-            self.count(address)
+        if not (wait := self.try_count(address)):
             return 0.0
         self._warnings = self._warnings or RateLimit(per_second=1 / 60, burst=1, clock=self.clock)
-        if not self._warnings.wait_seconds(address):
-            self._warnings.count(address)
+        if self._warnings.allows(address):
             log.warning("address_limited", where=address, reason=f"too many {what}")
         return wait
 
     def refund(self, key: str) -> None:
         """Forget one event that was counted."""
         self._free_at[key] = self._free_at.get(key, 0.0) - 1 / self.per_second
+
+
+class _Login(NamedTuple):
+    user: str
+    password: str
 
 
 @dataclass(slots=True)
@@ -127,7 +142,7 @@ class BrokerLogins:
         Their certificate then only opens the TLS connection, which a broker may refuse without one."""
         self._sealing_key = sealing_key
         self._clock = clock
-        self._connections: dict[tuple[str, str], _Connection] = {}
+        self._connections: dict[_Login, _Connection] = {}
         self._retired: list[tuple[float, Publisher]] = []
         """Connections that no new request uses, each with the time when its last request must have ended."""
         self._message_limit = RateLimit(_MESSAGES_PER_SECOND, _MESSAGES_BURST, clock)
@@ -137,7 +152,7 @@ class BrokerLogins:
         self._login_slots = asyncio.Semaphore(_OPENING_MAX)
 
     async def publisher(self, authorization: str, address: str) -> Publisher:
-        """Return the connection of a client.
+        """Log an HTTP client in, count one message against its rate, and return its connection.
 
         Args:
             authorization: the HTTP header with user and password.
@@ -149,9 +164,8 @@ class BrokerLogins:
             BrokerAway: RabbitMQ is unavailable, or a certificate for the connection to it is unusable.
         """
         publisher = await self._log_in_over_http(authorization, address)
-        if wait := self._message_limit.wait_seconds(publisher.user):
+        if wait := self._message_limit.try_count(publisher.user):
             raise TooMany("This user has sent too many messages. Please wait and try again.", wait_seconds=wait)
-        self._message_limit.count(publisher.user)
         return publisher
 
     async def connection_of(self, user: str, password: str, address: str) -> Publisher:
@@ -178,9 +192,7 @@ class BrokerLogins:
         except NotAuthorised as error:
             # Many clients send their login only after a first request without one.
             is_attempt = error.code != "login_missing"
-            network = _client_network(address)
-            if is_attempt and not self._refusal_line_limit.wait_seconds(network):
-                self._refusal_line_limit.count(network)
+            if is_attempt and self._refusal_line_limit.allows(_client_network(address)):
                 log.info("login_refused", where=address)  # The name may be a mistyped password.
             raise
         if address not in connection.logged_addresses:
@@ -188,7 +200,7 @@ class BrokerLogins:
             log.info("login_accepted", sender=connection.publisher.user, where=address)
         return connection.publisher
 
-    async def _get_connection(self, login: tuple[str, str], address: str) -> _Connection:
+    async def _get_connection(self, login: _Login, address: str) -> _Connection:
         """Return an open connection whose login RabbitMQ has checked within the last minute."""
         await self._close_old()
         if not self._is_fresh(login):
@@ -203,11 +215,14 @@ class BrokerLogins:
         await self._connect(connection.publisher, login)  # The connection may have been lost.
         return connection
 
-    def _is_fresh(self, login: tuple[str, str]) -> bool:
+    def _is_fresh(self, login: _Login) -> bool:
         return login in self._connections and self._clock() - self._connections[login].opened_at < _CONNECTION_SECONDS
 
-    async def _try_new_login(self, login: tuple[str, str], network: str) -> None:
-        """Let RabbitMQ check a new login. It counts as failed until it succeeds, so that parallel guesses are limited too."""
+    async def _try_new_login(self, login: _Login, network: str) -> None:
+        """Let RabbitMQ check a new login. It is counted as failed in advance, so that parallel guesses are limited too.
+
+        A success or an outage takes that back, but a refusal does not.
+        """
         if wait := self._failed_login_limit.admit_address(network, "failed logins"):
             raise TooMany(
                 "There have been too many failed sign-in attempts from this IP address. Please wait and try again.",
@@ -220,10 +235,9 @@ class BrokerLogins:
             raise
         self._failed_login_limit.refund(network)
 
-    async def _reconnect(self, login: tuple[str, str]) -> None:
+    async def _reconnect(self, login: _Login) -> None:
         """Open a new connection. This skips the limit on failed logins, because a login that worked before is not a guess."""
-        user, password = login
-        url = self._url.with_user(user).with_password(password)
+        url = self._url.with_user(login.user).with_password(login.password)
         publisher = Publisher(str(url), app_id=self._app_id, attempts_max=2, sealing_key=self._sealing_key)
         previous = self._connections.get(login)
         opened_at = self._clock()
@@ -234,20 +248,19 @@ class BrokerLogins:
             self._retire(login)
             self._connections[login] = _Connection(publisher, opened_at)
 
-    async def _connect(self, publisher: Publisher, login: tuple[str, str]) -> None:
+    async def _connect(self, publisher: Publisher, login: _Login) -> None:
         """Connect, unless the connection is open. A bad certificate is our outage, and says nothing about the login."""
         try:
             await publisher.connect()
         except CertificateUnusable as error:
-            if not self._certificate_line_limit.wait_seconds(""):
-                self._certificate_line_limit.count("")
+            if self._certificate_line_limit.allows("all logins"):
                 log.error("broker_certificate_unusable", reason=str(error))
             raise BrokerAway("The encrypted connection to RabbitMQ cannot be opened.") from error
         except Misconfigured:
             self._retire(login)
             raise _login_refused() from None
 
-    def _retire(self, login: tuple[str, str]) -> None:
+    def _retire(self, login: _Login) -> None:
         """Stop using a login's connection for new requests. It is closed once running requests must have ended."""
         if (connection := self._connections.pop(login, None)) is not None:
             self._retired.append((self._clock() + _REQUEST_SECONDS_MAX, connection.publisher))
@@ -287,7 +300,7 @@ def _login_refused() -> NotAuthorised:
     return NotAuthorised("RabbitMQ rejected this username or password.", code="login_refused")
 
 
-def _parse_basic_auth(authorization: str) -> tuple[str, str]:
+def _parse_basic_auth(authorization: str) -> _Login:
     scheme, _, encoded = authorization.partition(" ")
     try:
         user, colon, password = base64.b64decode(encoded, validate=True).decode().partition(":")
@@ -298,7 +311,7 @@ def _parse_basic_auth(authorization: str) -> tuple[str, str]:
     return _validate_login(user, password)
 
 
-def _validate_login(user: str, password: str) -> tuple[str, str]:
+def _validate_login(user: str, password: str) -> _Login:
     # aiormq would send "guest" for an empty user or password. A zero byte separates the parts of a login (RFC 4616).
     if not user or not password or "\0" in user + password:
         raise NotAuthorised("The password is empty, or the credentials contain a null byte.", code="login_refused")
@@ -308,4 +321,4 @@ def _validate_login(user: str, password: str) -> tuple[str, str]:
         raise NotAuthorised(
             "RabbitMQ's default account cannot be used here. Use your own RabbitMQ user.", code="login_refused"
         )
-    return user, password
+    return _Login(user, password)

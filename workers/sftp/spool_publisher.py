@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
@@ -30,6 +30,18 @@ _SENDING_MAX: Final = 4
 """Files that are in memory at the same time, each with up to 96 MiB."""
 
 
+class _Passwords:
+    """The password with which each user's files are sent. It is the one that RabbitMQ accepted last."""
+
+    def __init__(self, configured: Mapping[str, str]) -> None:
+        self._configured = dict(configured)
+        self.latest = dict(configured)
+
+    def get_for_session(self, user: str, password: str | None) -> str:
+        """Return the password that a session depends on. One that began with a key has the password in the settings."""
+        return password or self._configured.get(user) or self.latest[user]
+
+
 class SpoolPublisher:
     """The spool publisher. It sends each user's files in the order of their completion. One user's failure blocks no other.
 
@@ -51,9 +63,7 @@ class SpoolPublisher:
     ) -> None:
         self._spool = spool
         self._logins = logins
-        self._configured_passwords = dict(passwords)
-        self._passwords = dict(passwords)
-        """The password with which each user's files are sent: the one that RabbitMQ accepted last."""
+        self._passwords = _Passwords(passwords)
         self._health_reporter = HealthReporter(
             reporter, now, is_reported=spool.is_reported, note_reported=spool.note_reported
         )
@@ -65,41 +75,36 @@ class SpoolPublisher:
     async def log_in(self, user: str, password: str, address: str) -> None:
         """Let RabbitMQ check a password, and send the user's waiting files with it. Raises as ``BrokerLogins.publisher``."""
         await self._logins.connection_of(user, password, address)
-        self._passwords[user] = password
+        self._passwords.latest[user] = password
         self.wake(user)
 
     async def check_session(self, user: str, password: str | None) -> None:
-        """Let RabbitMQ check the password with which a session began. Raises as ``BrokerLogins.publisher``.
+        """Let RabbitMQ check the password with which a session began, and send the user's files with it from now on.
 
-        Checking the user's latest password instead would readmit the holder of an old one after the pharmacy's next login.
+        Raises as ``BrokerLogins.publisher``. Checking the user's latest password instead would readmit the holder of an old one
+        after the pharmacy's next login.
         """
-        own_password = self._get_session_password(user, password)
-        # Each password has its own pseudo-address, so that the failures of an old one never delay the new one.
-        address = f"sessions of {hash((user, own_password))}"
+        own_password = self._passwords.get_for_session(user, password)
         try:
-            await self._logins.connection_of(user, own_password, address)
+            await self._logins.connection_of(user, own_password, _build_pseudo_address(user, own_password))
         except Transient:
             if self.is_replaced(user, password):
                 raise NotAuthorised("This password has been replaced.", code="login_refused") from None
             raise
-        self._passwords[user] = own_password
+        self._passwords.latest[user] = own_password
 
     def is_replaced(self, user: str, password: str | None) -> bool:
         """Return whether RabbitMQ has accepted another password of this user since it accepted a session's."""
-        return self._get_session_password(user, password) != self._passwords[user]
-
-    def _get_session_password(self, user: str, password: str | None) -> str:
-        """Return the password that a session depends on. One that began with a key has the password in the settings."""
-        return password or self._configured_passwords.get(user) or self._passwords[user]
+        return self._passwords.get_for_session(user, password) != self._passwords.latest[user]
 
     async def connection_of(self, user: str) -> Publisher:
         """Return the open connection of a user who has logged in. Raises as ``BrokerLogins.publisher``."""
         # A changed password is not a guess, so a pseudo-address keeps it from counting against the client's IP address.
-        return await self._logins.connection_of(user, self._passwords[user], f"spool of {user}")
+        return await self._logins.connection_of(user, self._passwords.latest[user], f"spool of {user}")
 
     def wake(self, user: str) -> None:
         """Begin to send a user's files, unless that is under way or the password is not known."""
-        if user in self._passwords and (user not in self._tasks or self._tasks[user].done()):
+        if user in self._passwords.latest and (user not in self._tasks or self._tasks[user].done()):
             self._tasks[user] = asyncio.create_task(self._send_all(user))
 
     async def run(self, pause: Callable[[float], Awaitable[None]] = asyncio.sleep) -> None:
@@ -129,9 +134,15 @@ class SpoolPublisher:
         self._spool.drop_deleted_entries()
         entries = self._spool.entries()
         now = self._now()
+        self._wake_senders(entries, now)
+        await self._report_health(entries, now)
+
+    def _wake_senders(self, entries: Sequence[SpoolEntry], now: datetime) -> None:
         self._unsendable_until = {entry_id: until for entry_id, until in self._unsendable_until.items() if until > now}
         for user in {entry.owner.user for entry in entries if entry.is_complete}:
             self.wake(user)
+
+    async def _report_health(self, entries: Sequence[SpoolEntry], now: datetime) -> None:
         late_complete = [entry for entry in entries if entry.is_late(now) and entry.is_complete]
         late_unfinished = [entry for entry in entries if entry.is_late(now) and not entry.is_complete]
         disk_failure = await self._spool.check_space()
@@ -186,3 +197,8 @@ class SpoolPublisher:
         """Return the body, content encoding and message ID. Entries of release 0.4.0 have no ID, and get a content hash."""
         body, encoding = compress_for_sending(self._spool.read(entry))
         return body, encoding, entry.message_id or derive_message_id(entry.name, body)
+
+
+def _build_pseudo_address(user: str, password: str) -> str:
+    """Return a key for the limit on failed logins. Each password has its own, so that an old one never delays the new one."""
+    return f"sessions of {hash((user, password))}"
