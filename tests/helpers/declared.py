@@ -142,9 +142,8 @@ def check_event(kind, event, facts):
 def _is_in_job(caller):
     """Return whether the product's code sends an email while a scheduled job runs, or one of that job's changes."""
     modules = [frame.f_globals["__name__"] for frame, _ in traceback.walk_stack(caller)]
-    return modules[0].startswith("handlers.") and not {"handlers.sweeps", "workers.scheduler.scheduler"}.isdisjoint(
-        modules
-    )
+    job_modules = {"handlers.sweeps", "workers.scheduler.scheduler", "workers.scheduler._cleanup_runs"}
+    return modules[0].startswith("handlers.") and not job_modules.isdisjoint(modules)
 
 
 def check_job_email(template, key):

@@ -29,9 +29,8 @@ from workers.scheduler._projection_store import ProjectionStore
 
 _PAGE_RECORDS = 2000  # Rows that are read or deleted at once.
 _BACKLOG_MAX = 70_000  # Records and reviews that are sorted together. This limits memory.
-_IMPORTED_ROWS_AT_ONCE = (
-    2000  # A new fill may have to wait for one step of an import, so each takes a few tenths of a second.
-)
+_IMPORTED_ROWS_AT_ONCE = 2000
+"""A new fill may have to wait for one step of an import, so each takes a few tenths of a second."""
 _SEARCHED_NAMES_AT_ONCE = 500  # Each is compared with everybody who has its birth date, while other writers wait.
 _NUMBER_PAIRS = 200
 """Pairs of DEA number and National Provider Identifier (NPI) that are matched with accounts in one transaction."""
