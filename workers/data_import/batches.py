@@ -80,13 +80,13 @@ class ReadBatch:
         cell_of: Returns a row's cell in one of our columns, translated by the column map.
         fills: The valid rows as the workers will parse them, if they are fills.
         pharmacies: The pharmacies of these fills.
+        is_asap: Whether the file is an ASAP file, and not a spreadsheet.
     """
 
     file: Path
     header: Sequence[str]
     message: Batch | None = None
     origins: list[SourceRow] = field(default_factory=list)
-    """The source row of each row in the message."""
     refused: list[tuple[SourceRow, str]] = field(default_factory=list)
     bytes_read: int = 0
     name_of: Callable[[str], str] = str
@@ -96,6 +96,7 @@ class ReadBatch:
     cell_of: Callable[[SourceRow, str], str] = lambda _origin, _column: ""
     fills: Sequence[Record] = ()
     pharmacies: Sequence[Pharmacy] = ()
+    is_asap: bool = False
 
     def reason(self, column: str, text: str) -> str:
         """Return the text of an error, prefixed with the vendor's name for its column."""
@@ -154,10 +155,11 @@ class SheetReader:
         Raises:
             Malformed: The file cannot be read, lacks a required column, or has day-first dates without a ``date_format``.
         """
-        # This check does not need the sample, so its rows are not parsed.
-        if ignored := self.survey(file, read_rows=lambda *_: ()).ignored:
+        with self._open_table(file) as (stream, opened):
+            self._sample_checked_rows(file, stream, opened)
+        if ignored := _list_unknown_columns(opened.table):
             print_notice(
-                f"{file}: These columns will not be imported: {', '.join(ignored)}. Use --columns to map them."
+                f"{file}: These columns will not be imported: {', '.join(dict.fromkeys(ignored))}. Use --columns to map them."
             )
 
     def survey(
@@ -169,13 +171,8 @@ class SheetReader:
         """
         with self._open_table(file) as (stream, opened):
             table = opened.table
-            unknown_columns = [name for name in table.unknown if name not in REFUSAL_COLUMNS]
-            if opened.left_out:  # other sheets of a workbook, or other files of an archive
-                print_notice(f"{file}: These sheets or files will not be imported: {'; '.join(opened.left_out)}.")
-            all_rows = table if self.column_map.date_format else self._reject_day_first_dates(table)
-            sample_rows = sample_rows_randomly(self.watch_survey(file, stream, all_rows))
-            batches = read_rows(table, sample_rows) if read_rows else self._read_batches(file, sample_rows, stream)
-            sample = list(batches)
+            sample_rows = self._sample_checked_rows(file, stream, opened)
+            sample = list(read_rows(table, sample_rows) if read_rows else self._read_batches(file, sample_rows, stream))
         # The layout has the vendor's names for our columns, in the same order.
         layout, columns = self.column_map.build_layout(self.sheet)
         absent = [column.name for title, column in zip(layout.columns, columns, strict=True) if title in table.absent]
@@ -184,9 +181,16 @@ class SheetReader:
             self.column_map,
             sample,
             present=[name for name in self.sheet.header if name not in absent or name in self.column_map.defaults],
-            ignored={name: _find_similar_column(name, absent) for name in unknown_columns},
+            ignored={name: _find_similar_column(name, absent) for name in _list_unknown_columns(table)},
             has_refused_rows=any(name in REFUSAL_COLUMNS for name in table.unknown),
         )
+
+    def _sample_checked_rows(self, file: Path, stream: IO[bytes], opened: FoundTable) -> list[Row]:
+        """Print which sheets are left out, read the whole table to check its dates, and return a sample of its rows."""
+        if opened.left_out:
+            print_notice(f"{file}: These sheets or files will not be imported: {'; '.join(opened.left_out)}.")
+        all_rows = opened.table if self.column_map.date_format else self._reject_day_first_dates(opened.table)
+        return sample_rows_randomly(self.watch_survey(file, stream, all_rows))
 
     def _reject_day_first_dates(self, table: Table) -> Iterator[Row]:
         """Yield the rows, checking each one: even the last row may show that the dates of the first would be misread."""
@@ -275,6 +279,10 @@ class SheetReader:
             open_table(stream, [layout], LIMITS) as opened,
         ):
             yield stream, opened
+
+
+def _list_unknown_columns(table: Table) -> list[str]:
+    return [name for name in table.unknown if name not in REFUSAL_COLUMNS]
 
 
 def sample_rows_randomly(rows: Iterable[_T]) -> list[_T]:

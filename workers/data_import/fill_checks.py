@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from functools import cache
-from typing import Any, Final, cast
+from typing import Any, Final
 
 from handlers.program.policy import Policy
 from handlers.switching.fills import check_fill_batch
@@ -27,19 +27,29 @@ from workers.data_import.batches import ReadBatch, SourceRow
 from workers.data_import.profile import EMPTY, UNDERSTOOD, UNUSABLE
 
 _HARMLESS_CASES: Final = frozenset(
-    "R02.length R07.age R08.refills R09.hyphens R10.ingredients R12.year R15 R16 R24.pairs R26.human".split()
+    {
+        "R02.length",  # A long prescription number.
+        "R07.age",  # A patient who is more than 120 years old.
+        "R08.refills",  # More fills than were authorized.
+        "R09.hyphens",  # An NDC with hyphens.
+        "R10.ingredients",  # Misnumbered or unexpected ingredients.
+        "R12.year",  # A supply for more than a year.
+        "R15",  # A value that is too long.
+        "R16",  # More fields than the ASAP version has.
+        "R24.pairs",  # A value without its related field.
+        "R26.human",  # An animal's name for a person.
+    }
 )
-"""These checks warn of a value that is nevertheless stored with its meaning. messages/asap/checks.csv describes each one."""
+"""These checks warn of a value that is nevertheless stored with its meaning."""
 _NO_INGREDIENTS: Final = "R10"
 """This check names DSP07, which marks the fill as a compound. In a table, the column to repair is ``ingredients``."""
+_DOUBTFUL_SPECIES: Final = "R26.species"
 _SEGMENTS: Final = ("PHA", "PAT", "DSP", "PRE", "AIR")
-
 _INGREDIENT_SEGMENT: Final = "CDI"
-_SPECIES_FIELD: Final = 20
-"""The number of the species code, PAT20, within the patient segment."""
-_SPECIES_WARNING: Final = "R26.species"
 _FIELD_POSITIONS: Final = {column: (_SEGMENTS.index(field[:3]), int(field[3:])) for column, field in FIELDS.items()}
 """For each column, the index of its segment in ``_SEGMENTS`` and its field number. For example, PAT07 is ``(1, 7)``."""
+_EXTRA_COLUMNS: Final = COLUMNS[COLUMNS.index(INGREDIENTS) + 1 :]
+"""The columns that have no ASAP field, so that only a spreadsheet can have them."""
 
 _Segments = tuple[Sequence[str], ...]
 
@@ -51,7 +61,7 @@ class _FaultWithCase(Fault):
     case: str = ""
 
 
-class _CachingLedger(ErrorCollector):
+class _CachingCollector(ErrorCollector):
     """Builds each kind of validation error once instead of once per row, and leaves the row's values out of its text."""
 
     def __init__(self, rules: CheckRules) -> None:
@@ -69,7 +79,7 @@ class _CachingLedger(ErrorCollector):
 
 def validate_fill_batch(batch: ReadBatch, message: ImportFills, now: datetime, policy: Policy) -> ReadBatch:
     """Return the batch with its message, and with the errors and warnings that can be found without the database."""
-    records, pharmacies, refused = check_fill_batch(message, now, policy, _CachingLedger)
+    records, pharmacies, refused = check_fill_batch(message, now, policy, _CachingCollector)
     faults = [(batch.origins[refusal.row], FieldFault(refusal.field, "not_valid", refusal.text)) for refusal in refused]
     return replace(
         batch,
@@ -92,34 +102,34 @@ def _iter_warnings(
     for record in records:
         origin = batch.origins[record.line]  # In an import, a record's "line" is its index in the message.
         for fault in pharmacies[record.pharmacy].faults + record.faults:
-            column = _find_column(fault.segment, fault.field)
-            case = cast("_FaultWithCase", fault).case
-            if case == _SPECIES_WARNING and not record.pat[_SPECIES_FIELD]:
-                column = "patient.animal_name"  # Without a species, the name alone made this an animal's fill.
-            elif case == _NO_INGREDIENTS:
-                column = INGREDIENTS
-            cell_state = _classify_cell(column, case, record, pharmacies)
-            yield origin, _build_warning(column, case, cell_state)
+            assert isinstance(fault, _FaultWithCase)
+            column, cell_state = _blame_cell(fault, _list_segments(record, pharmacies))
+            yield origin, _build_warning(column, fault.case, cell_state)
 
 
-@cache
-def _find_column(segment: str | None, field: str | None) -> str:
-    return INGREDIENTS if segment == _INGREDIENT_SEGMENT else JSON_NAMES.get(field or "", "")
+def _blame_cell(fault: _FaultWithCase, segments: _Segments) -> tuple[str, str]:
+    """Return the column that caused a warning, and whether its cell counts as understood, empty or unusable."""
+    if fault.case == _NO_INGREDIENTS:
+        return INGREDIENTS, EMPTY
+    if fault.case == _DOUBTFUL_SPECIES:
+        return _blame_species(segments)
+    column = INGREDIENTS if fault.segment == _INGREDIENT_SEGMENT else JSON_NAMES.get(fault.field or "", "")
+    if column in _FIELD_POSITIONS and not _get_value(segments, column):
+        return column, EMPTY
+    return column, UNDERSTOOD if fault.case in _HARMLESS_CASES else UNUSABLE
 
 
-def _classify_cell(column: str, case: str, record: Record, pharmacies: Sequence[Pharmacy]) -> str:
-    """Return whether the cell that caused a warning counts as understood, empty or unusable."""
-    if case == _NO_INGREDIENTS:
-        return EMPTY
-    if column in _FIELD_POSITIONS:
-        segment_index, field_number = _FIELD_POSITIONS[column]
-        value = _list_segments(record, pharmacies)[segment_index][field_number]
-        if not value:
-            return EMPTY
-        # The warning is harmless if the name alone identified an animal, or if the nonstandard species still means one.
-        if case == _SPECIES_WARNING and (column != "patient.species" or resolve_species(value, "") == ANIMAL):
-            return UNDERSTOOD
-    return UNDERSTOOD if case in _HARMLESS_CASES else UNUSABLE
+def _blame_species(segments: _Segments) -> tuple[str, str]:
+    """Explain why a patient was recorded as an animal without the standard species code."""
+    if species := _get_value(segments, "patient.species"):
+        return "patient.species", UNDERSTOOD if resolve_species(species, "") == ANIMAL else UNUSABLE
+    # Without a species, the name alone made this an animal's fill.
+    return "patient.animal_name", UNDERSTOOD if _get_value(segments, "patient.animal_name") else EMPTY
+
+
+def _get_value(segments: _Segments, column: str) -> str:
+    segment_index, field_number = _FIELD_POSITIONS[column]
+    return segments[segment_index][field_number]
 
 
 @cache
@@ -134,23 +144,35 @@ def _count_empty_cells(
 ) -> Mapping[str, int]:
     """Return for each column how many of the records have no value in it."""
     empty_counts = dict.fromkeys(COLUMNS, len(records))
-    if not records:
-        return empty_counts
-    # Transpose twice, first by segment and then by field, so that ``count`` does the work for each cell.
-    # Older versions of ASAP have fewer fields, and a segment may have too many.
-    by_segment = zip(*(_list_segments(record, pharmacies) for record in records), strict=True)
-    empty_by_field = [[values.count("") for values in zip(*segments, strict=False)] for segments in by_segment]
-    for column, (segment_index, field_number) in _FIELD_POSITIONS.items():
-        if field_number < len(empty_by_field[segment_index]):
-            empty_counts[column] = empty_by_field[segment_index][field_number]
-    empty_counts[INGREDIENTS] = sum(not record.cdi for record in records)
-    # A batch from an ASAP file has no header of its own, and is given the ``COLUMNS`` object itself.
-    is_spreadsheet = batch.header is not COLUMNS
-    if is_spreadsheet:  # The columns after the ingredients have no ASAP field, so count them in the source rows.
-        for column in COLUMNS[COLUMNS.index(INGREDIENTS) + 1 :]:
-            heading_in_file = batch.name_of(column)  # The previous system may have exported it under another name.
-            if heading_in_file in batch.header:
-                index = batch.header.index(heading_in_file)
-                # ``origins`` has the source rows, and a record's ``line`` is its index among them.
-                empty_counts[column] = sum(not batch.origins[record.line].cells[index] for record in records)
+    if records:
+        empty_counts |= _count_empty_asap_fields([_list_segments(record, pharmacies) for record in records])
+        empty_counts[INGREDIENTS] = sum(not record.cdi for record in records)
+        if not batch.is_asap:
+            empty_counts |= _count_empty_extra_columns(batch, records)
+    return empty_counts
+
+
+def _count_empty_asap_fields(rows: Sequence[_Segments]) -> dict[str, int]:
+    """Count the columns whose field all rows have. Older versions of ASAP have fewer fields."""
+    counts_by_segment = [_count_empty_by_field(segments) for segments in zip(*rows, strict=True)]
+    return {
+        column: counts_by_segment[segment_index][field_number]
+        for column, (segment_index, field_number) in _FIELD_POSITIONS.items()
+        if field_number < len(counts_by_segment[segment_index])
+    }
+
+
+def _count_empty_by_field(segments: Sequence[Sequence[str]]) -> list[int]:
+    """Return ``[0, 2]`` for ``[("a", ""), ("b", "")]``. Transposing and ``count`` are much faster than a loop over cells."""
+    return [values.count("") for values in zip(*segments, strict=False)]
+
+
+def _count_empty_extra_columns(batch: ReadBatch, records: Sequence[Record]) -> dict[str, int]:
+    """Count the extra columns that a spreadsheet has. The records lack them, so they are read from the source rows."""
+    empty_counts = {}
+    for column in _EXTRA_COLUMNS:
+        vendor_name = batch.name_of(column)
+        if vendor_name in batch.header:
+            index = batch.header.index(vendor_name)
+            empty_counts[column] = sum(not batch.origins[record.line].cells[index] for record in records)
     return empty_counts

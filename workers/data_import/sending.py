@@ -4,8 +4,7 @@ The small tables are compared with the database in every run, because it may hav
 
 For fills and reviews, a batch's message ID is the hash of its content. The workers handle each ID once and repeat their first
 reply for a duplicate, so running an interrupted import again continues it. Each reply has ``seq``, the increasing sequence number
-that the message got when it was first handled, which shows whether the reply is new. If other fills have been imported since,
-they may have replaced these, so the run then sends all of its batches a second time.
+that the message got when it was first handled, which shows whether the reply is new.
 """
 
 from __future__ import annotations
@@ -22,6 +21,7 @@ from workers.client import Publisher, new_message_id
 from workers.command_support.files import warn_if_no_reply
 from workers.data_import.sent_fills import SentFills
 
+_ACCEPTED = ("accepted", "partly_accepted")
 _PERMISSION_ERROR = (
     'This broker user does not have permission to import. Add "import.*" to its message types in '
     'PMP_PUBLISHERS, because "*" does not include imports.'
@@ -33,8 +33,34 @@ _BROKER_ADVICE = (
 
 
 @dataclass(slots=True)
+class _SecondPass:
+    """Decides whether a run must send its fills a second time.
+
+    For example, an operator imports file A, then B, and then A again. The last run gets only the old replies for A, although
+    B may have replaced its fills. Without B, the newest batch of fills is one of A's own, and nothing needs to be repeated.
+    """
+
+    foreign_fills_seq: int | None = None
+    """The newest batch of fills before this run, unless there is none, or it has turned out to be in the run's own files."""
+    has_skipped_fills: bool = False
+    has_begun: bool = False
+
+    @property
+    def is_needed(self) -> bool:
+        return self.has_skipped_fills and self.foreign_fills_seq is not None and not self.has_begun
+
+    def record_old_reply(self, seq: int) -> None:
+        if seq == self.foreign_fills_seq:
+            self.foreign_fills_seq = None
+
+
+@dataclass(slots=True)
 class BatchSender:
-    """Sends the batches of one run of an import."""
+    """Sends the batches of one run of an import.
+
+    Call ``start``, and then ``send`` for each batch. If ``must_repeat`` is true after the last one, call ``begin_repetition``
+    and send them all again.
+    """
 
     publisher: Publisher
     timeout_seconds: float
@@ -46,10 +72,7 @@ class BatchSender:
     """The pharmacies, dates and extract times of the fills that were sent."""
     skipped_rows: int = 0
     """How many accepted rows were not applied, because an earlier run had handled their batch."""
-    _foreign_fills_seq: int = 0
-    """The last batch of fills before this run, until it turns out to be one of the run's own."""
-    _has_skipped_fills: bool = False
-    _is_repeating: bool = False
+    _second_pass: _SecondPass = field(default_factory=_SecondPass)
 
     async def start(self, started: ImportStarted) -> None:
         """Record the start of the import.
@@ -60,17 +83,16 @@ class BatchSender:
         answer = await send_import_message(self.publisher, started, self.timeout_seconds)
         result = StartedImport.model_validate(answer.result)
         self._last_seq = self.started_seq = result.seq
-        self._foreign_fills_seq = result.last_fills_seq
+        self._second_pass.foreign_fills_seq = result.last_fills_seq or None
 
     @property
     def must_repeat(self) -> bool:
-        """Return whether fills were skipped that another file may have replaced. Ask this after the last batch."""
-        return self._has_skipped_fills and self._foreign_fills_seq > 0
+        """Return whether fills were skipped that another file may have replaced."""
+        return self._second_pass.is_needed
 
     def begin_repetition(self) -> None:
         """Have the workers apply each batch that is sent from now on, even if they have handled it before."""
-        self._is_repeating = True
-        self._has_skipped_fills = False
+        self._second_pass.has_begun = True
         self.skipped_rows = 0
         self.fills = SentFills()
 
@@ -84,39 +106,47 @@ class BatchSender:
         if isinstance(batch, ImportFills):
             batch = self.fills.link_to_extract(batch)
         result = await self._send_batch(batch)
-        # ``contained`` has the batch's pharmacies, dates and extract time.
         if isinstance(batch, ImportFills) and result.contained is not None:
             self.fills.add(batch, result.contained, result.seq)
         return result
 
     async def _send_batch(self, batch: Batch) -> ImportedRows:
-        if self._is_repeating:
-            return await self._send_anew(batch.model_copy(update={"keeps_voids_before_seq": self.started_seq}))
-        if batch.can_warning_lapse:
+        if self._second_pass.has_begun:
+            return await self._send_anew(self._keep_earlier_voids(batch))
+        if _is_compared_in_every_run(batch):
             return await self._send_anew(batch)
+        return await self._send_or_skip(batch)
+
+    def _keep_earlier_voids(self, batch: Batch) -> Batch:
+        """Return a batch that, when it is applied again, does not bring back the fills that were voided before this run."""
+        return batch.model_copy(update={"keeps_voids_before_seq": self.started_seq})
+
+    async def _send_or_skip(self, batch: Batch) -> ImportedRows:
+        """Send a batch under the hash of its content. That ID would get a failed or outdated reply forever."""
+        answer = await self._ask_by_content_hash(batch)
+        if answer.status not in _ACCEPTED:
+            return await self._send_anew(batch)
+        result = ImportedRows.model_validate(answer.result)
+        is_new_reply = result.seq > self._last_seq
+        if is_new_reply:
+            self._last_seq = result.seq
+            return result
+        self._second_pass.record_old_reply(result.seq)
+        return await self._send_anew(batch) if _is_outdated(batch, result) else self._skip(batch, result)
+
+    async def _ask_by_content_hash(self, batch: Batch) -> Answer:
         body, content_type = encode(batch)
         message_id = f"{batch.kind}-{hashlib.sha256(body).hexdigest()}"
-        # This prints a notice if the reply takes more than a few seconds. It catches no errors.
         with warn_if_no_reply(batch.kind, self.timeout_seconds):
-            answer = await self.publisher.ask_body(
+            return await self.publisher.ask_body(
                 batch.kind, body, content_type=content_type, timeout_seconds=self.timeout_seconds, message_id=message_id
             )
-        if answer.status in ("accepted", "partly_accepted"):
-            result = ImportedRows.model_validate(answer.result)
-            if result.seq > self._last_seq:
-                self._last_seq = result.seq
-                return result
-            if result.seq == self._foreign_fills_seq:
-                self._foreign_fills_seq = 0
-            if not _is_outdated(batch, result):
-                return self._skip(batch, result)
-        return await self._send_anew(batch)  # The same ID would get the failed or outdated reply forever.
 
     def _skip(self, batch: Batch, earlier_result: ImportedRows) -> ImportedRows:
         """Count the rows that an earlier run accepted as repeated."""
         row_count = earlier_result.stored + earlier_result.repeated
         self.skipped_rows += row_count
-        self._has_skipped_fills |= isinstance(batch, ImportFills)
+        self._second_pass.has_skipped_fills |= isinstance(batch, ImportFills)
         return earlier_result.model_copy(update={"stored": 0, "repeated": row_count})
 
     async def _send_anew(self, batch: Batch) -> ImportedRows:
@@ -125,6 +155,11 @@ class BatchSender:
         result = ImportedRows.model_validate(answer.result)
         self._last_seq = result.seq
         return result
+
+
+def _is_compared_in_every_run(batch: Batch) -> bool:
+    """Return whether the reply describes the present state of the database, so that an old one is of no use."""
+    return batch.can_warning_lapse
 
 
 def _is_outdated(batch: Batch, result: ImportedRows) -> bool:
@@ -144,14 +179,13 @@ async def send_import_message(publisher: Publisher, message: Message, timeout_se
         Invalid: The message had no effect.
     """
     try:
-        # This prints a notice if the reply takes more than a few seconds. It catches no errors.
         with warn_if_no_reply(message.kind, timeout_seconds):
             answer = await publisher.ask(message, message_id=new_message_id(), timeout_seconds=timeout_seconds)
     except NotAuthorised:
         raise NotAuthorised(f"RabbitMQ does not let this broker user send {message.kind}. {_BROKER_ADVICE}") from None
     if answer.code == NotAuthorised.code:
         raise NotAuthorised(_PERMISSION_ERROR)
-    if answer.status not in ("accepted", "partly_accepted"):
+    if answer.status not in _ACCEPTED:
         raise Invalid(
             f"{message.kind} has the status `{answer.status}`: {answer.text} See `pmp trace {answer.message_id}`."
         )

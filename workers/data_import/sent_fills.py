@@ -24,6 +24,29 @@ from messages.import_ import (
 
 
 @dataclass(slots=True)
+class _UntimedBatches:
+    """The spreadsheet batches that had no extract time."""
+
+    seqs: list[int] = field(default_factory=list)
+    """The exact numbers, for the comparison at the end."""
+    ranges: list[BatchRange] = field(default_factory=list)
+    """The compact form that each further batch carries. A range can include other messages."""
+
+    def add(self, seq: int) -> None:
+        """Add a batch. If there are then too many ranges, join the two that have the fewest other messages between them."""
+        self.seqs.append(seq)
+        self.ranges.append(BatchRange(first_seq=seq, last_seq=seq))
+        self.ranges.sort(key=attrgetter("first_seq"))
+        if len(self.ranges) <= BATCH_RANGES_MAX:
+            return
+        gaps = [later.first_seq - earlier.last_seq for earlier, later in pairwise(self.ranges)]
+        index = gaps.index(min(gaps))
+        earlier, later = self.ranges[index : index + 2]
+        last_seq = max(earlier.last_seq, later.last_seq)
+        self.ranges[index : index + 2] = [BatchRange(first_seq=earlier.first_seq, last_seq=last_seq)]
+
+
+@dataclass(slots=True)
 class SentFills:
     """The extract times of a run's batches, and the pharmacies and dates in its spreadsheets.
 
@@ -32,26 +55,23 @@ class SentFills:
 
     periods: tuple[FillPeriod, ...] = ()
     _dispensers: set[str] = field(default_factory=set)
-    _times: set[datetime] = field(default_factory=set)
-    """The earliest and the latest extract time."""
-    _untimed_seqs: list[int] = field(default_factory=list)
-    """The sequence numbers of the spreadsheet batches that had no extract time."""
-    _untimed_ranges: list[BatchRange] = field(default_factory=list)
-    """The same batches in the compact form that each further batch carries."""
+    _earliest_at: datetime | None = None
+    _latest_at: datetime | None = None
+    _untimed: _UntimedBatches = field(default_factory=_UntimedBatches)
 
     def link_to_extract(self, batch: ImportFills) -> ImportFills:
         """Return a batch that names the earlier batches of its extract, unless its time or its own list identifies them.
 
         A resumed run receives the same message numbers as the first run, so it builds the same batches.
         """
-        if batch.extracted_at is not None or batch.earlier_batches or not self._untimed_ranges:
+        if batch.extracted_at is not None or batch.earlier_batches or not self._untimed.ranges:
             return batch
-        return batch.model_copy(update={"earlier_batches": tuple(self._untimed_ranges)})
+        return batch.model_copy(update={"earlier_batches": tuple(self._untimed.ranges)})
 
     def add(self, batch: ImportFills, contained: FillsContained, seq: int) -> None:
         """Note a batch that was handled as the message ``seq``."""
-        times = {*self._times, contained.extracted_at}
-        self._times = {min(times), max(times)}
+        self._earliest_at = min(self._earliest_at or contained.extracted_at, contained.extracted_at)
+        self._latest_at = max(self._latest_at or contained.extracted_at, contained.extracted_at)
         # Rows that we converted from a spreadsheet have our own delimiters.
         is_spreadsheet = (batch.separator, batch.terminator) == (fill_columns.SEPARATOR, fill_columns.TERMINATOR)
         if is_spreadsheet:
@@ -59,33 +79,25 @@ class SentFills:
             self.periods = joined_periods((period.first_on, period.last_on) for period in all_periods)
             self._dispensers.update(contained.dispensers)
             if batch.extracted_at is None:
-                self._untimed_seqs.append(seq)
-                _add_to_ranges(self._untimed_ranges, seq)
+                self._untimed.add(seq)
 
     def all_have_extract_time(self, extracted_at: datetime) -> bool:
         """Tell whether every fill was stored with this time."""
-        return self._times <= {extracted_at}
+        return {self._earliest_at, self._latest_at} <= {extracted_at, None}
 
     def comparison(self, *, before_seq: int) -> ImportComparison:
         """Return the message that asks which fills the database already had for the same pharmacies and dates."""
         return ImportComparison(
-            # Batches without an extract time are identified by ``batch_seqs`` and the time that was assigned to the last one.
-            extracted_at=max(self._times) if self._untimed_seqs else min(self._times),
+            extracted_at=self._find_extract_time(),
             periods=self.periods,
             dispensers=tuple(sorted(self._dispensers)),
-            batch_seqs=tuple(self._untimed_seqs),
+            batch_seqs=tuple(self._untimed.seqs),
             before_seq=before_seq,
         )
 
-
-def _add_to_ranges(ranges: list[BatchRange], seq: int) -> None:
-    """Add a batch. If there are then too many ranges, join the two that have the fewest other messages between them."""
-    ranges.append(BatchRange(first_seq=seq, last_seq=seq))
-    ranges.sort(key=attrgetter("first_seq"))
-    if len(ranges) <= BATCH_RANGES_MAX:
-        return
-    gaps = [later.first_seq - earlier.last_seq for earlier, later in pairwise(ranges)]
-    index = gaps.index(min(gaps))
-    earlier, later = ranges[index : index + 2]
-    last_seq = max(earlier.last_seq, later.last_seq)
-    ranges[index : index + 2] = [BatchRange(first_seq=earlier.first_seq, last_seq=last_seq)]
+    def _find_extract_time(self) -> datetime:
+        """Return the time before which a stored fill counts as part of an older extract."""
+        assert self._earliest_at is not None and self._latest_at is not None
+        # Untimed batches are recognized by their numbers, and the time that was assigned to the last one counts.
+        # Otherwise only the earliest time excludes all the rows of this run.
+        return self._latest_at if self._untimed.seqs else self._earliest_at
