@@ -22,7 +22,7 @@ from tests.portal.in_process import portal_in
 from tests.portal.patients import BORN_ON, fills
 from tests.portal.people import ADMINISTRATOR, DELEGATE, OFFICER, made_up
 from tests.unit.workers.cli.conftest import pmp, site
-from workers.local.up import with_portal
+from workers.local.site_settings import with_portal
 from workers.portal.app import portal_app
 from workers.portal.cookies import BrowserSecret
 from workers.portal.launch import ehr as ehr_client

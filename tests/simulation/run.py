@@ -37,7 +37,8 @@ from tests.simulation.story.cast import Cast
 from tests.simulation.story.script import Script
 from workers.factory import build_management_client
 from workers.local.private import Say
-from workers.local.up import prepare_site, start_in_thread, with_broker
+from workers.local.site_broker import running_broker, start_in_thread
+from workers.local.up import prepare_site
 from workers.settings import Settings
 
 COVERED_DAYS = 8
@@ -78,7 +79,7 @@ async def simulate(
     )
     say(f"All people and patients are made up. The emails, the log and the database stay in {log.parent}.")
     async with AsyncExitStack() as stack:
-        placed = await stack.enter_async_context(with_broker(settings, say))
+        placed = await stack.enter_async_context(running_broker(settings, say))
         own = await stack.enter_async_context(own_vhost(month_settings(placed, log.parent)))
         if postgres:
             url = await stack.enter_async_context(own_postgres(say))

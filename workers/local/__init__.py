@@ -16,7 +16,7 @@ Words with a special meaning:
 
 Read the main modules in this order:
 
-1. ``up.py`` has the whole sequence.
+1. ``up.py`` has the whole sequence. ``site_broker.py`` gives it a broker, and ``site_settings.py`` its addresses.
 2. ``rabbitmq.py`` finds or starts RabbitMQ, either in Docker (``container.py``) or with a script in ``scripts/``
    (``private.py``).
 3. ``keys.py`` and ``site_file.py`` write the site's files.

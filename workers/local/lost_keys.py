@@ -15,16 +15,12 @@ from workers.settings.warnings import IF_KEY_LOST
 
 
 async def refuse_lost_key_files(store: Store, settings: Settings, local: Path, say: Say) -> None:
-    """Check the folder before a sealing key is made. A key that stored data does not need is replaced with a warning.
+    """Check the folder before a sealing key is made. If a lost one is not needed, only warn that it will be replaced.
 
     Raises:
         Misconfigured: the store needs the sealing key or the audit key of the folder, and the settings have no other one.
     """
-    missing_files = {}
-    if not settings.sealing_keys and not (local / SEALING_KEY).exists():
-        missing_files[key_uses.SEALING_SETTING] = local / SEALING_KEY
-    if not settings.audit_keys:
-        missing_files[key_uses.AUDIT_SETTING] = local / AUDIT_KEY
+    missing_files = _list_missing_files(settings, local)
     if not missing_files:
         return
     for use in await store.read(lambda tx: key_uses.load_key_uses(tx, settings)):
@@ -39,3 +35,15 @@ async def refuse_lost_key_files(store: Store, settings: Settings, local: Path, s
             "not need the old key, but passwords in queued messages and the journal's change records may. "
             "Clients need the new public key."
         )
+
+
+def _list_missing_files(settings: Settings, key_folder: Path) -> dict[str, Path]:
+    """Return the folder's missing key files, by the setting that has no key without them."""
+    missing_files = {}
+    if not settings.sealing_keys and not (key_folder / SEALING_KEY).exists():
+        missing_files[key_uses.SEALING_SETTING] = key_folder / SEALING_KEY
+    if (
+        not settings.audit_keys
+    ):  # Unlike the sealing key, the folder's audit key has already been loaded into the settings.
+        missing_files[key_uses.AUDIT_SETTING] = key_folder / AUDIT_KEY
+    return missing_files

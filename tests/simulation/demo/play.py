@@ -32,7 +32,8 @@ from tests.simulation.story.desk import STAFF
 from tests.simulation.story.script import FIRST_DAY, Script, moment
 from workers import factory
 from workers.local.private import Say
-from workers.local.up import prepare_site, with_broker
+from workers.local.site_broker import running_broker
+from workers.local.up import prepare_site
 from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import Settings
 
@@ -61,7 +62,7 @@ async def run_demo(say: Say, settings: Settings, *, size: Day | None = None, fol
     say("update a database and send emails. All people are made up, and the emails only go to a folder.")
     say("")
     async with AsyncExitStack() as stack:
-        placed = await stack.enter_async_context(with_broker(settings, say))
+        placed = await stack.enter_async_context(running_broker(settings, say))
         own = await stack.enter_async_context(own_vhost(month_settings(placed, folder)))
         programme = own.programme.model_copy(update={"defer_seconds": 1})  # what waits is tried again soon
         site = await stack.enter_async_context(

@@ -30,14 +30,16 @@ async def claim(*, why: ReasonOption, json: AsJson = False) -> int:
 
     Exit code 1: workers are still running. Nothing was changed.
     """
-    from workers.local.up import with_broker  # noqa: PLC0415 - it loads every role
+    from workers.local.site_broker import running_broker  # noqa: PLC0415 - it loads slowly
 
     settings = load_site_settings()
     broker_folder = LOCAL / "rabbitmq"  # It exists only on a local development site, which runs its own broker.
     operator_decision = build_decision(settings, why)
     # If `pmp up` refused to start, its local broker stopped with it and must be started again.
     broker = (
-        with_broker(settings, print_notice, data_dir=broker_folder) if broker_folder.is_dir() else nullcontext(settings)
+        running_broker(settings, print_notice, data_dir=broker_folder)
+        if broker_folder.is_dir()
+        else nullcontext(settings)
     )
     async with broker as broker_settings:
         return await _assign_virtual_host(broker_settings, operator_decision, json=json)

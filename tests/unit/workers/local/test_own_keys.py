@@ -17,7 +17,7 @@ from workers import factory
 from workers.local.lost_keys import refuse_lost_key_files
 from workers.local.sample_account import add_test_account
 from workers.local.site_file import with_running_site_settings
-from workers.local.up import with_own_keys
+from workers.local.up import prepare_store_keys
 from workers.settings import load_settings
 from workers.settings.warnings import list_warnings
 
@@ -36,10 +36,10 @@ def keys_of(settings):
 @pytest.mark.parametrize("store", [".local/pmp.db", "elsewhere.db"])
 async def test_a_new_site_has_keys_that_commands_and_the_next_run_find(store):
     settings = load_settings(store=store)
-    site = await with_own_keys(settings)
+    site = await prepare_store_keys(settings)
     assert list_warnings(site) == []
     assert list(site.keys_of_reports()) == ["local"]
-    assert keys_of(site) == keys_of(with_running_site_settings(settings)) == keys_of(await with_own_keys(settings))
+    assert keys_of(site) == keys_of(with_running_site_settings(settings)) == keys_of(await prepare_store_keys(settings))
     files = list(Path(".local").glob("*-key"))
     assert len({file.read_text() for file in files}) == 2
     assert {stat.S_IMODE(file.stat().st_mode) for file in files} == {0o600}
@@ -51,42 +51,42 @@ async def test_a_site_with_an_audit_trail_gets_no_new_key():
         await store.migrate()
         entries = [audit.AuditEntry("operator:ana", "pause", "done")]
         await store.write(lambda tx: audit.append(tx, entries, now=factory.now(), keys=settings.keys_of_audit()))
-    assert keys_of(await with_own_keys(settings)) == keys_of(settings)
+    assert keys_of(await prepare_store_keys(settings)) == keys_of(settings)
 
 
 async def test_a_site_with_its_own_broker_gets_no_key():
     settings = load_settings(amqp_url="amqp://127.0.0.1/")
-    assert keys_of(await with_own_keys(settings)) == keys_of(settings)
+    assert keys_of(await prepare_store_keys(settings)) == keys_of(settings)
 
 
 async def test_another_site_does_not_take_the_keys_of_the_folder():
-    await with_own_keys(load_settings())
+    await prepare_store_keys(load_settings())
     other = load_settings(store="other.db", sealing_keys={"k1": SEALING_KEY})
     assert keys_of(with_running_site_settings(other)) == keys_of(other)
 
 
 async def test_a_key_that_is_set_later_is_used_and_the_old_one_still_reads():
-    await with_own_keys(load_settings())
+    await prepare_store_keys(load_settings())
     site = with_running_site_settings(load_settings(audit_keys={"k2": SEALING_KEY}, report_keys={"k2": SEALING_KEY}))
     assert list(site.audit_keys) == list(site.report_keys) == ["k2", "local"]
 
 
 async def test_a_damaged_key_is_not_replaced():
-    await with_own_keys(load_settings())
+    await prepare_store_keys(load_settings())
     Path(".local/report-key").write_bytes(b"\xff")
     with pytest.raises(Misconfigured, match="report-key"):
-        await with_own_keys(load_settings())
+        await prepare_store_keys(load_settings())
 
 
 async def test_a_damaged_sealing_key_is_to_be_restored():
-    await with_own_keys(load_settings())
+    await prepare_store_keys(load_settings())
     Path(".local/sealing-key").write_text("cut")
     with pytest.raises(Misconfigured, match=r"sealing-key does not contain a valid key\. Restore it"):
         with_running_site_settings(load_settings())
 
 
 async def test_a_sealing_key_is_made_anew_only_if_nothing_stored_needs_it_and_never_silently():
-    site, said = await with_own_keys(load_settings()), []
+    site, said = await prepare_store_keys(load_settings()), []
     async with factory.open_store(site) as store:
         await refuse_lost_key_files(store, site, Path(".local"), said.append)
         assert said == []
@@ -99,7 +99,7 @@ async def test_a_sealing_key_is_made_anew_only_if_nothing_stored_needs_it_and_ne
 
 
 async def test_a_lost_audit_key_is_named_by_its_file():
-    keys = (await with_own_keys(load_settings())).keys_of_audit()
+    keys = (await prepare_store_keys(load_settings())).keys_of_audit()
     async with factory.open_store(load_settings()) as store:
         await store.write(lambda tx: audit.begin_key(tx, now=factory.now(), keys=keys))
         await store.write(
@@ -107,7 +107,7 @@ async def test_a_lost_audit_key_is_named_by_its_file():
         )
         Path(".local/audit-key").unlink()
         with pytest.raises(Misconfigured, match="audit-key is missing"):
-            await refuse_lost_key_files(store, await with_own_keys(load_settings()), Path(".local"), print)
+            await refuse_lost_key_files(store, await prepare_store_keys(load_settings()), Path(".local"), print)
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from tests.helpers.databases import sqlite_store
 from tests.helpers.records import NOW, bring, record
 from workers.local.sample_account import add_test_account
 from workers.local.sample_site import is_new_store
-from workers.local.up import with_portal
+from workers.local.site_settings import with_portal
 from workers.server_common.serve import open_listener
 from workers.settings import load_settings
 

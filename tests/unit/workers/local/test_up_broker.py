@@ -10,7 +10,7 @@ import pytest
 
 from messages.errors import BrokerAway
 from workers.broker.queue_depths import Depth
-from workers.local import up
+from workers.local import site_broker
 from workers.local.private import Say
 from workers.local.rabbitmq import Broker
 from workers.settings import Settings
@@ -51,9 +51,9 @@ async def test_what_goes_with_a_broker_is_told(
         return depths
 
     monkeypatch.delenv("PMP_AMQP_URL", raising=False)
-    monkeypatch.setattr(up, "private_rabbitmq", private_rabbitmq)
-    monkeypatch.setattr(up, "depths", empty_queues)
-    async with up.with_broker(Settings(), lines.append, data_dir=tmp_path):
+    monkeypatch.setattr(site_broker, "private_rabbitmq", private_rabbitmq)
+    monkeypatch.setattr(site_broker, "depths", empty_queues)
+    async with site_broker.running_broker(Settings(), lines.append, data_dir=tmp_path):
         assert lines == []
     assert lines[-1] == "ended"
     assert [wanted in line for wanted, line in zip(said, lines, strict=False)] == [True] * (len(lines) - 1)

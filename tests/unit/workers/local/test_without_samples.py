@@ -9,7 +9,7 @@ from tests.helpers.records import NOW
 from workers.local.example_drugs import start_with_examples
 from workers.local.sample_account import add_test_account
 from workers.local.sample_site import is_new_store
-from workers.local.site_file import write_site_file
+from workers.local.site_file import temporary_site_file
 from workers.local.without_samples import is_without_samples, rule_out_samples
 from workers.settings import load_settings
 
@@ -38,5 +38,5 @@ async def test_a_store_with_samples_is_refused(tmp_path, add):
 
 
 def test_clients_are_told_of_no_test_account(tmp_path):
-    with write_site_file(load_settings(), ("local", "key"), tmp_path, has_test_account=False) as file:
+    with temporary_site_file(load_settings(), ("local", "key"), tmp_path, has_test_account=False) as file:
         assert "TEST_ACCOUNT" not in file.read_text()
