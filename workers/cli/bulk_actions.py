@@ -4,21 +4,72 @@ from __future__ import annotations
 
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from typing import TYPE_CHECKING
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, NamedTuple
 
 from messages.errors import PmpError
 from messages.values.operators import build_app_id
 from store.contract import Store
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, load_site_settings, store_to_change
-from workers.cli.output import ProgressBar, print_json, print_line, progress_bar
-from workers.command_support.errors import WrongUse as WrongUse  # noqa: PLC0414 - the commands import it from here
+from workers.cli.output import print_json, print_line, progress_bar
+from workers.command_support.errors import WrongUse
 from workers.command_support.terminal import print_notice
-from workers.factory import build_operator, now
-from workers.operator_tools.operator_actions import Action, Decision, ExtraArguments
+from workers.factory import build_operator, build_programme, now
+from workers.operator_tools.operator_actions import DISCARD, Action, Decision, ExtraArguments
 from workers.settings import Settings
 
 if TYPE_CHECKING:
-    from workers.operator_tools.discards import Discarder
+    from workers.operator_tools.discards import Audience
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Selection:
+    """The rows that an operator has chosen, either by number or with ``--all-matching``."""
+
+    numbers: Sequence[int] = ()
+    find_matching: Callable[[Store], Awaitable[Sequence[int]]] | None = None
+    """Returns the numbers of all rows that match the filters. None without ``--all-matching``."""
+    has_filters: bool = False
+
+    def check(self) -> None:
+        """Raise ``WrongUse`` unless the rows are chosen in exactly one of the two ways."""
+        is_all_matching = self.find_matching is not None
+        if bool(self.numbers) == is_all_matching:
+            raise WrongUse("Specify either numbers or --all-matching.")
+        if self.numbers and self.has_filters:
+            raise WrongUse("Filters can only be used with --all-matching, not with numbers.")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BulkOptions:
+    """The options that all these commands share."""
+
+    reason: str
+    dry_run: bool
+    json: bool
+
+
+class BulkResult(NamedTuple):
+    """The numbers of the rows that an action has changed, and of those whose state did not allow it."""
+
+    changed: Sequence[int]
+    skipped: Sequence[int]
+
+    @property
+    def exit_code(self) -> int:
+        """Return a failure if any row was skipped."""
+        return EXIT_FAILURE if self.skipped else EXIT_OK
+
+
+class _SelectedRows(NamedTuple):
+    store: Store
+    numbers: Sequence[int]
+    decision: Decision
+
+    def build_result(self, changed: Sequence[int]) -> BulkResult:
+        changed_set = set(changed)
+        return BulkResult(changed, skipped=[number for number in self.numbers if number not in changed_set])
 
 
 def build_decision(settings: Settings, reason: str) -> Decision:
@@ -37,96 +88,84 @@ def build_operator_app_id(settings: Settings) -> str:
     return build_app_id(settings.operator, f"uid:{os.getuid()}")
 
 
-async def apply_operator_action(
-    action: Action,
-    numbers: Sequence[int],
-    matching: Callable[[Store], Awaitable[Sequence[int]]] | None,
-    *,
-    words: tuple[str, str],
-    has_filters: bool,
-    reason: str,
-    dry_run: bool,
-    json: bool,
-    extra: ExtraArguments = lambda _: {},
-    build_discarder: Callable[[Store], Discarder] | None = None,
-) -> tuple[int, Sequence[int]]:
-    """Apply an operator's action to rows and print the result. Return the exit code and the numbers of the changed rows.
-
-    Args:
-        action: The action, such as replaying dead letters.
-        numbers: The numbers of the rows that the operator names.
-        matching: Returns the numbers of all rows that match the filters. None without ``--all-matching``.
-        words: The action's past participle (``replayed``), and the JSON key for the rows whose state did not allow it.
-        has_filters: Whether the operator gave filters.
-        reason: The operator's reason.
-        dry_run: Whether to print only what would happen.
-        json: Whether to print JSON.
-        extra: Returns additional arguments of the action for the first row, the second row, and so on.
-        build_discarder: Returns what performs the action instead, if it discards dead letters.
+async def apply_to_rows(
+    action: Action, selection: Selection, options: BulkOptions, extra: ExtraArguments = lambda _: {}
+) -> BulkResult:
+    """Apply an action to the selected rows, and print the result. ``extra`` gives each row's additional arguments.
 
     Raises:
         WrongUse: The options conflict, or there is no reason.
     """
-    _check_selection(numbers, is_all_matching=matching is not None, has_filters=has_filters)
-    settings = load_site_settings()
-    operator_decision = build_decision(settings, reason)
-    participle, skipped_key = words
-    async with store_to_change(settings, dry_run=dry_run) as store:
-        selected = await matching(store) if matching else numbers
-        discarder = build_discarder(store) if build_discarder else None
-        if dry_run and not discarder:
-            changed = await action.find_eligible(store, selected)
+    async with _open_rows(selection, options) as rows:
+        if options.dry_run:
+            changed = await action.find_eligible(rows.store, rows.numbers)
         else:
-            if discarder:
-                outcomes = discarder.perform(selected, operator_decision)
-            else:
-                outcomes = action.perform(store, selected, operator_decision, extra)
-            with progress_bar(action.name.capitalize(), len(selected), quiet=json) as bar:
-                changed = await _collect_changed_rows(outcomes, bar, total=len(selected), participle=participle)
-    changed_set = set(changed)
-    skipped = [number for number in selected if number not in changed_set]
-    if json:
-        told = discarder.audience.as_json() if discarder else {}
-        print_json({"act": action.name, "dry_run": dry_run, "numbers": changed, skipped_key: skipped, **told})
-    else:
-        _print_action_result(action, participle, len(changed), skipped, dry_run=dry_run)
-        if discarder and changed:
-            print_line(discarder.audience.describe())
-    return EXIT_FAILURE if skipped else EXIT_OK, changed
+            outcomes = action.perform(rows.store, rows.numbers, rows.decision, extra)
+            changed = await _collect_changed(action, outcomes, total=len(rows.numbers), quiet=options.json)
+    result = rows.build_result(changed)
+    _print_result(action, result, options)
+    return result
 
 
-def _check_selection(numbers: Sequence[int], *, is_all_matching: bool, has_filters: bool) -> None:
-    if bool(numbers) == is_all_matching:
-        raise WrongUse("Specify either numbers or --all-matching.")
-    if numbers and has_filters:
-        raise WrongUse("Filters can only be used with --all-matching, not with numbers.")
+async def discard_dead_letters(selection: Selection, options: BulkOptions) -> BulkResult:
+    """Discard the selected dead letters, and print the result and who is told.
+
+    Raises:
+        WrongUse: The options conflict, or there is no reason.
+    """
+    from workers.operator_tools.discards import Discarder  # noqa: PLC0415 - it loads the handlers
+
+    async with _open_rows(selection, options) as rows:
+        # Only a real attempt shows who would be told, so a dry run makes one too, and rolls it back.
+        discarder = Discarder(rows.store, build_programme(load_site_settings()), is_dry_run=options.dry_run)
+        outcomes = discarder.perform(rows.numbers, rows.decision)
+        changed = await _collect_changed(DISCARD, outcomes, total=len(rows.numbers), quiet=options.json)
+    result = rows.build_result(changed)
+    _print_result(DISCARD, result, options, discarder.audience)
+    return result
 
 
-async def _collect_changed_rows(
-    outcomes: AsyncIterator[tuple[int, bool]], bar: ProgressBar, *, total: int, participle: str
+@asynccontextmanager
+async def _open_rows(selection: Selection, options: BulkOptions) -> AsyncIterator[_SelectedRows]:
+    selection.check()
+    settings = load_site_settings()
+    decision = build_decision(settings, options.reason)
+    async with store_to_change(settings, dry_run=options.dry_run) as store:
+        numbers = await selection.find_matching(store) if selection.find_matching else selection.numbers
+        yield _SelectedRows(store, numbers, decision)
+
+
+async def _collect_changed(
+    action: Action, outcomes: AsyncIterator[tuple[int, bool]], *, total: int, quiet: bool
 ) -> list[int]:
     """Run an action to its end and return the changed rows. If it fails, tell the operator how far it got."""
     changed = []
-    try:
-        async for number, was_changed in outcomes:
-            if was_changed:
-                changed.append(number)
-            bar.advance()
-    except PmpError:
-        print_notice(
-            f"{len(changed)} of {total} were {participle} before this error. Run the command again to process the rest."
-        )
-        raise
+    with progress_bar(action.name.capitalize(), total, quiet=quiet) as bar:
+        try:
+            async for number, was_changed in outcomes:
+                if was_changed:
+                    changed.append(number)
+                bar.advance()
+        except PmpError:
+            print_notice(
+                f"{len(changed)} of {total} were {action.participle} before this error. "
+                "Run the command again to process the rest."
+            )
+            raise
     return changed
 
 
-def _print_action_result(
-    action: Action, participle: str, changed_count: int, skipped: Sequence[int], *, dry_run: bool
-) -> None:
-    if dry_run:
-        print_line(f"Would be {participle}: {changed_count}. Nothing was changed.")
+def _print_result(action: Action, result: BulkResult, options: BulkOptions, audience: Audience | None = None) -> None:
+    if options.json:
+        summary = {"act": action.name, "dry_run": options.dry_run, "numbers": result.changed}
+        print_json({**summary, action.skipped_key: result.skipped, **(audience.as_json() if audience else {})})
+        return
+    if options.dry_run:
+        print_line(f"Would be {action.participle}: {len(result.changed)}. Nothing was changed.")
     else:
-        print_line(f"{participle.capitalize()}: {changed_count}.")
-    if skipped:
-        allowed_states = " or ".join(sorted(action.states))
-        print_line(f"Not {participle}: {', '.join(map(str, skipped))}. The state must be {allowed_states}.")
+        print_line(f"{action.participle.capitalize()}: {len(result.changed)}.")
+    if result.skipped:
+        numbers = ", ".join(map(str, result.skipped))
+        print_line(f"Not {action.participle}: {numbers}. The state must be {' or '.join(sorted(action.states))}.")
+    if audience and result.changed:
+        print_line(audience.describe())

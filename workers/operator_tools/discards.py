@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -20,8 +19,9 @@ from handlers.replays.ordering import SUPERSEDED, is_superseded
 from handlers.rights.held import is_authorized, may_send
 from handlers.secrets.held_messages import read_held_message
 from messages.credential import CredentialChanged
+from messages.envelope import Envelope
 from messages.errors import Misconfigured
-from messages.message import is_worth_waiting_for, kinds
+from messages.message import Message, is_worth_waiting_for, kinds
 from store.contract import Store, Transaction
 from store.messaging import dead_letters, held_messages, outbox
 from store.messaging.dead_letters import Reason
@@ -53,8 +53,23 @@ class Audience:
         return f"Final reply to: {senders}. Email to: {recipients}."
 
 
+@dataclass(frozen=True, slots=True)
+class _DecodedLetter:
+    """An open dead letter with its content. Decoding can take long, so it happens before the transaction."""
+
+    number: int
+    letter: OpenLetter
+    message: Message | None
+    """None if the body cannot be read."""
+    parsed_submission: ParsedSubmission | None
+    """The records that a pharmacy may have to send again. None for other types of messages."""
+
+
 class _RollBack(Exception):
-    """Ends the transaction of a dry run."""
+    """Ends the transaction of a dry run, and carries its result."""
+
+    def __init__(self, audience: Audience) -> None:
+        self.audience = audience
 
 
 @dataclass(slots=True)
@@ -80,48 +95,55 @@ class Discarder:
         if letter is None:
             return False
         self._check_settings(letter)
-        envelope, received_at = letter.envelope, letter.received_at
-        message = await asyncio.to_thread(read_held_message, envelope, self.programme.vault)
-        read = None
-        if letter.hold == "failed" or (message is not None and message.after_failover == "submission"):
-            read = await asyncio.to_thread(read_discarded, message, envelope, received_at, self.programme.policy)
-        is_awaited = envelope.kind not in kinds() or is_worth_waiting_for(envelope.kind)
-        recipients: Sequence[str] = ()
-        was_open = False
-
-        async def write(tx: Transaction) -> None:
-            nonlocal recipients, was_open
-            now = decision.now()
-            was_open = await dead_letters.lock_open(tx, number)
-            if not was_open:
-                return
-            context = Context(tx=tx, programme=self.programme, now=now).for_message(
-                message, envelope, seq=letter.seq, received_at=received_at
-            )
-            reason, recipients = await _follow_up(context, letter, read)
-            reply = answers.rejected(envelope, "refused", reason)
-            if is_awaited and envelope.reply_to:
-                context.outgoing.append(answers.build_outgoing(letter.seq, envelope, reply))
-            await outbox.stage_all(tx, context.outgoing, now)
-            if self.is_dry_run:
-                raise _RollBack
-            await dead_letters.discard(
-                tx, number, operator=decision.operator, reason=decision.why, now=now, reply=reply
-            )
-
-        with suppress(_RollBack):
-            await self.store.write(write)
-        if was_open and is_awaited:
-            self.audience.senders.add(envelope.sender)
-        if was_open:
-            self.audience.recipients.update(recipients)
-        return was_open
+        decoded = await self._decode(number, letter)
+        try:
+            audience = await self.store.write(lambda tx: self._write_discard(tx, decoded, decision))
+        except _RollBack as dry_run:
+            audience = dry_run.audience
+        if audience is None:
+            return False
+        self.audience.senders |= audience.senders
+        self.audience.recipients |= audience.recipients
+        return True
 
     def _check_settings(self, letter: OpenLetter) -> None:
-        if letter.hold == "failed" and letter.envelope.sealed_with and not self.programme.vault.can_seal:
+        if _holds_failed_fills(letter) and letter.envelope.sealed_with and not self.programme.vault.can_seal:
             raise Misconfigured(
                 "Discarding a submission requires a worker's settings, including its keys, to find out which fills are missing."
             )
+
+    async def _decode(self, number: int, letter: OpenLetter) -> _DecodedLetter:
+        message = await asyncio.to_thread(read_held_message, letter.envelope, self.programme.vault)
+        parsed_submission = None
+        if _holds_failed_fills(letter) or _is_submission(message):
+            parsed_submission = await asyncio.to_thread(
+                read_discarded, message, letter.envelope, letter.received_at, self.programme.policy
+            )
+        return _DecodedLetter(number, letter, message, parsed_submission)
+
+    async def _write_discard(self, tx: Transaction, decoded: _DecodedLetter, decision: Decision) -> Audience | None:
+        """Stage the reply and the emails, and close the dead letter. Return who is told, or None if it is no longer open."""
+        letter, envelope = decoded.letter, decoded.letter.envelope
+        now = decision.now()
+        if not await dead_letters.lock_open(tx, decoded.number):
+            return None
+        context = Context(tx=tx, programme=self.programme, now=now).for_message(
+            decoded.message, envelope, seq=letter.seq, received_at=letter.received_at
+        )
+        reason, recipients = await _follow_up(context, letter, decoded.parsed_submission)
+        reply = answers.rejected(envelope, "refused", reason)
+        audience = Audience(recipients=set(recipients))
+        if _is_reply_awaited(envelope):
+            audience.senders.add(envelope.sender)
+            if envelope.reply_to:  # Otherwise the sender polls for the reply.
+                context.outgoing.append(answers.build_outgoing(letter.seq, envelope, reply))
+        await outbox.stage_all(tx, context.outgoing, now)
+        if self.is_dry_run:
+            raise _RollBack(audience)
+        await dead_letters.discard(
+            tx, decoded.number, operator=decision.operator, reason=decision.why, now=now, reply=reply
+        )
+        return audience
 
 
 async def preview_discard(store: Store, programme: Programme, numbers: Sequence[int], now: datetime) -> Audience:
@@ -133,18 +155,31 @@ async def preview_discard(store: Store, programme: Programme, numbers: Sequence[
     return discarder.audience
 
 
+def _holds_failed_fills(letter: OpenLetter) -> bool:
+    return letter.hold == "failed"
+
+
+def _is_submission(message: Message | None) -> bool:
+    return message is not None and message.after_failover == "submission"
+
+
+def _is_reply_awaited(envelope: Envelope) -> bool:
+    """Return whether the sender may still be waiting. That is assumed for a message of an unknown type."""
+    return envelope.kind not in kinds() or is_worth_waiting_for(envelope.kind)
+
+
 async def _follow_up(
-    context: AnyContext, letter: OpenLetter, read: ParsedSubmission | None
+    context: AnyContext, letter: OpenLetter, parsed_submission: ParsedSubmission | None
 ) -> tuple[Reason, Sequence[str]]:
     """Return what the reply says, and who gets an email. A sender without permission learns nothing about our data."""
     # Held fills were authorized when they failed, and are missing even if their sender has lost its permission since.
-    if letter.hold != "failed" and not await _may_take_effect(context):
+    if not _holds_failed_fills(letter) and not await _may_take_effect(context):
         return answers.DISCARDED, ()
-    if read is None:
+    if parsed_submission is None:
         if context.message is not None and await _is_outdated(context):
             return _SUPERSEDED, ()
         return answers.DISCARDED, await email_administrators(context, await list_access_tasks(context))
-    follow_up = await follow_up_discard(context, read)
+    follow_up = await follow_up_discard(context, parsed_submission)
     if follow_up.is_replaced:
         return Reason(SUPERSEDED, follow_up.text), ()
     await email_submitters(context, follow_up)

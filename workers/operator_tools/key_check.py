@@ -20,6 +20,7 @@ from store.contract import Store, Transaction
 from store.operations.key_uses import ids_in_use
 from workers.infrastructure.service_loop import FailureTracker
 from workers.operator_tools import key_uses
+from workers.operator_tools.audit_key import find_audit_key_problem
 from workers.settings import Settings
 from workers.settings.warnings import IF_KEY_LOST
 
@@ -35,7 +36,7 @@ async def refuse_unusable_audit_key(store: Store, settings: Settings) -> None:
     Raises:
         Misconfigured: the key that the audit trail uses is missing or has another value.
     """
-    if reason := await store.read(lambda tx: key_uses.find_audit_key_problem(tx, settings)):
+    if reason := await store.read(lambda tx: find_audit_key_problem(tx, settings)):
         raise Misconfigured(f"{reason} Restore the setting from another server or from your backup copy. {IF_KEY_LOST}")
 
 
@@ -73,7 +74,7 @@ class KeyCheck:
             return
         problems = await key_uses.describe_unusable_keys(tx, self.settings)
         if not problems:  # The audit trail may have switched to a key that no entry uses yet.
-            reason = await key_uses.find_audit_key_problem(tx, self.settings)
+            reason = await find_audit_key_problem(tx, self.settings)
             problems = [reason] if reason else []
         for problem in problems:
             if problem not in self._faults:

@@ -61,6 +61,8 @@ class Action:
         only_if_named: the states that ``--all-matching`` includes only if the operator names them.
         read: return one row.
         write: change one row, given its number (``no``) and the reason (``why``). Return False if its state does not allow it.
+        participle: what a command calls the changed rows, such as ``replayed``.
+        skipped_key: a command's JSON key for the rows whose state did not allow the action.
     """
 
     name: str
@@ -68,6 +70,8 @@ class Action:
     only_if_named: frozenset[str]
     read: Callable[[Transaction, int], Awaitable[Row | None]]
     write: Callable[..., Awaitable[bool]]
+    participle: str = "changed"
+    skipped_key: str = "not_changed"
 
     async def find_eligible(self, store: Store, numbers: Sequence[int]) -> list[int]:
         """Return the rows on which the action is possible now. Change nothing."""
@@ -116,6 +120,8 @@ REPLAY = Action(
     only_if_named=frozenset(),
     read=dead_letters.get,
     write=as_action_writer(dead_letters.replay),
+    participle="replayed",
+    skipped_key="not_open",
 )
 DISCARD = Action(
     "discard",
@@ -123,6 +129,8 @@ DISCARD = Action(
     only_if_named=frozenset(),
     read=dead_letters.get,
     write=as_action_writer(dead_letters.discard),
+    participle="discarded",
+    skipped_key="not_open",
 )
 # A held email may have arrived, and a second one could do harm.
 SEND_AGAIN = Action(
@@ -131,6 +139,8 @@ SEND_AGAIN = Action(
     only_if_named=frozenset({"held"}),
     read=outbox.get,
     write=as_action_writer(outbox.release),
+    participle="released",
+    skipped_key="not_releasable",
 )
 RERENDER = Action(
     "rerender",
@@ -138,6 +148,8 @@ RERENDER = Action(
     only_if_named=frozenset(),
     read=unsent.get_unrendered,
     write=as_action_writer(unsent.requeue_unrendered),
+    participle="queued",
+    skipped_key="not_queued",
 )
 # A due message only waits for its turn.
 NEVER_SEND = Action(
@@ -146,6 +158,8 @@ NEVER_SEND = Action(
     only_if_named=frozenset({"due"}),
     read=outbox.get,
     write=as_action_writer(outbox.discard),
+    participle="discarded",
+    skipped_key="not_discardable",
 )
 
 

@@ -10,7 +10,7 @@ import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Final, NamedTuple
 
 from handlers.operations import status_snapshot
 from handlers.operations.operator_alerts import OperatorAlert
@@ -31,6 +31,13 @@ class _RollBack(Exception):
     """Ends the trial without a change."""
 
 
+class _Diagnosis(NamedTuple):
+    disk_problem: str | None
+    """A sentence if the disk of the database is full."""
+    write_error: StoreAway | None
+    """Why the latest finished trial write failed."""
+
+
 @dataclass(slots=True)
 class WriteProbe:
     """Tries a write. If it takes longer than ``patience_seconds``, it continues, and the previous result is used meanwhile."""
@@ -42,61 +49,44 @@ class WriteProbe:
 
     async def describe_full_disk(self, now: datetime) -> str | None:
         """Return a sentence if the disk of the database is full."""
-        if isinstance(self.store, SqliteStore):  # SQLite writes nothing before a commit, so a trial would not tell.
-            return await asyncio.to_thread(describe_full, self.store.path.resolve().parent, "the database")
-        error = await self._try_write(now)
-        if isinstance(error, StoreFull):
-            return f"The disk for the database is full. {str(error).removesuffix('.')}"
-        # On a full disk, PostgreSQL may still have room in the table of failures, which the trial writes to. The workers have
-        # then been able to record their own disk-full errors there.
-        return await self.store.read(lambda tx: status_snapshot.find_disk_full_error(tx, now))
+        return (await self._diagnose(now)).disk_problem
 
     async def require_writable(self, now: datetime) -> None:
         """Raise ``StoreAway`` if the disk of the database is full, or if the trial fails for any other reason."""
-        if disk_problem := await self.describe_full_disk(now):
-            raise StoreFull(disk_problem)
-        if self._last_error is not None:
-            raise StoreAway(str(self._last_error))
+        diagnosis = await self._diagnose(now)
+        if diagnosis.disk_problem:
+            raise StoreFull(diagnosis.disk_problem)
+        if diagnosis.write_error is not None:
+            raise StoreAway(str(diagnosis.write_error))
 
     async def complete(self, snapshot: Snapshot) -> Snapshot:
         """If the database accepts no writes, return the snapshot with an alert for that in place of its symptoms."""
-        now = snapshot.status.seen_at  # The time at which the snapshot was taken.
-        disk_problem = await self.describe_full_disk(now)
-        if disk_problem is not None:
-            alert = OperatorAlert(
-                "disk_full",
-                urgency="now",
-                text=disk_problem,
-                detail="No data can be saved until space is freed up.",
-                command="df -h",
-            )
-            return status_snapshot.put_root_cause_first(alert, snapshot)
-        if isinstance(self._last_error, StandbyLost):
-            waited = format_duration(timedelta(seconds=self._last_error.waited_seconds))
-            alert = OperatorAlert(
-                "standby_lost",
-                urgency="now",
-                text=f"Nothing has been saved for {waited}, because PostgreSQL's synchronous standby is not responding",
-                detail="Messages will stay in RabbitMQ. Start the standby, or let the primary continue without it.",
-                command="pmp status",
-            )
-            return status_snapshot.put_root_cause_first(alert, snapshot)
-        # Each process writes a heartbeat to the database, so a recent one shows that writes work.
-        heartbeats = [process.seen_at for process in snapshot.status.processes if not process.is_stopped]
-        if not heartbeats or now - max(heartbeats) <= _HEARTBEAT_TIMEOUT:
-            return snapshot
+        alert = await self._find_root_cause(snapshot)
+        return snapshot if alert is None else status_snapshot.put_root_cause_first(alert, snapshot)
+
+    async def _find_root_cause(self, snapshot: Snapshot) -> OperatorAlert | None:
+        now = snapshot.status.seen_at
+        diagnosis = await self._diagnose(now)
+        if diagnosis.disk_problem is not None:
+            return _build_disk_alert(diagnosis.disk_problem)
+        if isinstance(diagnosis.write_error, StandbyLost):
+            return _build_standby_alert(diagnosis.write_error)
+        if not _have_heartbeats_stopped(snapshot):
+            return None
+        # The diagnosis tries no write on SQLite, so only this trial tells a blocked database from processes that have died.
         error = await self._try_write(now)
-        if error is None:
-            return snapshot
-        text = f"All queues are stalled because the database is not accepting writes. {str(error).removesuffix('.')}"
-        alert = OperatorAlert(
-            "queue_stalled",
-            urgency="now",
-            text=text,
-            detail="Messages will stay in RabbitMQ until the database recovers.",
-            command="pmp status",
-        )
-        return status_snapshot.put_root_cause_first(alert, snapshot)
+        return None if error is None else _build_stall_alert(error)
+
+    async def _diagnose(self, now: datetime) -> _Diagnosis:
+        if isinstance(self.store, SqliteStore):  # SQLite writes nothing before a commit, so a trial would not tell.
+            disk_problem = await asyncio.to_thread(describe_full, self.store.path.resolve().parent, "the database")
+            return _Diagnosis(disk_problem, self._last_error)
+        error = await self._try_write(now)
+        if isinstance(error, StoreFull):
+            return _Diagnosis(f"The disk for the database is full. {str(error).removesuffix('.')}", error)
+        # On a full disk, PostgreSQL may still have room in the table of failures, which the trial writes to. The workers have
+        # then been able to record their own disk-full errors there.
+        return _Diagnosis(await self.store.read(lambda tx: status_snapshot.find_disk_full_error(tx, now)), error)
 
     async def _try_write(self, now: datetime) -> StoreAway | None:
         """Return the error of the latest finished trial, or None if it succeeded."""
@@ -123,3 +113,27 @@ class WriteProbe:
         except StoreAway as error:
             return error
         return None
+
+
+def _have_heartbeats_stopped(snapshot: Snapshot) -> bool:
+    """Return whether processes should be running, but none has written its heartbeat to the database lately."""
+    heartbeats = [process.seen_at for process in snapshot.status.processes if not process.is_stopped]
+    return bool(heartbeats) and snapshot.status.seen_at - max(heartbeats) > _HEARTBEAT_TIMEOUT
+
+
+def _build_disk_alert(disk_problem: str) -> OperatorAlert:
+    detail = "No data can be saved until space is freed up."
+    return OperatorAlert("disk_full", urgency="now", text=disk_problem, detail=detail, command="df -h")
+
+
+def _build_standby_alert(error: StandbyLost) -> OperatorAlert:
+    waited = format_duration(timedelta(seconds=error.waited_seconds))
+    text = f"Nothing has been saved for {waited}, because PostgreSQL's synchronous standby is not responding"
+    detail = "Messages will stay in RabbitMQ. Start the standby, or let the primary continue without it."
+    return OperatorAlert("standby_lost", urgency="now", text=text, detail=detail, command="pmp status")
+
+
+def _build_stall_alert(error: StoreAway) -> OperatorAlert:
+    text = f"All queues are stalled because the database is not accepting writes. {str(error).removesuffix('.')}"
+    detail = "Messages will stay in RabbitMQ until the database recovers."
+    return OperatorAlert("queue_stalled", urgency="now", text=text, detail=detail, command="pmp status")

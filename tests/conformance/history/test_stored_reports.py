@@ -16,7 +16,7 @@ from store.operations import overview
 from tests.helpers.histories import a_key
 from tests.releases.stores.copies import upgraded
 from workers.history_client import HistoryClient, ask_privately
-from workers.operator_tools import key_uses
+from workers.operator_tools.key_verification import verify_encrypted_data
 from workers.scheduler.scheduler import Scheduler
 
 pytestmark = pytest.mark.long
@@ -42,13 +42,13 @@ async def test_a_report_that_cannot_be_opened_is_refused_with_the_reason(empty_s
             later = site.clock.now + timedelta(days=days)
             await Scheduler(site.store, programme, lambda: later, "one").run_sweep(sweeps()["retention"], later.date())
             assert (await site.store.read(lambda tx: overview.reconcile(tx, keys))).is_clean
-            assert await site.store.read(lambda tx: key_uses.verify_encrypted_data(tx, site.settings, later)) == []
+            assert await site.store.read(lambda tx: verify_encrypted_data(tx, site.settings, later)) == []
             return {bool(content) for (content,) in await site.rows("SELECT content FROM history_copies")}
 
         assert await kept_after(6 * 365 - 30) == {True}
         assert await kept_after(6 * 365 + 4) == {False}
         assert await reopened(site) == ("refused", "report_erased")
-        (early,) = await site.store.read(lambda tx: key_uses.verify_encrypted_data(tx, site.settings, site.clock.now))
+        (early,) = await site.store.read(lambda tx: verify_encrypted_data(tx, site.settings, site.clock.now))
         assert "erased before they were six years old" in early
 
 

@@ -16,6 +16,7 @@ from tests.helpers.keys import add_factor
 from workers.infrastructure.service_loop import FailureTracker
 from workers.operator_tools import key_uses
 from workers.operator_tools.key_check import KeyCheck, refuse_unusable_audit_key
+from workers.operator_tools.key_verification import verify_encrypted_data
 from workers.settings import load_settings
 
 RIGHT, OTHER = (base64.b64encode(digit * 32).decode() for digit in (b"1", b"2"))
@@ -99,7 +100,7 @@ async def test_the_proof_opens_every_second_factor(store):
     for account_id, vault in (("A", OTHER_VAULT), ("B", VAULT), ("C", VAULT), ("D", OTHER_VAULT)):
         await add_factor(store, account_id, vault)
     assert await unusable(store, sealing_keys={"k1": RIGHT}) == ""
-    (fault,) = await store.read(lambda tx: key_uses.verify_encrypted_data(tx, SEALING, NOW))
+    (fault,) = await store.read(lambda tx: verify_encrypted_data(tx, SEALING, NOW))
     assert "The key k1 cannot decrypt 2 of the MFA secrets." in fault
 
 

@@ -12,8 +12,9 @@ import json as jsonlib
 import math
 import shlex
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from datetime import timedelta
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -37,17 +38,17 @@ from workers.cli.app import (
     load_site_settings,
     open_existing_store,
 )
-from workers.cli.bulk_actions import apply_operator_action, build_decision
+from workers.cli.bulk_actions import BulkOptions, Selection, apply_to_rows, build_decision, discard_dead_letters
 from workers.cli.output import print_fields, print_json, print_line, print_list, print_next_step
 from workers.factory import build_programme, now
 from workers.operator_tools.operator_actions import (
-    DISCARD,
     REPLAY,
     build_replay_schedule,
     find_dead_letters,
     open_dead_letter,
     read_dead_letter,
 )
+from workers.settings import Settings
 
 if TYPE_CHECKING:
     from workers.operator_tools.rehearsal import Rehearsal
@@ -78,6 +79,34 @@ _FIELDS = (
 """The fields of a dead letter in the ``--json`` output and in ``show``. ``place`` is the location in our code that failed."""
 
 _REHEARSED_MAX = 200  # This many small messages take about ten seconds.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Filters:
+    """The filters of `replay` and `discard`."""
+
+    kind: str
+    code: str
+    sender: str
+    cause: str
+    upto: int
+
+    def select(self, numbers: Sequence[int], *, all_matching: bool) -> Selection:
+        """Return the numbered dead letters, or all open ones that match."""
+        has_field_filters = any((self.kind, self.code, self.sender))
+        if all_matching and self.cause and has_field_filters:
+            raise WrongUse("--cause cannot be combined with --kind, --code or --sender.")
+        return Selection(
+            numbers=numbers,
+            find_matching=self._find_matching if all_matching else None,
+            has_filters=has_field_filters or bool(self.cause),
+        )
+
+    async def _find_matching(self, store: Store) -> Sequence[int]:
+        if self.cause:
+            return await store.read(lambda tx: numbers_of_cause(tx, self.cause, upto=self.upto))
+        rows = await find_dead_letters(store, Filter(kind=self.kind, code=self.code, sender=self.sender))
+        return [row["no"] for row in rows if row["no"] <= self.upto]
 
 
 @app.command(name="list")
@@ -149,26 +178,28 @@ async def show(
         raise Permanent(f"There is no dead letter {no}.")
     # With ``is_needed``, a body that cannot be decrypted raises an error. Otherwise it is empty.
     body, shapes = open_dead_letter(row, settings.private_keys(), is_needed=reveal)
-    details = {name: row[name] for name in _FIELDS}
-    validation_errors = jsonlib.loads(row["faults"])
     if json:
-        error_keys = ("field", "code", "text")
-        details |= {
-            "faults": [dict(zip(error_keys, error, strict=True)) for error in validation_errors],
-            "body_shapes": shapes,
-        }
-        print_json(details | (_build_body_json(body) if reveal else {}))
-        return
-    print_fields(details)
-    for field, code, text in validation_errors:
+        print_json(_build_letter_json(row, shapes) | (_build_body_json(body) if reveal else {}))
+    else:
+        _print_letter(row, shapes, revealed_body=body if reveal else None)
+
+
+def _print_letter(row: Row, shapes: Mapping[str, str], *, revealed_body: bytes | None) -> None:
+    print_fields({name: row[name] for name in _FIELDS})
+    for field, code, text in jsonlib.loads(row["faults"]):
         print_line(f"  {field}: {text} ({code})")
     print_line("body:")
-    if reveal:
-        print_line(body.decode("utf-8", "replace"))
+    if revealed_body is not None:
+        print_line(revealed_body.decode("utf-8", "replace"))
         return
     for field, shape in shapes.items():
         print_line(f"  {field:<30} {shape}")
     print_line("→ Values are hidden. Add `--reveal --why …` to show them. Your access will be recorded.")
+
+
+def _build_letter_json(row: Row, shapes: Mapping[str, str]) -> dict[str, object]:
+    faults = [{"field": field, "code": code, "text": text} for field, code, text in jsonlib.loads(row["faults"])]
+    return {**{name: row[name] for name in _FIELDS}, "faults": faults, "body_shapes": shapes}
 
 
 def _build_body_json(body: bytes) -> dict[str, object]:
@@ -288,19 +319,11 @@ async def replay(
     Exit code 1: at least one dead letter is no longer open.
     """
     settings = load_site_settings()
-    select_matching = _build_selector(kind, code, sender, cause, upto) if all_matching else None
-    # The schedule spaces out the due times. A replayed message may then be deferred for up to ``defer_days``.
-    exit_code, replayed = await apply_operator_action(
-        REPLAY,
-        numbers,
-        select_matching,
-        words=("replayed", "not_open"),
-        has_filters=any((kind, code, sender, cause)),
-        reason=why,
-        dry_run=dry_run,
-        json=json,
-        extra=build_replay_schedule(now(), per_second=per_second, defer_days=settings.programme.defer_days),
-    )
+    filters = _Filters(kind=kind, code=code, sender=sender, cause=cause, upto=upto)
+    selection = filters.select(numbers, all_matching=all_matching)
+    schedule = build_replay_schedule(now(), per_second=per_second, defer_days=settings.programme.defer_days)
+    result = await apply_to_rows(REPLAY, selection, BulkOptions(reason=why, dry_run=dry_run, json=json), schedule)
+    replayed = result.changed
     duration = timedelta(seconds=len(replayed) / per_second)
     if not json and duration > timedelta(seconds=2):
         print_line(
@@ -309,12 +332,16 @@ async def replay(
     if replayed and dry_run and not json:
         print_line(f"No message was tried. To try one, run `pmp dead-letters rehearse {replayed[0]}`.")
     if replayed and not dry_run:
-        async with open_existing_store(settings) as store:
-            row = await read_dead_letter(store, replayed[0])
-        if row is not None:
-            subject = "the message" if len(replayed) == 1 else "the first message"
-            print_next_step(f"Run `pmp trace {shlex.quote(row['message_id'])}` to track {subject}")
-    return exit_code
+        await _print_trace_hint(settings, replayed)
+    return result.exit_code
+
+
+async def _print_trace_hint(settings: Settings, replayed: Sequence[int]) -> None:
+    async with open_existing_store(settings) as store:
+        row = await read_dead_letter(store, replayed[0])
+    if row is not None:
+        subject = "the message" if len(replayed) == 1 else "the first message"
+        print_next_step(f"Run `pmp trace {shlex.quote(row['message_id'])}` to track {subject}")
 
 
 @app.command
@@ -337,34 +364,7 @@ async def discard(
 
     Exit code 1: at least one dead letter is no longer open.
     """
-    from workers.operator_tools.discards import Discarder  # noqa: PLC0415 - it loads the handlers
-
-    select_matching = _build_selector(kind, code, sender, cause, upto) if all_matching else None
-    exit_code, _ = await apply_operator_action(
-        DISCARD,
-        numbers,
-        select_matching,
-        build_discarder=lambda store: Discarder(store, build_programme(load_site_settings()), is_dry_run=dry_run),
-        words=("discarded", "not_open"),
-        has_filters=any((kind, code, sender, cause)),
-        reason=why,
-        dry_run=dry_run,
-        json=json,
-    )
-    return exit_code
-
-
-def _build_selector(
-    kind: str, code: str, sender: str, cause: str, upto: int
-) -> Callable[[Store], Awaitable[Sequence[int]]]:
-    """Return a function that finds the numbers of the open dead letters that match the filters, up to the number ``upto``."""
-    if cause and any((kind, code, sender)):
-        raise WrongUse("--cause cannot be combined with --kind, --code or --sender.")
-
-    async def select_numbers(store: Store) -> Sequence[int]:
-        if cause:
-            return await store.read(lambda tx: numbers_of_cause(tx, cause, upto=upto))
-        rows = await find_dead_letters(store, Filter(kind=kind, code=code, sender=sender))
-        return [row["no"] for row in rows if row["no"] <= upto]
-
-    return select_numbers
+    filters = _Filters(kind=kind, code=code, sender=sender, cause=cause, upto=upto)
+    selection = filters.select(numbers, all_matching=all_matching)
+    result = await discard_dead_letters(selection, BulkOptions(reason=why, dry_run=dry_run, json=json))
+    return result.exit_code

@@ -26,7 +26,7 @@ from workers.cli.app import (
     load_site_settings,
     open_existing_store,
 )
-from workers.cli.bulk_actions import apply_operator_action, build_decision
+from workers.cli.bulk_actions import BulkOptions, Selection, apply_to_rows, build_decision
 from workers.cli.output import print_json, print_line, print_list
 from workers.factory import now
 from workers.operator_tools.operator_actions import (
@@ -135,19 +135,9 @@ async def release(
 
     Exit code 1: at least one message could not be resent.
     """
-    return await _apply_action(
-        SEND_AGAIN,
-        numbers,
-        participle="released",
-        skipped_key="not_releasable",
-        channel=channel,
-        name=name,
-        state=state,
-        all_matching=all_matching,
-        why=why,
-        dry_run=dry_run,
-        json=json,
-    )
+    selection = _select(SEND_AGAIN, numbers, channel=channel, name=name, state=state, all_matching=all_matching)
+    result = await apply_to_rows(SEND_AGAIN, selection, BulkOptions(reason=why, dry_run=dry_run, json=json))
+    return result.exit_code
 
 
 @app.command
@@ -171,19 +161,9 @@ async def discard(
 
     Exit code 1: at least one message could not be discarded, for example because it has already been sent.
     """
-    return await _apply_action(
-        NEVER_SEND,
-        numbers,
-        participle="discarded",
-        skipped_key="not_discardable",
-        channel=channel,
-        name=name,
-        state=state,
-        all_matching=all_matching,
-        why=why,
-        dry_run=dry_run,
-        json=json,
-    )
+    selection = _select(NEVER_SEND, numbers, channel=channel, name=name, state=state, all_matching=all_matching)
+    result = await apply_to_rows(NEVER_SEND, selection, BulkOptions(reason=why, dry_run=dry_run, json=json))
+    return result.exit_code
 
 
 @app.command
@@ -197,17 +177,9 @@ async def rerender(*, dry_run: DryRun = False, why: ReasonOption, json: AsJson =
         with long_reads():
             return await store.read(unsent.list_unrendered)
 
-    exit_code, _ = await apply_operator_action(
-        RERENDER,
-        (),
-        select_unrendered,
-        words=("queued", "not_queued"),
-        has_filters=False,
-        reason=why,
-        dry_run=dry_run,
-        json=json,
-    )
-    return exit_code
+    selection = Selection(find_matching=select_unrendered)
+    result = await apply_to_rows(RERENDER, selection, BulkOptions(reason=why, dry_run=dry_run, json=json))
+    return result.exit_code
 
 
 @app.command
@@ -225,37 +197,15 @@ async def retry(*, why: ReasonOption, json: AsJson = False) -> None:
         )
 
 
-async def _apply_action(
-    action: Action,
-    numbers: Sequence[int],
-    *,
-    participle: str,
-    skipped_key: str,
-    channel: str,
-    name: str,
-    state: str,
-    all_matching: bool,
-    why: str,
-    dry_run: bool,
-    json: bool,
-) -> int:
-    """Apply an action to the numbered rows or to all that match, print the result, and return the exit code.
-
-    ``participle`` describes the changed rows in the output. ``skipped_key`` is the JSON key for the unchanged ones.
-    """
+def _select(
+    action: Action, numbers: Sequence[int], *, channel: str, name: str, state: str, all_matching: bool
+) -> Selection:
+    """Return the numbered rows, or all that match the filters and allow the action."""
     channel, name, state = map(choice_to_filter, (channel, name, state))
 
-    async def select_matching(store: Store) -> Sequence[int]:
+    async def find_matching(store: Store) -> Sequence[int]:
         return await find_outgoing_numbers(store, action, channel=channel, name=name, state=state)
 
-    exit_code, _ = await apply_operator_action(
-        action,
-        numbers,
-        select_matching if all_matching else None,
-        words=(participle, skipped_key),
-        has_filters=any((channel, name, state)),
-        reason=why,
-        dry_run=dry_run,
-        json=json,
+    return Selection(
+        numbers=numbers, find_matching=find_matching if all_matching else None, has_filters=any((channel, name, state))
     )
-    return exit_code
