@@ -1,8 +1,7 @@
-"""Read, write and send the files that commands name. Every error names the file and the cause."""
+"""Read and write the files that commands name. Every error names the file and the cause."""
 
 from __future__ import annotations
 
-import asyncio
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -11,18 +10,12 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
-from messages.answer import Answer
 from messages.codec import Limits
-from messages.envelope import ASAP
 from messages.errors import Invalid, Malformed, Permanent
 from messages.files.packing import compress_for_sending
-from workers.client import Publisher
-from workers.command_support.terminal import print_notice
 
 APP_ID = "pmp-cli"
 """The AMQP ``app_id`` of the messages that commands send."""
-_ASAP_KIND = "dispensation.file_submitted"
-_SILENT_SECONDS = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,14 +72,27 @@ def open_for_writing(
 def check_writable(file: Path, *, must_be_new: bool = False) -> None:
     """Check that an output file can be written, before anything is sent or disclosed. The check leaves the file unchanged."""
     if not os.path.lexists(file):
-        with open_for_writing(file, "x") as probe:
-            file.unlink()
-            probe.write("x")  # A full disk may still have room for a name.
+        _probe_new_file(file)
     elif must_be_new:
         raise _FileError(f"{file} already exists, and this command does not overwrite files. Choose another file name.")
-    elif not (os.path.exists(file) and file.is_fifo()):  # noqa: PTH110 - it never raises. A probe would end a pipe.
-        with open_for_writing(file, "a") as probe:
-            os.write(probe.fileno(), b"")
+    elif not _is_pipe(file):  # Closing a pipe would tell its reader that the output has ended.
+        _probe_existing_file(file)
+
+
+def _probe_new_file(file: Path) -> None:
+    with open_for_writing(file, "x") as probe:
+        file.unlink()  # An open file can still be written, and nothing is left behind if that fails.
+        probe.write("x")  # A full disk may have room for the name, but not for content.
+
+
+def _probe_existing_file(file: Path) -> None:
+    """Write zero bytes, which changes nothing, but fails on a device such as /dev/full."""
+    with open_for_writing(file, "a") as probe:
+        os.write(probe.fileno(), b"")
+
+
+def _is_pipe(file: Path) -> bool:
+    return os.path.exists(file) and file.is_fifo()  # noqa: PTH110 - unlike ``Path.exists``, it never raises an error
 
 
 def check_readable(files: Iterable[Path]) -> None:
@@ -132,33 +138,3 @@ def pack_file(file: Path, *, use_gzip: bool | None, bytes_max: int) -> Body:
             f"{bytes_max}. Split it into smaller files."
         )
     return body
-
-
-async def submit_file(
-    publisher: Publisher, file: Path, body: Body, *, message_id: str, timeout_seconds: float
-) -> Answer:
-    """Send an ASAP file to the workers and return their reply."""
-    with warn_if_no_reply(file.name, timeout_seconds):
-        return await publisher.ask_body(
-            _ASAP_KIND,
-            body.wire,
-            content_type=ASAP,
-            content_encoding=body.content_encoding,
-            message_id=message_id,
-            file_name=file.name,
-            timeout_seconds=timeout_seconds,
-        )
-
-
-@contextmanager
-def warn_if_no_reply(name: str, timeout_seconds: float) -> Iterator[None]:
-    """Tell the user if the block still waits for an answer after a few seconds. A sender may not look at the queues."""
-    text = (
-        f"No reply for {name} yet; waiting up to {timeout_seconds:g} seconds. Run `pmp "
-        "status` to check whether a worker and a relay are running."
-    )
-    timer = asyncio.get_running_loop().call_later(_SILENT_SECONDS, print_notice, text)
-    try:
-        yield
-    finally:
-        timer.cancel()

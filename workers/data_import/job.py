@@ -151,6 +151,20 @@ class ImportJob:
             sender: Sends a batch to the workers. None in a dry run.
             on_progress: Called after each batch with the index of the current file and the bytes read from that file.
         """
+        await self._send_files(files, read_batches, sender, on_progress)
+        if sender is not None and sender.must_repeat:
+            print_notice("Other fills were imported after these files, so their rows are now applied again.")
+            sender.begin_repetition()
+            self._forget_results()
+            await self._send_files(files, read_batches, sender, on_progress)
+
+    async def _send_files(
+        self,
+        files: Sequence[Path],
+        read_batches: Callable[[Path], Iterable[ReadBatch]],
+        sender: BatchSender | None,
+        on_progress: Callable[[int, int], None],
+    ) -> None:
         for file_index, file in enumerate(files):
             for batch in _read_ahead(read_batches(file)):
                 result = None
@@ -159,25 +173,13 @@ class ImportJob:
                     self.counts.skipped = sender.skipped_rows
                 self.record_batch(batch, result)
                 on_progress(file_index, batch.bytes_read)
-        if sender is not None and sender.must_repeat:
-            await self._repeat_files(files, read_batches, sender, on_progress)
 
-    async def _repeat_files(
-        self,
-        files: Sequence[Path],
-        read_batches: Callable[[Path], Iterable[ReadBatch]],
-        sender: BatchSender,
-        on_progress: Callable[[int, int], None],
-    ) -> None:
-        """Apply all rows again in their order, and start the results afresh."""
-        print_notice("Other fills were imported after these files, so their rows are now applied again.")
-        sender.begin_repetition()
+    def _forget_results(self) -> None:
         self.counts = Counts()
         self.refused_rows.discard()
         self.profile = Profile()
         for survey in self._surveys:
             self.profile.expect(survey)
-        await self.import_files(files, read_batches, sender, on_progress=on_progress)
 
     def record_batch(self, batch: ReadBatch, result: ImportedRows | None) -> None:
         """Count a batch, and write its refused rows and warnings to their files. ``result`` is None if nothing was sent."""
@@ -202,9 +204,9 @@ class ImportJob:
 
     async def finish(self, sender: BatchSender | None) -> None:
         """Have a license list judged, or compare an extract with earlier ones. Void the fills that it lacks if requested."""
-        # Corrected rows say nothing about what an extract lacks.
-        is_correction = all(survey.has_refused_rows for survey in self._surveys)
-        if self.table_name == "delegates" and sender is not None and not is_correction:
+        # Only original files show what an extract lacks. The others have corrected rows that an earlier import refused.
+        has_original_file = any(not survey.has_refused_rows for survey in self._surveys)
+        if self.table_name == "delegates" and sender is not None and has_original_file:
             self.missing_links = await report_missing_links(
                 sender, self._missing_rows, has_rejected_rows=self.counts.refused > 0
             )
@@ -213,7 +215,11 @@ class ImportJob:
         if self.snapshot is not None:
             counts = self.counts
             await self.snapshot.settle(
-                sender, read=counts.read, stored=counts.stored, refused=counts.refused, is_correction=is_correction
+                sender,
+                read=counts.read,
+                stored=counts.stored,
+                refused=counts.refused,
+                is_correction=not has_original_file,
             )
 
 

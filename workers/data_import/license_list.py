@@ -54,14 +54,14 @@ class LicenseListRun:
             await self._take_step(
                 sender, ImportLicensesFinished(rejected=tuple(self._rejected[start : start + ROWS_MAX]))
             )
-        confirmed = self.confirmed
+        remaining_to_confirm = self.confirmed
         while True:
-            step = await self._take_step(sender, ImportLicensesFinished(confirmed=confirmed))
+            step = await self._take_step(sender, ImportLicensesFinished(confirmed=remaining_to_confirm))
             if not step.has_more:
                 break
-            if step.is_confirmed:
-                confirmed = step.held
-        for notice in self._describe():
+            if step.is_confirmed:  # The next step must confirm the number that is still on hold after this one.
+                remaining_to_confirm = step.held
+        for notice in self._list_notices():
             print_notice(notice)
 
     async def _take_step(self, sender: BatchSender, message: ImportLicensesFinished) -> FinishedLicenses:
@@ -71,7 +71,7 @@ class LicenseListRun:
         self.held = step.held
         return step
 
-    def _describe(self) -> Iterator[str]:
+    def _list_notices(self) -> Iterator[str]:
         if self.older:
             yield (
                 f"warning: Rows that were ignored because they are undated or older than the status on file: {self.older:,}. "
@@ -97,11 +97,11 @@ def mark_continued(batches: Iterable[ReadBatch], *, is_last_file: bool) -> Itera
     previous = None
     for batch in batches:
         if previous is not None:
-            yield _mark(previous)
+            yield _with_has_more(previous)
         previous = batch
     if previous is not None:
-        yield previous if is_last_file else _mark(previous)
+        yield previous if is_last_file else _with_has_more(previous)
 
 
-def _mark(batch: ReadBatch) -> ReadBatch:
+def _with_has_more(batch: ReadBatch) -> ReadBatch:
     return replace(batch, message=batch.message and batch.message.model_copy(update={"has_more": True}))

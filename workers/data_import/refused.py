@@ -11,17 +11,24 @@ from collections.abc import Sequence
 from itertools import count
 from pathlib import Path
 from tempfile import TemporaryFile
+from typing import NamedTuple
 
 from messages.files.formulas import escape_formula, unescape_formula
 from workers.command_support.files import open_for_writing, raise_os_errors_as_malformed
 from workers.data_import.batches import REFUSAL_COLUMNS, ReadBatch, SourceRow
 
 
+class _AddedColumns(NamedTuple):
+    file: str
+    line: str
+    reason: str
+
+
 class RefusedRows:
     """The files of refused rows: one for each header. Only their owner can read them, and none replaces another file."""
 
     _prefix = "refused"
-    _own_columns: tuple[str, ...] = REFUSAL_COLUMNS
+    _added_columns = _AddedColumns(*REFUSAL_COLUMNS)
 
     def __init__(self, folder: Path, what: str) -> None:
         """Name the files in ``folder`` after ``what``, the imported table."""
@@ -57,23 +64,18 @@ class RefusedRows:
         if not refused:
             return
         header = tuple(batch.header)
-        rows = []
-        # A row is not whole if it has too many or too few cells.
+        rows = [_build_row(origin, reason, batch.file) for origin, reason in sorted(refused, key=_get_line_number)]
         self.has_broken_rows |= not all(origin.is_whole for origin, _ in refused)
         with raise_os_errors_as_malformed(self._folder, "written"):
             if header not in self._files:
                 self._files[header] = self._create_file()
-                # The last column is never empty, because Excel may drop empty cells at the end of a row.
-                file_column, *first_columns = self._own_columns
-                rows.append([*first_columns, *header, file_column])
-            for origin, reason in sorted(refused, key=_get_line_number):
-                # A shifted row gets a cell too many, so that it is not imported before somebody has looked at it.
-                extra_cells = () if origin.is_whole else ("not imported while this cell has text",)
-                # The cells are unescaped first, so that those from an earlier file of refused rows are not escaped twice.
-                rows.append(
-                    [str(origin.line), reason, *map(unescape_formula, origin.cells), batch.file.name, *extra_cells]
-                )
+                rows.insert(0, self._build_header(header))
             _append_rows(self._files[header], rows)
+
+    def _build_header(self, source_header: Sequence[str]) -> list[str]:
+        """Put the file's name last. It is never empty, and Excel may drop empty cells at the end of a row."""
+        added = self._added_columns
+        return [added.line, added.reason, *source_header, added.file]
 
     def discard(self) -> None:
         """Delete the files that were written, because their rows will be judged again."""
@@ -90,6 +92,14 @@ class RefusedRows:
                 continue
             return path
         raise AssertionError("count has no end")
+
+
+def _build_row(origin: SourceRow, reason: str, source_file: Path) -> list[str]:
+    cells = map(unescape_formula, origin.cells)  # Those from an earlier file of refused rows must not be escaped twice.
+    row = [str(origin.line), reason, *cells, source_file.name]
+    if not origin.is_whole:  # A cell too many keeps the row from being imported before somebody has looked at it.
+        row.append("not imported while this cell has text")
+    return row
 
 
 def _append_rows(path: Path, rows: Sequence[Sequence[str]]) -> None:
@@ -124,4 +134,4 @@ class WarnedRows(RefusedRows):
     """The files that list each warning with its row."""
 
     _prefix = "warnings"
-    _own_columns = ("warning_file", "warning_line", "warning")
+    _added_columns = _AddedColumns(file="warning_file", line="warning_line", reason="warning")

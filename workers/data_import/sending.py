@@ -18,7 +18,7 @@ from messages.errors import Invalid, NotAuthorised
 from messages.import_ import Batch, ImportedRows, ImportFills, ImportStarted, StartedImport
 from messages.message import Message
 from workers.client import Publisher, new_message_id
-from workers.command_support.files import warn_if_no_reply
+from workers.command_support.sending import warn_if_no_reply
 from workers.data_import.sent_fills import SentFills
 
 _ACCEPTED = ("accepted", "partly_accepted")

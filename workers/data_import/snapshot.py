@@ -141,12 +141,18 @@ class Snapshot:
         # This message asks the workers to count the fills of the period, in total and for each pharmacy and month.
         comparison = ImportComparison(extracted_at=extracted_at, periods=(period,), by_pharmacy=True)
         counts, missing_fills = await _compare(sender, comparison)
+        self._report_comparison(period, counts, missing_fills)
+        if reason := self._find_reason_not_to_withdraw(counts, missing_fills, refused_count, corrected_count):
+            self._refuse_withdrawal(reason)
+        elif counts.older:
+            await self._withdraw(sender, period, extracted_at, missing_count=counts.older)
+
+    def _report_comparison(self, period: FillPeriod, counts: ComparedFills, missing_fills: MissingFills) -> None:
         missing_count = counts.older
-        total = counts.older + counts.same + counts.newer
-        gaps = missing_fills.describe_gaps()  # Months and pharmacies that lack suspiciously many fills.
+        total = _count_all(counts)
         self.result.lacking = missing_count
         self._report(f"Imported fills for {period} that are missing from this extract: {missing_count:,} of {total:,}.")
-        for line in (*missing_fills.describe_locations(), *gaps):
+        for line in (*missing_fills.describe_locations(), *missing_fills.describe_gaps()):
             self._report(line)
         if counts.newer:
             self._report(
@@ -154,24 +160,29 @@ class Snapshot:
                 "If that import was incorrect, specify a later --extracted-at than it used. An import without "
                 "--extracted-at uses the time at which it ran."
             )
+
+    def _find_reason_not_to_withdraw(
+        self, counts: ComparedFills, missing_fills: MissingFills, refused_count: int, corrected_count: int
+    ) -> str | None:
+        missing_count = counts.older
         if refused_count:
-            self._refuse_withdrawal(
-                "Some rows were rejected. Correct them, and then import them with the same options."
-            )
-        elif corrected_count and counts.same <= corrected_count < missing_count:
-            # The corrected rows are all that has this extract time, so the rest of the extract must have another.
-            self._refuse_withdrawal(
+            return "Some rows were rejected. Correct them, and then import them with the same options."
+        # If no other rows have this extract time, the rest of the extract must have been imported with another.
+        are_corrections_alone = corrected_count > 0 and counts.same <= corrected_count
+        if are_corrections_alone and missing_count > corrected_count:
+            return (
                 "Corrected rows alone are not a complete extract. Specify the --extracted-at "
                 "of the extract that they came from."
             )
-        elif self.confirmed != missing_count and exceeds_threshold(missing_count, total):
-            self._request_confirmation(
+        if self.confirmed == missing_count:
+            return None
+        if exceeds_threshold(missing_count, _count_all(counts)):
+            return _ask_to_confirm(
                 f"More than {MISSING_PERCENT_MAX}% of the period's fills are missing.", missing_count
             )
-        elif self.confirmed != missing_count and gaps:
-            self._request_confirmation("The gaps listed above suggest that the extract is incomplete.", missing_count)
-        elif missing_count:
-            await self._withdraw(sender, period, extracted_at, missing_count)
+        if missing_fills.describe_gaps():
+            return _ask_to_confirm("The gaps listed above suggest that the extract is incomplete.", missing_count)
+        return None
 
     async def _withdraw(
         self, sender: BatchSender, period: FillPeriod, extracted_at: datetime, missing_count: int
@@ -189,12 +200,6 @@ class Snapshot:
         finally:
             self._report(f"Voided: {self.result.withdrawn:,} of {missing_count:,}.")
 
-    def _request_confirmation(self, reason: str, missing_count: int) -> None:
-        self._refuse_withdrawal(
-            f"{reason} Check the period, and make sure that no file is missing or truncated. To void these fills, "
-            f"repeat the command with --confirm-withdrawal {missing_count}."
-        )
-
     def _refuse_withdrawal(self, reason: str) -> None:
         self.result.is_stopped = True
         self._report(f"Nothing was voided. {reason}")
@@ -202,6 +207,17 @@ class Snapshot:
     def _report(self, text: str) -> None:
         self.result.notes.append(text)
         print_notice(text)
+
+
+def _count_all(counts: ComparedFills) -> int:
+    return counts.older + counts.same + counts.newer
+
+
+def _ask_to_confirm(reason: str, missing_count: int) -> str:
+    return (
+        f"{reason} Check the period, and make sure that no file is missing or truncated. To void these fills, "
+        f"repeat the command with --confirm-withdrawal {missing_count}."
+    )
 
 
 def parse_period(text: str | None) -> FillPeriod | None:

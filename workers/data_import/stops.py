@@ -20,7 +20,8 @@ from messages.sheets.cells import DateParser
 from messages.sheets.sheet import Column
 from workers.command_support.errors import WrongUse
 from workers.data_import.batches import FileSurvey
-from workers.data_import.profile import UNDERSTOOD, Profile, build_patient_key, classify_cell, is_for_animal
+from workers.data_import.fill_statistics import build_patient_key, is_for_animal
+from workers.data_import.profile import UNDERSTOOD, Profile, classify_cell
 
 _ROWS_MIN: Final = 2
 """One row is no pattern."""

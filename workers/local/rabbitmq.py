@@ -27,6 +27,14 @@ AMQP_PORT = 5672
 MANAGEMENT_PORT = 15672
 PROTOCOL_HEADER = b"AMQP\x00\x00\x09\x01"  # AMQP 0-9-1, 4.2.2 and 4.2.3
 METHOD_FRAME = b"\x01"  # AMQP 0-9-1, 4.2.2 and 4.2.3
+_NODE_DATA_WARNING = (
+    "warning: This site has also run without Docker, and messages may still be queued there. To process them, run "
+    "`PMP_PRIVATE_RABBITMQ= pmp up` until the queues are empty. Then delete {folder}/data."
+)
+_VOLUME_WARNING = (
+    "warning: This site previously ran in Docker. Any queued messages remain in the volume {volume}. They "
+    "will be processed the next time `pmp up` runs with Docker."
+)
 
 
 @dataclass(frozen=True)
@@ -83,24 +91,15 @@ def private_rabbitmq(say: Say, *, kept: Path | None = None) -> Iterator[Broker]:
         return
     volume = _read_volume_name(kept)
     has_node_data = kept is not None and (kept / "data").is_dir()
-    is_node_forced = "PMP_PRIVATE_RABBITMQ" in os.environ  # its value tells the script where to get RabbitMQ
-    prefers_docker = bool(volume) or not has_node_data
-    if not is_node_forced and prefers_docker and is_docker_available():
+    if _should_try_docker(has_volume=bool(volume), has_node_data=has_node_data):
         with _run_in_docker(say, kept) as broker:
             if broker is not None:
                 if has_node_data:
-                    say(
-                        "warning: This site has also run without Docker, and messages may still be queued "
-                        "there. To process them, run `PMP_PRIVATE_RABBITMQ= pmp up` until the queues are "
-                        f"empty. Then delete {kept}/data."
-                    )
+                    say(_NODE_DATA_WARNING.format(folder=kept))
                 yield broker
                 return
     if volume:
-        say(
-            f"warning: This site previously ran in Docker. Any queued messages remain in the volume {volume}. They "
-            "will be processed the next time `pmp up` runs with Docker."
-        )
+        say(_VOLUME_WARNING.format(volume=volume))
     with run_private_server("private-rabbitmq", say, data_dir=kept) as node:
         # ``facts`` has the values that the script printed when the server was ready.
         yield Broker(
@@ -112,14 +111,20 @@ def private_rabbitmq(say: Say, *, kept: Path | None = None) -> Iterator[Broker]:
         )
 
 
+def _should_try_docker(*, has_volume: bool, has_node_data: bool) -> bool:
+    """Prefer Docker, unless the user asks for the private node, or only that node has the site's messages."""
+    is_node_forced = "PMP_PRIVATE_RABBITMQ" in os.environ  # Its value tells the script where to get RabbitMQ.
+    return not is_node_forced and (has_volume or not has_node_data) and is_docker_available()
+
+
 @contextmanager
-def _run_in_docker(say: Say, data_dir: Path | None) -> Iterator[Broker | None]:
+def _run_in_docker(say: Say, folder: Path | None) -> Iterator[Broker | None]:
     """Provide a broker in a container while the block runs, or None if Docker cannot run it."""
-    password, preferred_ports = _load_password_and_ports(data_dir)
+    password, preferred_ports = _load_password_and_ports(folder)
     login = {"RABBITMQ_DEFAULT_USER": "guest", "RABBITMQ_DEFAULT_PASS": password}
     ports = (AMQP_PORT, MANAGEMENT_PORT)
     with ExitStack() as stack:
-        volume = None if data_dir is None else stack.enter_context(_lock_volume(data_dir))
+        volume = None if folder is None else stack.enter_context(_lock_volume(folder))
         node = stack.enter_context(
             run_container(
                 IMAGE,
@@ -135,10 +140,10 @@ def _run_in_docker(say: Say, data_dir: Path | None) -> Iterator[Broker | None]:
             yield None
             return
         host_ports = [node.ports[port] for port in ports]
-        if data_dir is not None:
-            (data_dir / "ports").write_text(" ".join(map(str, host_ports)))
+        if folder is not None:
+            (folder / "ports").write_text(" ".join(map(str, host_ports)))
             if volume is not None and volume.is_new:
-                (data_dir / "volume").write_text(volume.name)
+                (folder / "volume").write_text(volume.name)
         description = f"RabbitMQ: {IMAGE} in Docker"
         if volume:
             description += f", with its data in the volume {volume.name}"
@@ -153,25 +158,25 @@ def _run_in_docker(say: Say, data_dir: Path | None) -> Iterator[Broker | None]:
         )
 
 
-def _read_volume_name(data_dir: Path | None) -> str:
+def _read_volume_name(folder: Path | None) -> str:
     """Return the name of the site's volume. It is empty if the site never ran in Docker."""
-    return (data_dir / "volume").read_text().strip() if data_dir is not None and (data_dir / "volume").is_file() else ""
+    return (folder / "volume").read_text().strip() if folder is not None and (folder / "volume").is_file() else ""
 
 
 @contextmanager
-def _lock_volume(data_dir: Path) -> Iterator[Volume]:
+def _lock_volume(folder: Path) -> Iterator[Volume]:
     """Provide the site's volume to this process alone. A private node takes the same lock.
 
     Raises:
         Misconfigured: another broker uses the folder.
     """
     deadline = time.monotonic() + LOCK_SECONDS
-    with (data_dir / "lock").open("a") as lock:
+    with (folder / "lock").open("a") as lock:
         while not _try_lock(lock.fileno()):
             if time.monotonic() > deadline:
-                raise Misconfigured(f"Another server is using {data_dir}. Stop it, or set PMP_AMQP_URL to its address.")
+                raise Misconfigured(f"Another server is using {folder}. Stop it, or set PMP_AMQP_URL to its address.")
             time.sleep(0.1)
-        existing_name = _read_volume_name(data_dir)
+        existing_name = _read_volume_name(folder)
         name = existing_name or f"pmp-rabbitmq-{secrets.token_hex(6)}"
         yield Volume(name=name, path=DATA_IN_IMAGE, is_new=not existing_name, lock=lock.fileno())
 
@@ -184,17 +189,17 @@ def _try_lock(lock: int) -> bool:
     return True
 
 
-def _load_password_and_ports(data_dir: Path | None) -> tuple[str, list[int]]:
+def _load_password_and_ports(folder: Path | None) -> tuple[str, list[int]]:
     """Return the password and the ports of the last broker here. So clients can keep their settings.
 
     ``deploy/private-rabbitmq`` uses the same files.
     """
-    if data_dir is None:
+    if folder is None:
         return secrets.token_hex(16), []
     with suppress(FileExistsError):
-        write_owner_only_file(data_dir / "password", secrets.token_hex(16))
-    ports = (data_dir / "ports").read_text() if (data_dir / "ports").is_file() else ""
-    return (data_dir / "password").read_text().strip(), [int(port) for port in ports.split()]
+        write_owner_only_file(folder / "password", secrets.token_hex(16))
+    ports = (folder / "ports").read_text() if (folder / "ports").is_file() else ""
+    return (folder / "password").read_text().strip(), [int(port) for port in ports.split()]
 
 
 def answers_amqp(host: str, port: int) -> bool:

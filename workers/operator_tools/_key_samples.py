@@ -10,7 +10,6 @@ from functools import partial
 from typing import Final, TypeVar
 
 from handlers.history.disclosure.copies import open_copy
-
 from handlers.secrets import Vault
 from messages.errors import Misconfigured
 from store.accounts import factors

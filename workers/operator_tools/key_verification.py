@@ -8,7 +8,6 @@ from functools import partial
 from typing import Final
 
 from handlers.history.disclosure.copies import open_copy
-
 from handlers.secrets import Vault
 from store.accounts import factors
 from store.contract import Transaction

@@ -11,12 +11,12 @@ import json
 import time
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final
 
 from handlers.replays.ordering import SUPERSEDED
-from store.contract import Transaction, parse_timestamp
+from store.contract import Row, Transaction, parse_timestamp
 from store.messaging import dead_letters, deferred
 from store.messaging.decisions import StoredDecision
 from store.messaging.deferred import Deferred, read_envelope
@@ -82,18 +82,23 @@ class Rehearsal:
             self.failed[code] += 1
 
 
-class _RollBack(Exception):
-    """Carries the result out of the transaction, so that the store rolls back."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Outcome:
+    """What would become of one message."""
 
-    def __init__(
-        self, state: str, code: str, mails: int, superseded: Sequence[SupersededLetter], *, is_partial: bool
-    ) -> None:
-        super().__init__(state)
-        self.is_partial = is_partial
-        self.state = state
-        self.code = code
-        self.mails = mails
-        self.superseded = superseded
+    state: str
+    code: str
+    mails: int = 0
+    superseded: Sequence[SupersededLetter] = ()
+    is_partial: bool = False
+
+
+class _RollBack(Exception):
+    """Carries the outcome out of the transaction, so that the store rolls back."""
+
+    def __init__(self, outcome: _Outcome) -> None:
+        super().__init__(outcome.state)
+        self.outcome = outcome
 
 
 async def rehearse(processor: Processor, numbers: Sequence[int], *, seconds: float = SECONDS_MAX) -> Rehearsal:
@@ -106,55 +111,62 @@ async def rehearse(processor: Processor, numbers: Sequence[int], *, seconds: flo
     for number in numbers:
         if time.monotonic() > deadline:
             break
-        await _rehearse_dead_letter(processor, number, rehearsal)
+        if outcome := await _rehearse_dead_letter(processor, number):
+            _add_outcome(rehearsal, outcome)
         await asyncio.sleep(_PAUSE_SECONDS)
     return rehearsal
 
 
-async def _rehearse_dead_letter(processor: Processor, number: int, rehearsal: Rehearsal) -> None:
-    store = processor.store
-    now = processor.clock()
-    row = await store.read(lambda tx: dead_letters.get(tx, number))
-    if row is None or row["state"] != "open":
-        return  # another operator has decided meanwhile
+def _add_outcome(rehearsal: Rehearsal, outcome: _Outcome) -> None:
     rehearsal.untried -= 1
-    seq = int(row["seq"])  # the sequence number of the original message
-    envelope = read_envelope(row)
-    message = await store.read(lambda tx: message_history.get(tx, seq))
-    assert message is not None
-    received_at = parse_timestamp(message["received_at"])
-    # ``defer_days`` is how long the program lets a deferred message wait.
-    gives_up_at = now + timedelta(days=processor.programme.policy.defer_days)
-    deferred_message = Deferred(
-        seq=seq,
-        envelope=envelope,
-        code="replayed",  # The reason for which it waits.
-        text="",
-        attempts=0,
-        lost_attempts=0,  # The attempts during which a process died.
-        handed_in_at=received_at,  # When the message first arrived.
-        deferred_at=now,
-        gives_up_at=gives_up_at,
-    )
-    attempt = Attempt(envelopes=[envelope], received_at=received_at, deferred=deferred_message)
+    rehearsal.count(outcome.state, outcome.code, outcome.mails)
+    rehearsal.superseded += outcome.superseded
+    if outcome.is_partial:
+        rehearsal.partly_accepted[outcome.code or "partly_accepted"] += 1
+
+
+async def _rehearse_dead_letter(processor: Processor, number: int) -> _Outcome | None:
+    """Return what would become of a dead letter, or None if another operator has decided on it meanwhile."""
+    now = processor.clock()
+    row = await processor.store.read(lambda tx: dead_letters.get(tx, number))
+    if row is None or row["state"] != "open":
+        return None
+    attempt = await _build_attempt(processor, row, now)
     started_at = time.monotonic()
     try:
-        # Preparing decodes the message and does the slow work that needs no write transaction.
         prepared = await processor.prepare(attempt)
-        await store.write(lambda tx: _replay_and_roll_back(tx, processor, attempt, prepared, number))
-    except _RollBack as outcome:
+        await processor.store.write(lambda tx: _replay_and_roll_back(tx, processor, attempt, prepared, number))
+    except _RollBack as rollback:
         limit_seconds = processor.limit_seconds
         if limit_seconds is not None and time.monotonic() - started_at > limit_seconds:
-            rehearsal.failed[f"over the time limit of {limit_seconds:g} seconds"] += 1
-            return
-        rehearsal.count(outcome.state, outcome.code, outcome.mails)
-        rehearsal.superseded += outcome.superseded
-        if outcome.is_partial:
-            rehearsal.partly_accepted[outcome.code or "partly_accepted"] += 1
+            return _Outcome(state="failed", code=f"over the time limit of {limit_seconds:g} seconds")
+        return rollback.outcome
     except OUTAGE_ERRORS:  # An unavailable service says nothing about the message.
         raise
     except Exception as error:  # noqa: BLE001 - this is what the operator wants to know
-        rehearsal.failed[type(error).__name__] += 1
+        return _Outcome(state="failed", code=type(error).__name__)
+    raise AssertionError("The rehearsal was not rolled back.")
+
+
+async def _build_attempt(processor: Processor, dead_letter: Row, now: datetime) -> Attempt:
+    """Return the first attempt at the deferred message that a replay would make of this dead letter."""
+    seq = int(dead_letter["seq"])
+    envelope = read_envelope(dead_letter)
+    message = await processor.store.read(lambda tx: message_history.get(tx, seq))
+    assert message is not None
+    received_at = parse_timestamp(message["received_at"])
+    deferred_message = Deferred(
+        seq=seq,
+        envelope=envelope,
+        code="replayed",
+        text="",
+        attempts=0,
+        lost_attempts=0,
+        handed_in_at=received_at,
+        deferred_at=now,
+        gives_up_at=now + timedelta(days=processor.programme.policy.defer_days),
+    )
+    return Attempt(envelopes=[envelope], received_at=received_at, deferred=deferred_message)
 
 
 async def _replay_and_roll_back(
@@ -171,15 +183,14 @@ async def _replay_and_roll_back(
     earlier_mails = await _count_mails(tx, deferred_message.seq)  # The sender of a file was told of its failure.
     summary = await processor.write_outcomes(tx, attempt, prepared, now)
     outcome = await _read_outcome(tx, deferred_message.seq, number, summary.superseded_by)
-    outcome.mails -= earlier_mails
-    raise outcome
+    raise _RollBack(replace(outcome, mails=outcome.mails - earlier_mails))
 
 
 async def _count_mails(tx: Transaction, seq: int) -> int:
     return sum(row["channel"] == "mail" for row in await tx.rows("outbox.of_message", seq=seq))
 
 
-async def _read_outcome(tx: Transaction, seq: int, number: int, superseded_by: Sequence[StoredDecision]) -> _RollBack:
+async def _read_outcome(tx: Transaction, seq: int, number: int, superseded_by: Sequence[StoredDecision]) -> _Outcome:
     """Return what the transaction would have stored about the message."""
     message = await message_history.get(tx, seq)
     wait_reason = await deferred.get_deferral(tx, seq)
@@ -189,4 +200,5 @@ async def _read_outcome(tx: Transaction, seq: int, number: int, superseded_by: S
     mails = await _count_mails(tx, seq)
     later_ids = [later.message_id for later in superseded_by if later.message_id]
     superseded = [SupersededLetter(number, answer["text"], later_ids)] if code == SUPERSEDED else []
-    return _RollBack(message["state"], code, mails, superseded, is_partial=answer.get("status") == "partly_accepted")
+    is_partial = answer.get("status") == "partly_accepted"
+    return _Outcome(state=message["state"], code=code, mails=mails, superseded=superseded, is_partial=is_partial)

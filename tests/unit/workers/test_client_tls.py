@@ -15,7 +15,7 @@ from notifier.oauth import NoToken, OAuthClient, TokenCache
 from notifier.smtp import SmtpSettings, SmtpTransport
 from workers.broker.connection import _build_tls_context, open_connection
 from workers.broker.management import Management
-from workers.cli.program_staff.drug_loads import download
+from workers.cli.program_staff.drug_downloads import download
 from workers.factory import open_store
 from workers.settings import load_settings
 from workers.settings.verified_tls import postgres_tls

@@ -14,7 +14,8 @@ from typing import Final
 
 from handlers.program.dates import format_count
 from workers.cli.output import format_stored_date, print_line, print_table, print_wrapped
-from workers.data_import.profile import DistinctCount, FillSummary, ProfileSummary
+from workers.data_import.fill_statistics import DistinctCount, FillSummary
+from workers.data_import.profile import ProfileSummary
 
 _BAR_WIDTH: Final = 30
 

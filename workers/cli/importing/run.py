@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from tempfile import gettempdir
@@ -89,7 +89,6 @@ async def run_import(
     output_folder = options.refused_to or (files[0].parent if files else Path(gettempdir()))
     job = ImportJob(what, output_folder, dry_run=options.dry_run, snapshot=snapshot, license_list=license_list)
     job.check_files(files, check_header=check_header, survey_file=survey, accepted_columns=options.accept_column)
-    # A stop blocks an actual import, but not a dry run.
     if job.is_blocked:
         _print_results(job, json=options.json)
         return EXIT_FAILURE
@@ -101,25 +100,36 @@ async def run_import(
         )
     file_sizes = [file.stat().st_size for file in files]
     async with _open_sender(start_message, options, settings) as sender:
-        try:
-            with progress_bar(f"Importing {what}", sum(file_sizes), quiet=options.json) as bar:
-                progress = ReadingProgress(f"Importing {what}", sum(file_sizes), bar)
-
-                def show_progress(file_index: int, bytes_read: int) -> None:
-                    progress.update(sum(file_sizes[:file_index]) + bytes_read, job.counts.read)
-
-                await job.import_files(files, batches, sender, on_progress=show_progress)
+        with _explain_how_to_resume(job):
+            with _track_progress(job, file_sizes, quiet=options.json) as on_progress:
+                await job.import_files(files, batches, sender, on_progress=on_progress)
             await job.finish(sender)
-        except BaseException:
-            if not options.dry_run:
-                print_notice(
-                    f"Stopped after {job.counts}. Run the same command again to resume. No duplicates will be created."
-                )
-            raise
     if files and not job.counts.read:
         print_notice("warning: No rows were found below the header. Check whether the export or download failed.")
     _print_results(job, json=options.json)
     return EXIT_FAILURE if job.has_problems else EXIT_OK
+
+
+@contextmanager
+def _explain_how_to_resume(job: ImportJob) -> Iterator[None]:
+    """If the block fails or is interrupted, tell the operator how far an actual import got."""
+    try:
+        yield
+    except BaseException:
+        if not job.dry_run:
+            print_notice(
+                f"Stopped after {job.counts}. Run the same command again to resume. No duplicates will be created."
+            )
+        raise
+
+
+@contextmanager
+def _track_progress(job: ImportJob, file_sizes: Sequence[int], *, quiet: bool) -> Iterator[Callable[[int, int], None]]:
+    """Show one bar for all files, and yield the function that moves it."""
+    title = f"Importing {job.table_name}"
+    with progress_bar(title, sum(file_sizes), quiet=quiet) as bar:
+        progress = ReadingProgress(title, sum(file_sizes), bar)
+        yield lambda file_index, bytes_read: progress.update(sum(file_sizes[:file_index]) + bytes_read, job.counts.read)
 
 
 def build_start_message(table_name: str, reason: str, settings: Settings) -> ImportStarted:

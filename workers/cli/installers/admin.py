@@ -27,7 +27,7 @@ from workers.cli.app import (
 )
 from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_wrapped
-from workers.cli.program_staff.submissions import print_reply
+from workers.cli.replies import print_reply
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
 from workers.history_client import NotAnswered, ask_privately

@@ -1,11 +1,11 @@
-"""`pmp doctor`, `pmp topology` and `pmp publishers`: check and set up RabbitMQ."""
+"""`pmp topology` and `pmp publishers`: set up the queues and the users of RabbitMQ."""
 
 from __future__ import annotations
 
 import asyncio
 import json as jsonlib
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Annotated
 from urllib.parse import unquote, urlsplit
 
@@ -13,24 +13,21 @@ from cyclopts import App, Parameter
 
 from handlers.program.dates import format_count
 from handlers.program.publishers import Publishers, added_kinds
-from messages.errors import PmpError
 from messages.message import kinds as all_kinds
 from workers.broker import declare as declaring
 from workers.broker.definitions import VHOST, build_permissions, list_permission_warnings, without_temporary_queues
-from workers.broker.findings import finding, remedy, worst_first
 from workers.broker.management import Management, parse_vhost
 from workers.broker.routing import list_journal_only_bindings
 from workers.broker.topology import Plan, plan_topology
-from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, DryRun, load_site_settings, require_broker_url
-from workers.cli.installers._view_check import examine_views
+from workers.cli.app import AsJson, DryRun, load_site_settings, require_broker_url
 from workers.cli.installers.claim import claim
 from workers.cli.installers.login_sync import sync
 from workers.cli.installers.publishers import add, load_added_publishers, password, remove, require_management_api
-from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
+from workers.cli.output import print_json, print_line, print_list, print_table
 from workers.command_support.terminal import print_notice
-from workers.factory import build_management_client, examine_broker, examine_configuration
-from workers.settings.overrides import list_overridden_settings
-from workers.startup.email_check import build_checked_renderer
+from workers.factory import build_management_client
+
+_COLUMNS = ("broker user", "allowed to send")
 
 topology_app = App(
     name="topology", help="Show or create the queues, exchanges and policies that are required in RabbitMQ."
@@ -43,44 +40,6 @@ publishers_app.command(add)
 publishers_app.command(password)
 publishers_app.command(remove)
 publishers_app.command(sync)
-
-
-async def doctor(*, json: AsJson = False) -> int:
-    """Check the settings, the roles, RabbitMQ and the senders' logins, and list any problems in order of severity.
-
-    It also reports a database that needs `pmp recover`.
-
-    Exit code 1: a problem must be corrected. Exit code 78: emails cannot be rendered, as with an invalid template.
-    """
-    from workers.cli.installers._recovery_check import examine_recovery  # noqa: PLC0415 - it loads slowly
-
-    settings = load_site_settings()
-    build_checked_renderer(settings)  # This raises an error if emails cannot be rendered.
-    findings = await examine_configuration(settings)
-    findings += await examine_views(settings)
-    findings += [finding("settings.overridden", "settings", warning=text) for text in list_overridden_settings()]
-    try:
-        require_broker_url(settings)  # This raises an error if no broker is set.
-        findings += await examine_broker(settings)
-        if not any(result.subject == "database" for result in findings):  # Otherwise the journal may be another site's.
-            findings += await examine_recovery(settings)
-        findings = worst_first(findings)
-    except PmpError:
-        for result in findings:  # A site that does not start may have no broker either.
-            print_notice(result.sentence)
-        raise
-    problems = [result for result in findings if result.severity != "good"]
-    if json:
-        print_json(findings)
-    else:
-        for problem in problems:
-            print_line(f"{problem.severity.replace('_', ' ').upper()}  {problem.subject} ({problem.id})")
-            print_wrapped(problem.sentence, indent="    ")
-        if advice := remedy(findings):  # It names the command that repairs the topology.
-            print_wrapped(advice)
-        passed = len(findings) - len(problems)
-        print_line(f"{passed} checks passed, {len(problems)} failed." if problems else f"All {passed} checks passed.")
-    return EXIT_FAILURE if any(problem.severity in ("loses_messages", "fault") for problem in problems) else EXIT_OK
 
 
 @topology_app.command
@@ -190,20 +149,35 @@ def list_(
     stored_logins = asyncio.run(load_added_publishers(settings))
     # The settings take precedence over an added login of the same name.
     dispensers_by_login = {user: numbers for user, numbers in stored_logins.items() if user not in kinds_by_user}
-    if json and dispensers:
-        print_json(dispensers_by_login)
-        return
+    if dispensers:
+        _print_added_logins(dispensers_by_login, json=json)
+    else:
+        _print_all_publishers(kinds_by_user, dispensers_by_login, json=json)
+
+
+def _print_added_logins(dispensers_by_login: Mapping[str, Sequence[str]], *, json: bool) -> None:
     if json:
-        print_json(kinds_by_user | dict.fromkeys(dispensers_by_login, added_kinds()))
+        print_json(dispensers_by_login)
+    else:
+        print_table("Publishers", _COLUMNS, _build_login_rows(dispensers_by_login), empty="no logins have been added")
+
+
+def _print_all_publishers(
+    kinds_by_user: Mapping[str, Sequence[str]], dispensers_by_login: Mapping[str, Sequence[str]], *, json: bool
+) -> None:
+    if json:
+        print_json({**kinds_by_user, **dict.fromkeys(dispensers_by_login, added_kinds())})
         return
-    rows = []
-    if not dispensers:
-        for user, allowed_kinds in kinds_by_user.items():
-            rows += [(user, text) for text in _format_kinds(allowed_kinds)]
-    for user, dispenser_numbers in dispensers_by_login.items():
-        rows.append((user, f"dispensation.* for {', '.join(dispenser_numbers) or 'no dispenser'}"))
-    empty = "no logins have been added" if dispensers else "no broker user is allowed to send messages (PMP_PUBLISHERS)"
-    print_table("Publishers", ["broker user", "allowed to send"], rows, empty=empty)
+    rows = [(user, text) for user, allowed_kinds in kinds_by_user.items() for text in _format_kinds(allowed_kinds)]
+    rows += _build_login_rows(dispensers_by_login)
+    print_table("Publishers", _COLUMNS, rows, empty="no broker user is allowed to send messages (PMP_PUBLISHERS)")
+
+
+def _build_login_rows(dispensers_by_login: Mapping[str, Sequence[str]]) -> list[tuple[str, str]]:
+    return [
+        (user, f"dispensation.* for {', '.join(numbers) or 'no dispenser'}")
+        for user, numbers in dispensers_by_login.items()
+    ]
 
 
 def _format_kinds(allowed: Sequence[str]) -> Sequence[str]:

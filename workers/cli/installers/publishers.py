@@ -66,31 +66,14 @@ async def add(
         raise WrongUse("--dispenser requires at least one number.")
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
-    management = _get_management_api(settings, name)
+    management = _require_changeable_login(settings, name)
     async with store_to_change(settings) as store:
-        state = await store.read(lambda tx: publishers.load_state(tx, name))
-        has_login = await users.has_user(management, name)
-        if has_login and state == "unknown":
-            raise Invalid(
-                f"RabbitMQ already has a user {name} that was not created by `pmp publishers add`. Choose another name."
-            )
-        if state == "removed":  # Its old password must not work again.
-            await store.read(lambda tx: _resolve_dispenser_numbers(tx, dispenser))  # A wrong number changes nothing.
-            await _delete_user(store, management, name)
-            has_login = False
+        has_login = await _prepare_login(store, management, name, dispenser)
         new_password = None if has_login else secrets.token_hex(_PASSWORD_BYTES)
         new_hash = users.hash_password(new_password) if new_password else None
-
-        async def store_login(tx: Transaction) -> Sequence[str]:
-            dispenser_ids = await _resolve_dispenser_numbers(tx, dispenser)
-            await publishers.add(tx, name, dispenser_ids)
-            await record_submitter_command(tx, name, dispenser_ids, is_allowed=True, now=operator_decision.now())
-            if new_hash:
-                await publishers.replace_password(tx, name, new_hash)
-            await operator_decision.record(tx, "publisher added", f"{name} for {' '.join(dispenser_ids)}")
-            return await publishers.load_dispensers(tx, name)
-
-        current_dispensers = await store.write(store_login)
+        current_dispensers = await store.write(
+            lambda tx: _store_login(tx, name, dispenser, new_hash, operator_decision)
+        )
         if new_hash:
             await users.put_hashed_user(management, name, new_hash)
         await permit_login(management, settings, name)
@@ -104,6 +87,34 @@ async def add(
         _print_password(new_password)
 
 
+async def _prepare_login(store: Store, management: Management, name: str, numbers: Sequence[str]) -> bool:
+    """Return whether RabbitMQ has a login that can be kept. One that was removed is deleted, so that its password ends."""
+    state = await store.read(lambda tx: publishers.load_state(tx, name))
+    has_login = await users.has_user(management, name)
+    if has_login and state == "unknown":
+        raise Invalid(
+            f"RabbitMQ already has a user {name} that was not created by `pmp publishers add`. Choose another name."
+        )
+    if state != "removed":
+        return has_login
+    await store.read(lambda tx: _resolve_dispenser_numbers(tx, numbers))  # A wrong number must change nothing.
+    await _delete_user(store, management, name)
+    return False
+
+
+async def _store_login(
+    tx: Transaction, name: str, numbers: Sequence[str], new_hash: PasswordHash | None, decision: Decision
+) -> Sequence[str]:
+    """Let the login report for these dispensers, and return all of its dispensers."""
+    dispenser_ids = await _resolve_dispenser_numbers(tx, numbers)
+    await publishers.add(tx, name, dispenser_ids)
+    await record_submitter_command(tx, name, dispenser_ids, is_allowed=True, now=decision.now())
+    if new_hash:
+        await publishers.replace_password(tx, name, new_hash)
+    await decision.record(tx, "publisher added", f"{name} for {' '.join(dispenser_ids)}")
+    return await publishers.load_dispensers(tx, name)
+
+
 async def password(name: Name, /, *, why: ReasonOption, json: AsJson = False) -> None:
     """Generate a new password for a login, and print it once.
 
@@ -112,18 +123,18 @@ async def password(name: Name, /, *, why: ReasonOption, json: AsJson = False) ->
     """
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
-    management = _get_management_api(settings, name)
+    management = _require_changeable_login(settings, name)
     new_password = secrets.token_hex(_PASSWORD_BYTES)
     new_hash = users.hash_password(new_password)
 
-    async def store_password(tx: Transaction) -> None:
+    async def store_password(tx: Transaction, old_hash: PasswordHash | None) -> None:
         await publishers.replace_password(tx, name, new_hash, old=old_hash)
         await operator_decision.record(tx, "publisher password changed", name)
 
     async with store_to_change(settings) as store:
         await _require_state(store, name, ("active",))
         old_hash = await _read_broker_password(management, name)
-        await store.write(store_password)
+        await store.write(lambda tx: store_password(tx, old_hash))
         await users.delete_user(management, name)  # A new password alone would close no connection.
         await users.put_hashed_user(management, name, new_hash)
         await permit_login(management, settings, name)
@@ -153,7 +164,7 @@ async def remove(
         await _remove_dispensers(settings, name, dispenser, build_decision(settings, why), json=json)
         return
     operator_decision = build_decision(settings, why)
-    management = _get_management_api(settings, name)
+    management = _require_changeable_login(settings, name)
 
     async def mark_removed(tx: Transaction) -> None:
         await publishers.remove(tx, name)
@@ -206,8 +217,8 @@ async def load_added_publishers(settings: Settings) -> Mapping[str, Sequence[str
         return {}
 
 
-def _get_management_api(settings: Settings, name: str) -> Management:
-    """Return the management API, if these commands may change a user of this name."""
+def _require_changeable_login(settings: Settings, name: str) -> Management:
+    """Refuse a name that is invalid or belongs to the settings, and return the API that changes the login."""
     if not ADDED_NAME.fullmatch(name):
         raise WrongUse(
             "The name must start with a letter or a digit, and can contain up to 64 "

@@ -12,7 +12,7 @@ from messages.errors import PmpError
 from store.operations.audit import ChainHead, Verified
 from store.operations.overview import Reconciliation
 from workers.broker.queue_depths import Depth
-from workers.cli.operators.status import print_reconciliation
+from workers.cli.operators.reconcile import print_reconciliation
 from workers.cli.output import print_line, print_wrapped
 from workers.settings import Settings
 

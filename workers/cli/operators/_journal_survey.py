@@ -30,25 +30,34 @@ async def survey_journal(
 ) -> bool:
     """Run the survey. Return False if there is no journal.
 
+    ``begins_at`` is the time from which the journal is read. ``branch`` is empty unless the operator has chosen one of
+    several databases that continued the backup.
+
     Raises:
         WrongUse: the journal does not have the requested branch.
     """
     url = require_broker_url(settings)
-    end_offset = 0
-    # Only the bar needs the end. The survey tries more nodes, and reports errors.
-    with suppress(NoJournal, BrokerAway):
-        async with open_checkpoints(url) as checkpoints:
-            await checkpoints.publish()
-            end_offset = await checkpoints.find_end()
-
-    def show_progress(offsets: range) -> None:
-        show_share(bar, len(offsets) / max(end_offset - offsets.start, len(offsets), 1))
-
+    end_offset = await _find_end_offset(url)
     with progress_bar("Reading the journal", PROGRESS_STEPS if end_offset else None, quiet=quiet) as bar:
+
+        def show_progress(offsets_read: range) -> None:
+            total = max(end_offset - offsets_read.start, len(offsets_read), 1)  # The journal may have grown meanwhile.
+            show_share(bar, len(offsets_read) / total)
+
         has_journal = await survey.run(url, settings.machine, begins_at, show_progress)
     if branch and not survey.chain.has_record(branch):
         raise WrongUse(UNKNOWN_BRANCH)
     return has_journal
+
+
+async def _find_end_offset(url: str) -> int:
+    """Return where the journal ends, or 0 if that is unknown. Only the bar needs this, so the survey reports any errors."""
+    end_offset = 0
+    with suppress(NoJournal, BrokerAway):
+        async with open_checkpoints(url) as checkpoints:
+            await checkpoints.publish()  # Unlike reading, this tells a missing journal from an unavailable one.
+            end_offset = await checkpoints.find_end()
+    return end_offset
 
 
 def show_share(bar: ProgressBar, share: float) -> None:

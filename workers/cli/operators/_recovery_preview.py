@@ -1,6 +1,8 @@
 """`pmp recover --dry-run`: show what a recovery would do.
 
 Nothing here may write to the database, not even an audit entry, because the recovery would then report a changed backup.
+
+If several databases have continued the same backup, the change records of each one form a branch of the journal.
 """
 
 from __future__ import annotations
@@ -8,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from handlers.program.dates import format_count
@@ -43,23 +45,34 @@ async def preview_recovery(
     settings: Settings, store: Store, begins_at: datetime | None, branch: str, *, json: bool
 ) -> None:
     """Print what `pmp recover` would do with these options."""
-    has_continued = await _has_continued_after_loss(settings, store)
-    if has_continued and branch:
-        raise WrongUse(UNKNOWN_BRANCH)
-    branches: Sequence[BranchSummary] = ()
-    findings: Sequence[RecoveryFinding] = ()
-    with ThreadPoolExecutor(1) as threads, await RecoveryChain.after(store, settings.private_keys()) as chain:
-        survey = JournalSurvey(build_processor(settings, store, threads), chain)
-        has_journal = await survey_journal(settings, survey, begins_at, branch, quiet=json)
-        if not has_journal:
-            findings = [NO_JOURNAL]
-        elif not has_continued:
-            branches, findings = await chain.preview(through=branch)
-    preview = _Preview(has_journal, survey.read, len(survey.new), has_continued, branches, findings)
+    preview = await _build_preview(settings, store, begins_at, branch, quiet=json)
     if json:
         print_json(_build_json(preview))
     else:
         _print_preview(preview)
+
+
+async def _build_preview(
+    settings: Settings, store: Store, begins_at: datetime | None, branch: str, *, quiet: bool
+) -> _Preview:
+    has_continued = await _has_continued_after_loss(settings, store)
+    if has_continued and branch:  # No branch's change records fit such a database.
+        raise WrongUse(UNKNOWN_BRANCH)
+    with ThreadPoolExecutor(1) as threads, await RecoveryChain.after(store, settings.private_keys()) as chain:
+        survey = JournalSurvey(build_processor(settings, store, threads), chain)
+        has_journal = await survey_journal(settings, survey, begins_at, branch, quiet=quiet)
+        preview = _Preview(
+            has_journal=has_journal,
+            journal_messages=survey.read,
+            missing_messages=len(survey.new),
+            has_continued=has_continued,
+        )
+        if not has_journal:
+            return replace(preview, findings=[NO_JOURNAL])
+        if has_continued:
+            return preview
+        branches, findings = await chain.preview(through=branch)
+        return replace(preview, branches=branches, findings=findings)
 
 
 async def _has_continued_after_loss(settings: Settings, store: Store) -> bool:
@@ -69,10 +82,15 @@ async def _has_continued_after_loss(settings: Settings, store: Store) -> bool:
         return False
     if compared.first_lost:
         return await store.read(comparison.has_continued)
+    return await _has_continued_after_unrecorded_loss(settings, store, compared.next_offset)
+
+
+async def _has_continued_after_unrecorded_loss(settings: Settings, store: Store, start_offset: int) -> bool:
+    """Look for a lost commit that no worker has noticed, and return whether a later commit has taken its number."""
     lost = None
     with suppress(NoJournal):
         async with open_checkpoints(require_broker_url(settings)) as checkpoints:
-            lost = await find_lost_record_from(store, checkpoints, settings.private_keys(), compared.next_offset)
+            lost = await find_lost_record_from(store, checkpoints, settings.private_keys(), start_offset)
     return lost is not None and await store.read(lambda tx: comparison.has_used_number(tx, lost.no))
 
 

@@ -1,4 +1,4 @@
-"""Download and read the files from which the drug table is loaded, and print the report of a load.
+"""Read the files from which the drug table is loaded, and print the report of a load.
 
 The main source is the FDA's directory of National Drug Codes (NDCs), with the tables ``product.txt`` and
 ``package.txt``. Bulk ingredients, from which pharmacies compound drugs, are in a second archive. A remark is a message
@@ -7,42 +7,25 @@ for the operator about one row.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
-from http.client import HTTPException, HTTPMessage, HTTPResponse
-from importlib import metadata
+from collections.abc import Iterator, Sequence
 from io import SEEK_END, BytesIO
 from pathlib import Path
-from time import monotonic
 from typing import IO, Final
-from urllib.error import HTTPError
-from urllib.parse import urljoin
-from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
 
 from handlers.drugs.changes import LoadResult
 from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
 from handlers.drugs.table import DrugFiles, Remark
-from messages.errors import Malformed, Misconfigured, Permanent, Transient
+from messages.errors import Malformed, Permanent
 from messages.files.archives import ArchiveLimits
-from messages.files.table_files import HIDDEN_TABLE, open_parts, open_table
+from messages.files.table_files import HIDDEN_TABLE, Part, open_parts, open_table
 from messages.files.tables import NoHeader
-from messages.tls import client_context, explain_certificate_error
 from store.dispensing.drugs import Composition
 from workers.cli.output import ProgressBar, print_json, print_line, progress_bar
 from workers.command_support.files import open_for_reading, prefix_errors_with_path, read_file_bytes
 from workers.command_support.terminal import print_notice
-from workers.infrastructure.temporary_files import open_temporary_file
-from workers.settings.verified_tls import refuse_unverified_address
 
 LIMITS: Final = ArchiveLimits(bytes_max=400 * 1024 * 1024)
 """Five times the unpacked directory of 2019."""
-_BULK_FILE: Final = "ndc_unfinished.zip"
-"""The FDA publishes it in the same folder as the directory."""
-_BOT_FILTER: Final = "/apology_objects/"
-"""The FDA redirects a client that it takes for a bot to a page in this folder, which may itself be a 404."""
-_BLOCKED: Final = "the FDA's bot filter is blocking this machine"
-_READ_TIMEOUT_SECONDS: Final = 60
-_DOWNLOAD_SECONDS_MAX: Final = 3600
-_BLOCK_BYTES: Final = 256 * 1024
 _LINES_PER_PROGRESS_UPDATE: Final = 5000
 _REMARKS_SHOWN: Final = 10
 _REMARK_TITLES: Final = {
@@ -57,99 +40,6 @@ _REMARK_TITLES: Final = {
     "completed": "completed",
 }
 """The kinds of remarks, those that need a look first."""
-
-
-class _CheckedRedirects(HTTPRedirectHandler):
-    """Checks each redirect before it is followed. Whoever can alter one unverified hop could choose all later ones."""
-
-    def __init__(self, url: str, exempt: Collection[str]) -> None:
-        self._url = url
-        self._exempt = exempt
-
-    def redirect_request(
-        self, req: Request, fp: IO[bytes], code: int, msg: str, headers: HTTPMessage, newurl: str
-    ) -> Request | None:
-        try:
-            if _BOT_FILTER in newurl:
-                raise _build_download_error(self._url, _BLOCKED)
-            _check_address(newurl, self._exempt)
-        except (Misconfigured, Transient):
-            fp.close()
-            raise
-        return super().redirect_request(req, fp, code, msg, headers, newurl)
-
-
-def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool) -> None:
-    """Download a URL into an open file. The hosts in ``exempt`` need no verified TLS, and ``quiet`` hides the progress bar.
-
-    Raises:
-        Transient: The server is unavailable, refuses the request, or stops before the end.
-        Misconfigured: The URL, or one that it redirects to, has no verified TLS (rule 63).
-        Malformed: The file is too large.
-    """
-    _check_address(url, exempt)
-    request = Request(url, headers={"User-Agent": f"pmp/{metadata.version('pmp')}"})  # noqa: S310 - the setting is http or https
-    try:
-        opener = build_opener(HTTPSHandler(context=client_context()), _CheckedRedirects(url, exempt))
-        with opener.open(request, timeout=_READ_TIMEOUT_SECONDS) as response:
-            expected_size = response.length
-            _copy_body(response, into, url, quiet=quiet)
-    except HTTPError as error:
-        error.close()
-        raise _build_download_error(url, f"the server returned HTTP {error.code}") from None
-    except (OSError, HTTPException) as error:
-        if certificate_problem := explain_certificate_error(error):
-            raise _build_download_error(
-                url, f"this machine does not trust the server's certificate ({certificate_problem})"
-            ) from None
-        raise _build_download_error(url, str(getattr(error, "reason", error))) from None
-    if expected_size is not None and into.tell() < expected_size:
-        raise _build_download_error(url, f"the transfer ended after {into.tell():,} of {expected_size:,} bytes")
-
-
-def _copy_body(response: HTTPResponse, output: IO[bytes], url: str, *, quiet: bool) -> None:
-    """Copy a response's body into a file, within the limits for size and time."""
-    expected_size = response.length
-    deadline = monotonic() + _DOWNLOAD_SECONDS_MAX
-    with progress_bar("Downloading", expected_size, quiet=quiet) as bar:
-        while block := response.read1(_BLOCK_BYTES):
-            output.write(block)
-            bar.move_to(output.tell())
-            if max(output.tell(), expected_size or 0) > LIMITS.bytes_max:
-                raise Malformed(f"The download is larger than {LIMITS.bytes_max:,} bytes.")
-            if monotonic() > deadline:
-                raise _build_download_error(url, "it took more than an hour")
-
-
-def download_bulk(directory_url: str, ndc_digits: int, *, exempt: Collection[str], quiet: bool) -> DrugFiles:
-    """Return the FDA's unfinished drugs, from the file beside the directory.
-
-    Raises:
-        PmpError: as ``download`` and ``read_stream``, or the file has something else.
-    """
-    files = DrugFiles(ndc_digits=ndc_digits)
-    with open_temporary_file() as file:
-        download(urljoin(directory_url, _BULK_FILE), file, exempt=exempt, quiet=quiet)
-        read_stream(file, _BULK_FILE, files, quiet=quiet)
-    if files.bulk is None or not files.bulk.products:
-        raise Permanent(f"{_BULK_FILE} is not the FDA's list of unfinished drugs.")
-    return files.bulk
-
-
-def _check_address(url: str, exempt: Collection[str]) -> None:
-    try:
-        if not url.startswith(("http://", "https://")):
-            raise Misconfigured("PMP_DRUG_DIRECTORY_URL must point to an https:// address.")
-        refuse_unverified_address(url, exempt)
-    except ValueError as error:
-        raise Misconfigured(f"PMP_DRUG_DIRECTORY_URL: {error}.") from None
-
-
-def _build_download_error(url: str, reason: str) -> Transient:
-    return Transient(
-        f"{url.partition('?')[0]} could not be downloaded: {reason}. Nothing from this file was loaded. Try again "
-        "later, or download the file on another machine and run `pmp drugs load FILE`."
-    )
 
 
 def read_file(path: Path, files: DrugFiles, *, quiet: bool) -> None:
@@ -174,18 +64,9 @@ def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) ->
         ):
             for member in members:
                 location = f"{name}, {member.name}" if member.name else name
-                try:
-                    # This parses one table and adds its rows. ``is_sheet`` says that it comes from an Excel workbook.
-                    files.read(_with_progress(member.lines, file, bar), member.name or name, is_sheet=member.is_sheet)
-                except NoHeader:
-                    # ``may_be_other`` is set for a member that may be a page of notes, and that can be skipped.
-                    if len(members) == 1 or not member.may_be_other:
-                        raise
+                lines = _with_progress(member.lines, file, bar)
+                if not _read_member(member, lines, name, files, is_only_member=len(members) == 1):
                     skipped.append(location)
-                else:
-                    # A hidden sheet that contains a table is an error, because the operator may not know of it.
-                    if member.is_hidden:
-                        raise Malformed(HIDDEN_TABLE)
             if len(skipped) == len(members):
                 location = name
                 raise Malformed("None of its sheets has a drug table header.")
@@ -193,6 +74,19 @@ def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) ->
         raise Permanent(f"{location}: {error.text} Nothing was loaded.", field=error.field) from None
     for skipped_location in skipped:
         print_notice(f"warning: {skipped_location} was skipped because it has no drug table header.")
+
+
+def _read_member(member: Part, lines: Iterator[str], file_name: str, files: DrugFiles, *, is_only_member: bool) -> bool:
+    """Add a member's table to ``files``. Return False if it is only a page of notes beside other members."""
+    try:
+        files.read(lines, member.name or file_name, is_sheet=member.is_sheet)
+    except NoHeader:
+        if is_only_member or not member.may_be_other:
+            raise
+        return False
+    if member.is_hidden:  # The operator may not know of a table on a hidden sheet.
+        raise Malformed(HIDDEN_TABLE)
+    return True
 
 
 def read_strengths_file(path: Path, *, ndc_digits: int) -> dict[str, Composition]:

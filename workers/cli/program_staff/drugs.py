@@ -1,4 +1,4 @@
-"""`pmp drugs`: maintain the table of monitored drugs (rule 44).
+"""`pmp drugs` and `pmp strengths`: maintain the table of monitored drugs (rule 44).
 
 The table is loaded from the FDA's directory and its list of bulk ingredients for compounding. A correction is an
 operator's own entry, which overrides the FDA's. A package without an entry of its own follows its product.
@@ -22,13 +22,13 @@ from handlers.drugs.unknown_drugs import unknown_drugs
 from messages.errors import Permanent, PmpError, Transient
 from messages.values.date_display import format_date
 from messages.values.identifiers import normalize_ndc
+from store.contract import Transaction
 from store.dispensing import drugs as store_drugs
 from store.dispensing.drugs import Drug, resolve_drug
 from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, load_site_settings, open_existing_store, store_to_change
 from workers.cli.output import format_stored_date, print_json, print_line, print_list, print_result
+from workers.cli.program_staff.drug_downloads import download, download_bulk
 from workers.cli.program_staff.drug_loads import (
-    download,
-    download_bulk,
     print_report,
     read_file,
     read_stream,
@@ -68,14 +68,18 @@ async def update(*, dry_run: DryRun = False, details: Details = False, json: AsJ
             raise Permanent("The download is not the FDA's directory. Check PMP_DRUG_DIRECTORY_URL.")
         bulk_error = _add_bulk_ingredients(files, settings, quiet=json)
         loaded = await drug_changes.load(store, files, now=now(), dry_run=dry_run)
-        # A site's own copy of the directory may never have had the second file. Its weekly job must keep succeeding.
         is_bulk_expected = _is_from_fda(settings) or await store.read(store_drugs.has_bulk)
     print_report(files, loaded, dry_run=dry_run, details=details, json=json)
     if bulk_error:
-        text = f"The directory {'would be' if dry_run else 'was'} loaded, but not the bulk ingredients. {bulk_error}"
-        if is_bulk_expected:
-            raise Transient(text) if isinstance(bulk_error, Transient) else Permanent(text)
-        print_notice(f"warning: {text}")
+        _report_bulk_failure(bulk_error, is_bulk_expected=is_bulk_expected, dry_run=dry_run)
+
+
+def _report_bulk_failure(error: PmpError, *, is_bulk_expected: bool, dry_run: bool) -> None:
+    """Fail, or only warn if the site's own copy of the directory never had that file. Its weekly job must keep succeeding."""
+    text = f"The directory {'would be' if dry_run else 'was'} loaded, but not the bulk ingredients. {error}"
+    if is_bulk_expected:
+        raise Transient(text) if isinstance(error, Transient) else Permanent(text)
+    print_notice(f"warning: {text}")
 
 
 def _add_bulk_ingredients(files: DrugFiles, settings: Settings, *, quiet: bool) -> PmpError | None:
@@ -192,41 +196,6 @@ async def unknown(
         print_notice(f"{len(report.products) - most:,} more are not shown. Increase --most to see them.")
 
 
-async def strengths(
-    file: Annotated[Path, Parameter(help="A CSV or Excel file with the columns ndc, ingredient and strength.")],
-    /,
-    *,
-    json: AsJson = False,
-) -> None:
-    """Set the strengths of opioids in the drug table. If the file contains an error, nothing is changed.
-
-    Strengths are in milligrams, or in micrograms per hour for fentanyl_patch. An NDC without its last 2 digits applies
-    to all packages of the product.
-
-    Run this command after `pmp drugs load`. The strengths are saved as corrections, so updates do not overwrite them.
-    The FDA's directory already includes strengths.
-    """
-    settings = load_site_settings()
-    new_strengths = read_strengths_file(file, ndc_digits=settings.programme.ndc_digits)
-    async with store_to_change(settings) as store:
-        entries = (await store.read(store_drugs.load_contents)).entries
-        # Leave out the packages that follow their product's entry.
-        current_drugs = {
-            ndc: complete_drug(entry.drug) for ndc, entry in entries.items() if resolve_drug(entries, ndc) is entry.drug
-        }
-        updated_drugs, unknown_ndcs = apply_strengths(current_drugs, new_strengths)
-        await drug_changes.load(store, DrugFiles(corrections={drug.ndc: drug for drug in updated_drugs}), now=now())
-    if unknown_ndcs:
-        print_notice(
-            f"warning: {len(unknown_ndcs)} strengths were not saved because their drugs are not in the drug table "
-            f"(the first is {unknown_ndcs[0]}). Run `pmp drugs load`, and then run this command again."
-        )
-    if json:
-        print_json({"loaded": len(new_strengths) - len(unknown_ndcs), "not_loaded": unknown_ndcs})
-    else:
-        print_line(f"{len(new_strengths) - len(unknown_ndcs)} strengths loaded.")
-
-
 def _build_drug_json(drug: Drug) -> dict[str, object]:
     return asdict(drug) | {
         "amounts": [
@@ -264,8 +233,8 @@ async def list_(
             "name": "name",
             "schedule": "schedule",
             "class": "drug_class",
-            "reported": lambda drug: drug.monitoring.replace("_", " "),
-            "animals": lambda drug: "yes" if drug.for_animals else "no",
+            "reported": _format_monitoring,
+            "animals": _format_for_animals,
         },
         json=False,
         empty="none" if table else "none. Load them with `pmp drugs update`.",
@@ -294,12 +263,64 @@ async def show(
     drug = complete_drug(lookup.monitored[normalized_ndc])
     if json:
         print_json(_build_drug_json(drug))
-        return
+    else:
+        _print_drug(normalized_ndc, drug)
+
+
+def _format_monitoring(drug: Drug) -> str:
+    return drug.monitoring.replace("_", " ")
+
+
+def _format_for_animals(drug: Drug) -> str:
+    return "yes" if drug.for_animals else "no"
+
+
+def _print_drug(ndc: str, drug: Drug) -> None:
     schedule = f"Schedule {drug.schedule}" if drug.schedule else "not scheduled"
-    print_line(f"{normalized_ndc}: {drug.name}, {schedule}")
-    print_line(f"  reported: {drug.monitoring.replace('_', ' ')}; for animals: {'yes' if drug.for_animals else 'no'}")
+    print_line(f"{ndc}: {drug.name}, {schedule}")
+    print_line(f"  reported: {_format_monitoring(drug)}; for animals: {_format_for_animals(drug)}")
     if drug.composition.ingredient:
         # The composition is a tuple of ingredient, strength and form.
         print_line(f"  contains: {' '.join(filter(None, drug.composition))}")
     class_suffix = f", {drug.drug_class}" if drug.drug_class else ""
     print_line(f"  entry: {drug.ndc}{class_suffix}")
+
+
+# This is a top-level command, which ``workers.cli.commands`` registers.
+async def strengths(
+    file: Annotated[Path, Parameter(help="A CSV or Excel file with the columns ndc, ingredient and strength.")],
+    /,
+    *,
+    json: AsJson = False,
+) -> None:
+    """Set the strengths of opioids in the drug table. If the file contains an error, nothing is changed.
+
+    Strengths are in milligrams, or in micrograms per hour for fentanyl_patch. An NDC without its last 2 digits applies
+    to all packages of the product.
+
+    Run this command after `pmp drugs load`. The strengths are saved as corrections, so updates do not overwrite them.
+    The FDA's directory already includes strengths.
+    """
+    settings = load_site_settings()
+    new_strengths = read_strengths_file(file, ndc_digits=settings.programme.ndc_digits)
+    async with store_to_change(settings) as store:
+        current_drugs = await store.read(_load_own_entries)
+        updated_drugs, unknown_ndcs = apply_strengths(current_drugs, new_strengths)
+        await drug_changes.load(store, DrugFiles(corrections={drug.ndc: drug for drug in updated_drugs}), now=now())
+    if unknown_ndcs:
+        print_notice(
+            f"warning: {len(unknown_ndcs)} strengths were not saved because their drugs are not in the drug table "
+            f"(the first is {unknown_ndcs[0]}). Run `pmp drugs load`, and then run this command again."
+        )
+    if json:
+        print_json({"loaded": len(new_strengths) - len(unknown_ndcs), "not_loaded": unknown_ndcs})
+    else:
+        print_line(f"{len(new_strengths) - len(unknown_ndcs)} strengths loaded.")
+
+
+async def _load_own_entries(tx: Transaction) -> dict[str, Drug]:
+    """Return the drugs by NDC, without the packages that follow their product's entry."""
+    entries = (await store_drugs.load_contents(tx)).entries
+    return {
+        ndc: complete_drug(entry.drug) for ndc, entry in entries.items() if resolve_drug(entries, ndc) is entry.drug
+    }

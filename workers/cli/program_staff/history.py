@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Annotated, Literal
 
 from cyclopts import App, Parameter
-from pydantic import ValidationError
+from pydantic import BaseModel, ValidationError
 
 from handlers.secrets import Vault
 from messages.card import CardChecked
@@ -40,7 +40,7 @@ from workers.cli.program_staff.history_output import (
     print_missing_report,
     print_patient_report,
 )
-from workers.cli.program_staff.submissions import print_reply
+from workers.cli.replies import print_reply
 from workers.cli.usage_errors import check_account_id
 from workers.client import Publisher
 from workers.command_support.files import check_writable, open_for_writing, read_file_bytes
@@ -183,12 +183,12 @@ async def fills(
     async def send_request(client: HistoryClient) -> int:
         answer = await client.ask(HistoryActivityRequested, **request_fields, period=period)
         if json:
-            print_json(answer.model_dump(mode="json", exclude_none=True))
-            return EXIT_OK if answer.report else EXIT_FAILURE
-        if answer.report is not None:
-            print_activity_report(answer.report)
-        if answer.text:
-            print_wrapped(answer.text)
+            _print_as_json(answer)
+        else:
+            if answer.report is not None:
+                print_activity_report(answer.report)
+            if answer.text:
+                print_wrapped(answer.text)
         return EXIT_OK if answer.report else EXIT_FAILURE
 
     return await _run_request(settings, account, send_request, json=json)
@@ -246,7 +246,7 @@ async def card(
     async def send_request(client: HistoryClient) -> int:
         answer = await client.ask(CardChecked, number=card_number, date_of_birth=born)
         if json:
-            print_json(answer.model_dump(mode="json", exclude_none=True))
+            _print_as_json(answer)
         else:
             print_line(answer.text or f"The card is {answer.card}.")
         return EXIT_OK if answer.card == "valid" else EXIT_FAILURE
@@ -268,10 +268,14 @@ async def _run_request(
             return await send_request(HistoryClient(publisher, account))
     except NotAnswered as refused:
         if json:
-            print_json(refused.answer.model_dump(mode="json", exclude_none=True))
+            _print_as_json(refused.answer)
         else:
             print_reply("Request", refused.answer)
         return EXIT_FAILURE
+
+
+def _print_as_json(answer: BaseModel) -> None:
+    print_json(answer.model_dump(mode="json", exclude_none=True))
 
 
 def _build_criteria(
@@ -326,17 +330,7 @@ async def _show_patient(
     client: HistoryClient, answer: HistoryAnswer, criteria: Criteria, options: _ReportOptions, settings: Settings
 ) -> int:
     """Resolve which people are meant, show the final answer, and return the exit code."""
-    if answer.outcome == "choose":
-        answer = await _choose_patient(client, answer, criteria, options)
-    if options.add and answer.report is not None:
-        similar_numbers = {person.no for person in list_similar_persons(answer.report, answer.persons)}
-        if not set(options.add) <= similar_numbers:
-            raise WrongUse(
-                "A number in --add does not match any similar patient in the report. Run the "
-                "command without --add to see the numbers."
-            )
-        # Choosing similar people repeats the report with their fills included.
-        answer = await client.choose(options.add)
+    answer = await _resolve_patients(client, answer, criteria, options)
     # The output names the requested animal even if the reply does not.
     answer = answer.model_copy(update={"animal": answer.animal or options.animal})
     if answer.report is not None:  # The reply has only UTC offsets, but people expect the name of the time zone.
@@ -352,6 +346,24 @@ async def _show_patient(
     return EXIT_OK if answer.report else EXIT_FAILURE
 
 
+async def _resolve_patients(
+    client: HistoryClient, answer: HistoryAnswer, criteria: Criteria, options: _ReportOptions
+) -> HistoryAnswer:
+    """Return the answer after the user has chosen among several matches, and has added similar people."""
+    if answer.outcome == "choose":
+        answer = await _choose_patient(client, answer, criteria, options)
+    if options.add and answer.report is not None:
+        similar_numbers = {person.no for person in list_similar_persons(answer.report, answer.persons)}
+        if not set(options.add) <= similar_numbers:
+            raise WrongUse(
+                "A number in --add does not match any similar patient in the report. Run the "
+                "command without --add to see the numbers."
+            )
+        # Choosing similar people repeats the report with their fills included.
+        answer = await client.choose(options.add)
+    return answer
+
+
 async def _choose_patient(
     client: HistoryClient, answer: HistoryAnswer, criteria: Criteria, options: _ReportOptions
 ) -> HistoryAnswer:
@@ -365,7 +377,7 @@ async def _choose_patient(
 
 def _print_answer(answer: HistoryAnswer, criteria: Criteria, options: _ReportOptions) -> None:
     if options.json:
-        print_json(answer.model_dump(mode="json", exclude_none=True))
+        _print_as_json(answer)
     elif answer.report is not None:
         print_patient_report(answer.report, answer.persons, answer.animal)
     elif answer.outcome != "choose":

@@ -17,7 +17,7 @@ from handlers.patients.keys import hash_id_suffix
 from handlers.patients.views import record_operator_view
 from handlers.program.dates import format_age
 from messages.errors import Permanent
-from messages.history_report import Proposal
+from messages.history_report import Proposal as Comparison
 from messages.patient import (
     FromAdministrator,
     PatientMerged,
@@ -26,10 +26,10 @@ from messages.patient import (
     PatientToldApart,
 )
 from messages.values.typed import normalize_zip
-from store.contract import Transaction
+from store.contract import Store, Transaction
 from store.operations.audit import record_operator_action
 from store.patients import proposals
-from store.patients.proposals import State
+from store.patients.proposals import Proposal, State
 from workers.cli.app import (
     EXIT_FAILURE,
     EXIT_OK,
@@ -45,7 +45,7 @@ from workers.cli.app import (
 )
 from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
-from workers.cli.program_staff.submissions import print_reply
+from workers.cli.replies import print_reply
 from workers.client import Publisher
 from workers.command_support.files import APP_ID
 from workers.factory import build_programme, now
@@ -110,17 +110,19 @@ async def show(no: No, /, *, why: ReasonOption, json: AsJson = False) -> None:
     operator_decision = build_decision(settings, why)
     policy = build_programme(settings).policy
     async with open_existing_store(settings) as store:
-        proposal = await store.read(lambda tx: proposals.get(tx, no))
-        if proposal is None:
-            raise _build_not_found_error(no)
+        proposal = await _require_proposal(store, no)
         # Write the access to the audit trail before any patient data is loaded.
         await store.write(lambda tx: _record_comparison(tx, proposal, operator_decision))
         # The stored proposal has only IDs. This loads the patients' details, and compares them again.
         comparison = await store.read(lambda tx: describe_proposal(tx, proposal, policy, now=operator_decision.now()))
     if json:
         print_json(comparison.model_dump(mode="json", exclude_none=True))
-        return
-    print_line(f"Item {no}: {_describe_type(proposal)}")
+    else:
+        _print_comparison(proposal, comparison)
+
+
+def _print_comparison(proposal: Proposal, comparison: Comparison) -> None:
+    print_line(f"Item {proposal.no}: {_describe_type(proposal)}")
     valid_evidence = _format_evidence([fact for fact in comparison.evidence if fact in proposal.evidence])
     print_wrapped(f"Evidence: {valid_evidence or 'none. An administrator merged these records manually'}.")
     additional_evidence = _format_evidence([fact for fact in comparison.evidence if fact not in proposal.evidence])
@@ -143,7 +145,7 @@ async def show(no: No, /, *, why: ReasonOption, json: AsJson = False) -> None:
         print_wrapped(f"→ {step}")
 
 
-async def _record_comparison(tx: Transaction, proposal: proposals.Proposal, decision: Decision) -> None:
+async def _record_comparison(tx: Transaction, proposal: Proposal, decision: Decision) -> None:
     """Store that the operator sees the patients of a possible match or mix-up."""
     operator, reason, now = decision.operator, decision.why, decision.now()
     patient_ids = await find_compared_ids(tx, [proposal])
@@ -223,21 +225,21 @@ async def tell_apart(no: No, /, *, why: ReasonOption, by: Administrator) -> int:
     return await _send_decision(PatientToldApart, {"patient_id": proposal.patient_id}, why, by, success_text)
 
 
-async def _load_proposal(number: int) -> proposals.Proposal:
+async def _load_proposal(number: int) -> Proposal:
     async with open_existing_store(load_site_settings()) as store:
-        proposal = await store.read(lambda tx: proposals.get(tx, number))
+        return await _require_proposal(store, number)
+
+
+async def _require_proposal(store: Store, number: int) -> Proposal:
+    proposal = await store.read(lambda tx: proposals.get(tx, number))
     if proposal is None:
-        raise _build_not_found_error(number)
+        raise Permanent(
+            f"There is no possible patient match or mix-up {number}. Run `pmp patients list` to see the numbers."
+        )
     return proposal
 
 
-def _build_not_found_error(number: int) -> Permanent:
-    return Permanent(
-        f"There is no possible patient match or mix-up {number}. Run `pmp patients list` to see the numbers."
-    )
-
-
-def _describe_type(proposal: proposals.Proposal) -> str:
+def _describe_type(proposal: Proposal) -> str:
     return "Possible patient mix-up" if proposal.is_mix else "Possible patient match"
 
 
@@ -266,7 +268,7 @@ def _format_evidence(evidence: Sequence[str], *, with_details: bool = True) -> s
     return ", ".join(dict.fromkeys(phrases))
 
 
-def _build_comparison_rows(comparison: Proposal) -> list[list[str]]:
+def _build_comparison_rows(comparison: Comparison) -> list[list[str]]:
     """Return a row for each fact that is known, with a word that says whether it is the same."""
     return [
         [attribute.name, *attribute.texts, "DIFFERENT" if attribute.verdict == "different" else attribute.verdict or ""]
@@ -275,17 +277,17 @@ def _build_comparison_rows(comparison: Proposal) -> list[list[str]]:
     ]
 
 
-def _list_next_steps(proposal: Proposal) -> list[str]:
-    number = proposal.no
-    if proposal.state == "merged":
+def _list_next_steps(comparison: Comparison) -> list[str]:
+    number = comparison.no
+    if comparison.state == "merged":
         return [f"If they are different people: `pmp patients undo {number} --why … --as …`"]
-    if proposal.state == "told_apart":
+    if comparison.state == "told_apart":
         return [f"If one of them has moved: `pmp patients merge {number} --zip OLD --zip NEW --why … --as …`"]
-    if proposal.kind == "tell_apart":
+    if comparison.kind == "tell_apart":
         undo_first = [
             "This patient's records were merged. If that was a mistake: `pmp patients "
             f"undo {merge_number} --why … --as …`"
-            for merge_number in proposal.merges
+            for merge_number in comparison.merges
         ]
         return [
             *undo_first,

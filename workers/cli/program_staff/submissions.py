@@ -1,20 +1,14 @@
-"""`pmp submissions`: show the files and records that pharmacies sent, and their status reports (rules 46, 47).
-
-Other commands also use this module to print the workers' replies.
-"""
+"""`pmp submissions`: show the files and records that pharmacies sent, and their status reports (rules 46, 47)."""
 
 from __future__ import annotations
 
 import json as jsonlib
-from collections.abc import Mapping, Sequence
-from datetime import UTC
+from collections.abc import Sequence
 from typing import Annotated, Literal
 
 from cyclopts import App, Parameter
 
-from messages.answer import Answer
 from messages.errors import Permanent
-from messages.values.date_display import format_datetime
 from store.contract import Row
 from store.dispensing import submissions
 from workers.cli.app import (
@@ -34,10 +28,8 @@ from workers.cli.output import (
     print_line,
     print_list,
     print_table,
-    print_wrapped,
 )
-
-Report = Mapping[str, object]
+from workers.cli.replies import Report, replace_underscores
 
 app = App(name="submissions", help="List pharmacy submissions, and view their file status reports.")
 
@@ -113,7 +105,7 @@ async def show(no: Number, /, *, json: AsJson = False) -> None:
 def _choose_count_columns(pharmacies: Sequence[Report]) -> dict[str, str]:
     """Return the key and title of the total, and of each count that is not zero for every pharmacy."""
     return {
-        key: _replace_underscores(key)
+        key: replace_underscores(key)
         for key in _COUNT_KEYS
         if key == "total" or any(pharmacy[key] for pharmacy in pharmacies)
     }
@@ -146,7 +138,7 @@ def _format_status(row: Row) -> str:
     """Return the status, and the type of a submission without records to store."""
     submission_type = row["verdict"] if row["verdict"] in ("zero_report", "test", "void") else ""
     status = "rejected" if row["status"] == "refused" else row["status"]
-    return _replace_underscores(f"{status} ({submission_type})" if submission_type else status)
+    return replace_underscores(f"{status} ({submission_type})" if submission_type else status)
 
 
 async def _load_submission(number: int) -> Row:
@@ -155,75 +147,3 @@ async def _load_submission(number: int) -> Row:
     if row is None:
         raise Permanent(f"There is no submission {number}.")
     return row
-
-
-def print_reply(name: str, answer: Answer) -> None:
-    """Print the workers' reply to the file or message ``name``, and what to do next."""
-    if answer.result is not None and "pharmacies" in answer.result:  # The reply to a single record has no report.
-        print_status_report(name, answer.result)
-        return
-    text = f" {answer.text}" if answer.text else ""
-    code = f" ({answer.code})" if answer.code else ""
-    result = f" {jsonlib.dumps(answer.result)}" if answer.result else ""
-    print_wrapped(f"{name}: {_replace_underscores(answer.status)}.{text}{code}{result}")
-    for error in answer.faults:
-        print_wrapped(f"{error.field}: {error.text} ({error.code})", indent="  ", rest="    ")
-    if answer.until is not None:
-        print_line(
-            f"  The message is deferred until {format_datetime(answer.until, UTC)} at the latest. Run "
-            f"`pmp trace {answer.message_id}` for details."
-        )
-    if answer.status == "failed":
-        print_line("An operator needs to review this message. See `pmp dead-letters list`.")
-
-
-def print_status_report(name: str, report: Report) -> None:
-    """Print a file's status report: the status, the counts for each pharmacy, and the validation errors."""
-    pharmacies = _get_report_rows(report, "pharmacies")
-    source = (
-        f"ASAP {report['version']}, transaction {report['transaction']}" if report["version"] else "no ASAP version"
-    )
-    status = _replace_underscores(report.get("status", "accepted"))
-    print_wrapped(f"{name}: {status}. {report.get('text', '')} ({source})")
-    if "voided" in report:
-        print_line(f"  records voided: {report['voided']}, transactions not found: {report['voids_not_found']}")
-    if pharmacies:
-        keys = list(pharmacies[0])
-        titles = [_replace_underscores(key) for key in keys]
-        print_table("Records by pharmacy", titles, [[pharmacy[key] for key in keys] for pharmacy in pharmacies])
-    _show_validation_errors(report, with_pharmacy=len(pharmacies) > 1)
-
-
-def _show_validation_errors(report: Report, *, with_pharmacy: bool) -> None:
-    """Print the errors for the pharmacy's staff, and then again in technical terms for its software vendor."""
-    errors = _get_report_rows(report, "faults")
-    for error in errors:
-        location = _describe_location(error, with_pharmacy=with_pharmacy)
-        print_wrapped(f"{error['check']} {error['severity']}{location}: {error['message']}", indent="  ", rest="    ")
-    total = report.get("faults_total")
-    if isinstance(total, int) and total > len(errors):
-        print_line(f"  … and {total - len(errors)} more.")
-    if errors:
-        print_line("For the software vendor:")
-    for error in errors:
-        print_line(f"  {error['check']} {error.get('for_vendor', '')}")
-
-
-def _describe_location(error: Report, *, with_pharmacy: bool) -> str:
-    location = ""
-    if with_pharmacy and error.get("pharmacy"):
-        location += f", {error['pharmacy']}"
-    if error.get("prescription"):
-        location += f", prescription {error['prescription']}"
-        if error.get("fill_date"):
-            location += f", filled {format_stored_date(str(error['fill_date']))}"
-    return location
-
-
-def _get_report_rows(report: Report, name: str) -> list[Report]:
-    value = report.get(name)
-    return [row for row in value if isinstance(row, Mapping)] if isinstance(value, list | tuple) else []
-
-
-def _replace_underscores(status: object) -> str:
-    return str(status).replace("_", " ")

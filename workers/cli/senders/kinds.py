@@ -1,43 +1,25 @@
-"""`pmp kinds` and `pmp publish`: show what each kind of message must contain, and send a message."""
+"""`pmp kinds`: show what each kind of message must contain."""
 
 from __future__ import annotations
 
 import json as jsonlib
-from asyncio import CancelledError
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Annotated, Literal
 
 from cyclopts import App, Parameter
 
 from messages.answer import Answer
-from messages.envelope import ASAP, JSON, Envelope
-from messages.errors import BrokerAway, Invalid, Permanent
-from messages.files.archives import ArchiveLimits, unpack_single_file
+from messages.envelope import ASAP, JSON
 from messages.message import Message, kinds
 from messages.samples import load_sample
 from messages.values.suggestions import advise_on_name
 from workers.broker.topology import INBOUND, MESSAGE_PRIORITY
 from workers.cli.app import (
-    EXIT_FAILURE,
-    EXIT_OK,
     AsJson,
-    MessageId,
-    TimeoutOption,
     WrongUse,
-    load_site_settings,
-    require_broker_url,
 )
-from workers.cli.bulk_actions import build_operator_app_id
 from workers.cli.output import print_json, print_line, print_list, print_table, print_wrapped
-from workers.cli.program_staff.submissions import print_reply
 from workers.cli.senders.kind_page import print_body_fields, print_replies, print_sample
-from workers.cli.senders.plain_secrets import seal_secrets
-from workers.client import Publisher, new_message_id
-from workers.command_support.files import prefix_errors_with_path, read_file_bytes, warn_if_no_reply
-from workers.command_support.terminal import print_notice
-from workers.consumer import answers
-from workers.consumer.attempt import build_dead_letter_reason
 from workers.web import specifications
 
 app = App(name="kinds", help="List the message types, and show the format of each message and its reply.")
@@ -190,82 +172,3 @@ def _summarize_docstring(model: type[Message]) -> str:
 def _build_sample(model: type[Message]) -> object:
     text = load_sample(model)
     return jsonlib.loads(text) if model.content_type == JSON else text
-
-
-async def publish(
-    kind: KindName,
-    file: Annotated[Path, Parameter(help="The file that contains the message body, in JSON or ASAP format.")],
-    /,
-    *,
-    message_id: MessageId = "",
-    wait: Annotated[bool, Parameter(negative="", help="Wait for the reply.")] = False,
-    timeout_seconds: TimeoutOption = 60.0,
-    json: AsJson = False,
-) -> int:
-    """Publish one message. The command returns after RabbitMQ has stored the message.
-
-    Passwords and tokens may be in plain text. The command then encrypts them, for which it needs the site's sealing key
-    and database. It does not publish an invalid message of a type that has such a secret.
-
-    Exit code 1: the status of the reply is not "accepted".
-    """
-    settings = load_site_settings()
-    model = find_model(kind)
-    if str(file).lstrip().startswith(("{", "[{")) and ":" in str(file):
-        # The usual error would repeat the argument, which may contain a password or patient data.
-        raise WrongUse("FILE is the name of a file. Save the JSON in a file, and give that file's name.")
-    body = read_file_bytes(file)
-    message_id = message_id or new_message_id()
-    if model.content_type == JSON:  # The workers unpack ASAP files themselves, but not JSON.
-        with prefix_errors_with_path(file):
-            body = unpack_single_file(body, ArchiveLimits(bytes_max=settings.file_bytes_max))
-    answer = None
-    async with Publisher(require_broker_url(settings), app_id=build_operator_app_id(settings)) as publisher:
-        envelope = Envelope(message_id, kind, publisher.user, body)
-        try:
-            body = await seal_secrets(envelope, settings)
-        except Permanent as error:
-            reply = answers.rejected(envelope, "refused", build_dead_letter_reason(error))
-            _print_outcome(kind, message_id, Answer.model_validate_json(reply), json=json)
-            return EXIT_FAILURE
-        try:
-            if wait:
-                # This prints a notice if the reply takes more than a few seconds. It catches no errors.
-                with warn_if_no_reply(file.name, timeout_seconds):
-                    answer = await publisher.ask_body(
-                        kind,
-                        body,
-                        content_type=model.content_type,
-                        message_id=message_id,
-                        file_name=file.name,
-                        timeout_seconds=timeout_seconds,
-                    )
-            else:
-                await publisher.publish_body(
-                    kind, body, content_type=model.content_type, message_id=message_id, file_name=file.name
-                )
-        # RabbitMQ became unavailable, or the user pressed Ctrl-C.
-        except (BrokerAway, CancelledError):
-            print_notice(
-                "The message may have been received. Repeat the command with --message-id "
-                f"{message_id} so that it is processed only once."
-            )
-            raise
-    _print_outcome(kind, message_id, answer, json=json)
-    return EXIT_OK if answer is None or answer.status == "accepted" else EXIT_FAILURE
-
-
-def _print_outcome(kind: str, message_id: str, answer: Answer | None, *, json: bool) -> None:
-    if json:
-        document: dict[str, object] = {"message_id": message_id, "kind": kind}
-        if answer is not None:
-            document["answer"] = answer.model_dump(mode="json")
-        print_json(document)
-    elif answer is not None:
-        print_reply(message_id, answer)
-        if answer.code == Invalid.code:
-            print_line(f"Run `pmp kinds show {kind}` to see a sample and all fields.")
-    else:
-        print_line(
-            f"Sent as {message_id}. Run `pmp trace {message_id}` to track the message. With --wait, you would see its reply."
-        )

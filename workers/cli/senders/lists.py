@@ -23,7 +23,7 @@ from messages.lists.today import TodayRow
 from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, require_broker_url
 from workers.cli.bulk_actions import build_operator_app_id
 from workers.cli.output import format_table_time, print_json, print_list, print_table
-from workers.cli.program_staff.submissions import print_reply
+from workers.cli.replies import print_reply
 from workers.cli.usage_errors import check_account_id
 from workers.client import Publisher
 from workers.command_support.terminal import print_notice

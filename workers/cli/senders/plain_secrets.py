@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from messages.codec import Limits, decode
 from messages.envelope import Envelope
-from messages.message import kinds, sealed_fields
+from messages.message import Message, kinds, sealed_fields
 from messages.samples import replace_placeholders
 from workers.cli.app import open_existing_store
 from workers.command_support.terminal import print_notice
@@ -16,7 +16,9 @@ from workers.web.request_secrets import RequestSecrets
 
 
 async def seal_secrets(envelope: Envelope, settings: Settings) -> bytes:
-    """Return the body to publish. Repeating a command with the same message ID gives the same body.
+    """Return the body to publish. The placeholders of a sample become real secrets.
+
+    Repeating a command with the same message ID must give the same body, so the first attempt is looked up in the database.
 
     Raises:
         Permanent: The message type has secrets, and the body is invalid, so that a secret in it may not have been found.
@@ -25,12 +27,21 @@ async def seal_secrets(envelope: Envelope, settings: Settings) -> bytes:
     model = kinds()[envelope.kind]
     if not sealed_fields(model):
         return envelope.body
-    body = replace_placeholders(model, envelope.body)
-    if body != envelope.body:
-        print_notice(f"The sample's placeholders are sent as the secrets that `pmp kinds show {model.kind}` prints.")
-    request = RequestSecrets(replace(envelope, body=body), build_programme(settings).vault, now())
-    decode(request.seal_for_validation(), Limits(json_bytes_max=settings.json_bytes_max))
-    if not request.has_plaintext_secrets:
+    body = _fill_sample_placeholders(model, envelope.body)
+    secrets = RequestSecrets(replace(envelope, body=body), build_programme(settings).vault, now())
+    _refuse_invalid_body(secrets, settings)
+    if not secrets.has_plaintext_secrets:
         return body
     async with open_existing_store(settings) as store:
-        return (await request.seal_like_first_attempt(store)).body
+        return (await secrets.seal_like_first_attempt(store)).body
+
+
+def _fill_sample_placeholders(model: type[Message], body: bytes) -> bytes:
+    filled_body = replace_placeholders(model, body)
+    if filled_body != body:
+        print_notice(f"The sample's placeholders are sent as the secrets that `pmp kinds show {model.kind}` prints.")
+    return filled_body
+
+
+def _refuse_invalid_body(secrets: RequestSecrets, settings: Settings) -> None:
+    decode(secrets.seal_for_validation(), Limits(json_bytes_max=settings.json_bytes_max))

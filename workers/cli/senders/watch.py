@@ -16,7 +16,7 @@ from messages.answer import Answer
 from messages.errors import BrokerAway, Malformed
 from messages.files.uploads import derive_message_id
 from workers.cli.output import print_line
-from workers.cli.program_staff.submissions import print_reply
+from workers.cli.replies import print_reply
 from workers.cli.senders.watched_folder import (
     SETTLED_SECONDS,
     FileVersion,
@@ -26,12 +26,29 @@ from workers.cli.senders.watched_folder import (
     write_report,
 )
 from workers.client import Publisher
-from workers.command_support.files import pack_file, submit_file
+from workers.command_support.files import pack_file
+from workers.command_support.sending import submit_file
 from workers.command_support.terminal import print_notice
 
 _LOOK_SECONDS = 2.0
 _STATE = "CT"
 """The default US state. A subfolder with the state's code is watched too."""
+
+
+class _ProblemReporter:
+    """Prints a problem once, and not again while each scan finds it."""
+
+    def __init__(self) -> None:
+        self._previous: set[str] = set()
+        self._current: set[str] = set()
+
+    def report(self, problem: str) -> None:
+        self._current.add(problem)
+        if problem not in self._previous:
+            print_notice(problem)
+
+    def end_scan(self) -> None:
+        self._previous, self._current = self._current, set()
 
 
 async def send_new_files(
@@ -40,47 +57,41 @@ async def send_new_files(
     """Send new files until this is cancelled. A file without a report is sent again, and takes effect only once."""
     print_line(f"Watching {folder}. A file status report will be saved next to each file. Press Ctrl-C to stop.")
     watched = WatchedFolder(folder, state, settled_seconds=SETTLED_SECONDS)
-    previous_problems: set[str] = set()  # A problem is printed once, and not again while it lasts.
+    problems = _ProblemReporter()
     while True:
-        # A scan returns the files that have stopped changing and have no report yet (``new``), and the skipped ones.
         scan = await asyncio.to_thread(watched.look, time.monotonic())
-        problems = [
-            _replace_control_characters(f"{path} was skipped: {reason}.") for path, reason in scan.skipped.items()
-        ]
-        for problem in problems:
-            if problem not in previous_problems:
-                print_notice(problem)
+        for path, reason in scan.skipped.items():
+            problems.report(_replace_control_characters(f"{path} was skipped: {reason}."))
         for version in scan.new:
-            if problem := await _why_not_sent(version, publisher, bytes_max=bytes_max, timeout_seconds=timeout_seconds):
-                problems.append(problem)
-                if problem not in previous_problems:
-                    print_notice(problem)
-        previous_problems = set(problems)
+            if problem := await _try_send(version, publisher, bytes_max=bytes_max, timeout_seconds=timeout_seconds):
+                problems.report(problem)
+        problems.end_scan()
         sys.stdout.flush()  # Output to a log file would otherwise stay in the buffer for days.
         await asyncio.sleep(_LOOK_SECONDS)
 
 
-async def _why_not_sent(version: FileVersion, publisher: Publisher, *, bytes_max: int, timeout_seconds: float) -> str:
-    """Send a file. Return a description of a temporary failure, or an empty string."""
+async def _try_send(
+    version: FileVersion, publisher: Publisher, *, bytes_max: int, timeout_seconds: float
+) -> str | None:
+    """Send a file. Return a description of the failure if it will be retried."""
     try:
         await _send(version, publisher, bytes_max=bytes_max, timeout_seconds=timeout_seconds)
     except BrokerAway as error:
         return _replace_control_characters(f"{version.file.name} was not sent: {error} It will be retried.")
     except OSError as error:
         return _replace_control_characters(f"{version.file.name} was skipped: {error.strerror}. It will be retried.")
-    return ""
+    return None
 
 
 async def _send(version: FileVersion, publisher: Publisher, *, bytes_max: int, timeout_seconds: float) -> None:
     file = version.file
     name = _replace_control_characters(file.name)
     try:
-        # With ``use_gzip=None``, only a large file is compressed.
         body = pack_file(file, use_gzip=None, bytes_max=bytes_max)
         if not version.is_current():
             return  # It is being written again, and a later scan finds it.
-        # ``begin_attempt`` returns a token that stays the same until the report is written. ``wire`` has the bytes to send.
-        message_id = derive_message_id(file.name, body.wire, attempt=begin_attempt(file))
+        attempt_token = begin_attempt(file)  # It stays the same until the report is written.
+        message_id = derive_message_id(file.name, body.wire, attempt=attempt_token)
         remove_report(file)
         answer = await submit_file(publisher, file, body, message_id=message_id, timeout_seconds=timeout_seconds)
     except Malformed as error:

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Sequence
+from datetime import datetime
+from pathlib import Path
 from typing import Annotated
 
 from cyclopts import Parameter
@@ -18,13 +20,12 @@ from workers import factory
 from workers.cli.app import AsJson, load_site_settings, require_broker_url
 from workers.cli.output import print_json, print_line
 from workers.command_support.terminal import print_notice
-from workers.factory import now
 from workers.infrastructure.process import run as run_to_end
 from workers.infrastructure.process import tune_interpreter
 from workers.local.sftp import require_sftp
 from workers.settings import Settings
 from workers.settings.warnings import list_ineffective_settings
-from workers.sftp.spool import list_entries
+from workers.sftp.spool import SpoolEntry, list_entries
 
 
 def sftp(
@@ -41,12 +42,16 @@ def sftp(
     settings = load_site_settings(level=logging.INFO)
     if waiting:
         _print_waiting_uploads(settings, as_json=json)
-        return
-    require_sftp()  # This raises an error if the optional SFTP library is not installed.
-    require_broker_url(settings)  # This raises an error if no broker is set.
-    for warning in list_ineffective_settings(settings, now()):
+    else:
+        _serve(settings)
+
+
+def _serve(settings: Settings) -> None:
+    require_sftp()
+    require_broker_url(settings)
+    for warning in list_ineffective_settings(settings, factory.now()):
         print_notice(f"warning: {warning}")
-    from workers.startup.sftp_role import run_sftp  # noqa: PLC0415 - it needs that library
+    from workers.startup.sftp_role import run_sftp  # noqa: PLC0415 - it needs the optional SFTP library
 
     def on_ready(fingerprints: Sequence[str]) -> None:
         tune_interpreter()  # This adjusts garbage collection and thread switching, now that startup is over.
@@ -64,25 +69,28 @@ def _print_waiting_uploads(settings: Settings, *, as_json: bool) -> None:
     except OSError as error:
         raise Misconfigured(f"The folder {folder} (PMP_SFTP_SPOOL) cannot be read: {error.strerror}.") from None
     if as_json:
-        print_json(
-            [
-                {
-                    "file": str(folder / f"{upload.id}.data"),
-                    "login": upload.owner.login,
-                    "user": upload.owner.user,
-                    "size_bytes": upload.size_bytes,
-                    "stored_at": upload.stored_at.isoformat(),
-                    "is_complete": upload.is_complete,
-                    "is_late": upload.is_late(now),
-                }
-                for upload in uploads
-            ]
-        )
+        print_json([_describe_upload(folder, upload, now) for upload in uploads])
         return
     for upload in uploads:
         state = "complete" if upload.is_complete else "not renamed"
         print_line(
-            f"{folder / upload.id}.data  {upload.owner.login}  {state}, waiting for {format_age(upload.stored_at, now)}"
+            f"{_locate_data(folder, upload)}  {upload.owner.login}  {state}, waiting for {format_age(upload.stored_at, now)}"
         )
     if not uploads:
         print_line("No uploads are pending.")
+
+
+def _describe_upload(folder: Path, upload: SpoolEntry, now: datetime) -> dict[str, object]:
+    return {
+        "file": str(_locate_data(folder, upload)),
+        "login": upload.owner.login,
+        "user": upload.owner.user,
+        "size_bytes": upload.size_bytes,
+        "stored_at": upload.stored_at.isoformat(),
+        "is_complete": upload.is_complete,
+        "is_late": upload.is_late(now),
+    }
+
+
+def _locate_data(folder: Path, upload: SpoolEntry) -> Path:
+    return folder / f"{upload.id}.data"

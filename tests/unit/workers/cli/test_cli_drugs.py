@@ -17,7 +17,7 @@ import structlog
 from tests.helpers.archives import zipped
 from tests.helpers.drug_files import oxycodone, powder
 from workers.cli import main
-from workers.cli.program_staff import drug_loads
+from workers.cli.program_staff import drug_downloads
 from workers.settings import Settings
 
 pytestmark = pytest.mark.long
@@ -192,7 +192,7 @@ def test_rule_63_each_redirect_is_checked_before_it_is_followed(pmp, served, mon
         if url.endswith("/unverified"):
             raise ValueError("it has no verified TLS")
 
-    monkeypatch.setattr(drug_loads, "refuse_unverified_address", refuse_one_hop)
+    monkeypatch.setattr(drug_downloads, "refuse_unverified_address", refuse_one_hop)
     redirects = {"/ndctext.zip": "/verified", "/verified": "/unverified", "/unverified": "/last"}
     served.update(status=200, body=b"", missing=0, redirects=redirects)
     code, _, err = pmp("drugs", "update")

@@ -25,7 +25,7 @@ from workers._legacy import read_unpacked
 from workers.broker.channel import PublishingChannel
 from workers.cli import main
 from workers.cli.program_staff.history import write_page
-from workers.cli.program_staff.submissions import print_reply
+from workers.cli.replies import print_reply
 from workers.client import Publisher
 from workers.command_support.files import Body, pack_file
 
@@ -171,7 +171,7 @@ def test_ctrl_c_tells_under_which_id_it_can_be_repeated(
     """What was under way may have arrived; 130."""
     Path("b").write_bytes(SAMPLE.read_bytes())
     monkeypatch.setenv("PMP_AMQP_URL", "amqp://guest:guest@127.0.0.1:1/")
-    for command in ("submit", "kinds"):
+    for command in ("senders.submit", "senders.publish"):
         monkeypatch.setattr(f"workers.cli.{command}.Publisher", NeverAnswers)
     with pytest.raises(SystemExit) as ended:
         main(argv)
@@ -259,9 +259,9 @@ def test_a_late_answer_is_announced(site, pmp, monkeypatch, command, silent_seco
         return Answer(status="accepted", message_id=message_id, kind=kind, result=report("accepted"))
 
     monkeypatch.setenv("PMP_AMQP_URL", "amqp://guest:guest@127.0.0.1:1/")
-    monkeypatch.setattr("workers.command_support.files._SILENT_SECONDS", silent_seconds)
+    monkeypatch.setattr("workers.command_support.sending._SILENT_SECONDS", silent_seconds)
     monkeypatch.setattr(EndsAfter, "ask_body", late)
-    for module in ("submit", "kinds"):
+    for module in ("senders.submit", "senders.publish"):
         monkeypatch.setattr(f"workers.cli.{module}.Publisher", EndsAfter)
     code, out, err = pmp(*command, str(SAMPLE), "--json")
     assert (code, "worker" in out) == (0, False)

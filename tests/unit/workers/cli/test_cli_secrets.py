@@ -30,7 +30,7 @@ def published(store, monkeypatch):
 
     monkeypatch.setenv("PMP_AMQP_URL", "amqp://guest:guest@127.0.0.1:1/")
     monkeypatch.setenv("PMP_SEALING_KEYS", json.dumps({"k1": "A" * 43 + "="}))
-    monkeypatch.setattr("workers.cli.senders.kinds.Publisher", Recording)
+    monkeypatch.setattr("workers.cli.senders.publish.Publisher", Recording)
     return envelopes
 
 

@@ -134,7 +134,7 @@ def test_the_address_of_an_account_is_not_called_a_typo(store, pmp):
 
 def test_days_are_counted_from_the_programs_own_date(pmp, monkeypatch, capsys):
     evening_of_january_1 = datetime(2027, 1, 2, 3, tzinfo=UTC)
-    monkeypatch.setattr("workers.cli.services.processes.now", lambda: evening_of_january_1)
+    monkeypatch.setattr("workers.cli.services.sweep.now", lambda: evening_of_january_1)
     command = ("sweep", "password_expiry", "--dry-run", "--json", "--on")
     for days, day in {"+85": "2027-03-27", "+0": "2027-01-01", "-1": "2026-12-31"}.items():
         assert json.loads(pmp(*command, days))["on"] == day

@@ -15,7 +15,7 @@ from tests.conformance.history.looks import NORA, audit_patient, audit_user, loa
 from tests.helpers.histories import SearchOffice
 from tests.helpers.records import NOW
 from workers.cli.program_staff import history
-from workers.cli.senders import kinds, lists
+from workers.cli.senders import lists, publish
 from workers.factory import now, open_store, use_patient_secret
 from workers.settings import load_settings
 
@@ -79,7 +79,7 @@ def test_a_command_that_acts_as_a_user_sends_its_operator_and_needs_no_database(
         raise BrokerAway("The test ends here.")
 
     monkeypatch.setenv("PMP_AMQP_URL", "amqps://unused.invalid/")
-    for module in (history, lists, kinds):
+    for module in (history, lists, publish):
         monkeypatch.setattr(module, "Publisher", connect)
     (site.parent / "body.json").write_text("{}")
     pmp(*command.split())

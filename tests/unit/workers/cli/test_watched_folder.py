@@ -95,7 +95,7 @@ class Answering:
     async def run_once(self, status):
         self.status = status
         for version in settled(self.folder).new:
-            await watch._why_not_sent(version, self, bytes_max=99, timeout_seconds=1)
+            await watch._try_send(version, self, bytes_max=99, timeout_seconds=1)
 
     async def ask_body(self, kind, body, *, message_id, **_):
         self.ids.append(message_id)

@@ -35,7 +35,7 @@ def examine(pmp, monkeypatch):
 
     def run():
         monkeypatch.setenv("PMP_AMQP_URL", "amqp://127.0.0.1:1/")
-        monkeypatch.setattr("workers.cli.installers.broker.examine_broker", find_nothing)
+        monkeypatch.setattr("workers.cli.installers.doctor.examine_broker", find_nothing)
         code, out, _ = pmp("doctor", "--json")
         return code, json.loads(out)
 
