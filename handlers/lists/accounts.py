@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from datetime import date
 from functools import partial
 from typing import Final, get_args
@@ -17,8 +18,10 @@ from handlers.lists.changes import describe_change_request
 from handlers.lists.reading import newest_first, row_to_model
 from handlers.lists.word_patterns import build_search_parameters
 from handlers.operations import unverified_registrations
+from handlers.program.roles import Role
 from handlers.registration.access_conflicts import ACCESS_TO_VERIFY, Conflict, ConflictFinder, list_open_conflicts
 from handlers.rights.users import has_full_access
+from messages.history_report import Shown
 from messages.list import ListRequested
 from messages.lists.accounts import (
     AccessConflict,
@@ -41,6 +44,18 @@ from store.registration import agencies, registrations
 from store.registration.registrations import Registration
 
 _CHANGES_MAX: Final = 100
+
+
+@dataclass(frozen=True)
+class _Review:
+    """The fields of ``ListedAccount`` with which an administrator reviews one account's access. Nobody else gets them."""
+
+    other_accounts: Sequence[Shown] | None = None
+    delisted_by: str | None = None
+    shared_numbers: Sequence[SharedNumber] | None = None
+    conflicts: Sequence[AccessConflict] | None = None
+    date_of_birth: date | None = None
+    cases: Sequence[Shown] | None = None
 
 
 def _choose_query(request: ListRequested) -> str:
@@ -90,38 +105,32 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     tx = context.tx
     account_id = row["account_id"]
     registration = await registrations.get(tx, account_id)
-    # This query returns the user's specialty, their training date, and any open question about their eligibility.
-    (details,) = await tx.rows("lists_accounts.standing", account_id=account_id)
     assert registration is not None, "every account began as a registration"
-    is_suspended = row["state"] == "suspended"  # a closed account keeps the rows of its last suspension
+    details = await _load_details(context, account_id)
+    is_suspended = row["state"] == "suspended"  # A closed account keeps the rows of its last suspension.
     cause_rows = await tx.rows("lists_accounts.causes", account_id=account_id) if is_suspended else ()
     credential_rows = await tx.rows("lists_accounts.credentials", account_id=account_id)
     # The extra row shows whether there are older changes.
     change_rows = await tx.rows("lists_accounts.changes", account_id=account_id, most=_CHANGES_MAX + 1)
     role = context.programme.roles.find(row["role"])
-    is_limited = None
-    if role is not None and role.training and details["trained_on"] is None:
-        is_limited = not await has_full_access(tx, account_id, role)
+    is_limited = await _is_limited(context, account_id, role, details)
 
     # The costly parts are loaded only for a single account, not for a page of them.
     is_single = not is_for_staff or context.message.only is not None
     open_requests = await _list_open_requests(context, account_id, is_for_staff=is_for_staff) if is_single else []
-    review_fields: dict[str, object] = dict.fromkeys(
-        ("delisted_by", "shared_numbers", "conflicts", "date_of_birth", "cases", "other_accounts")
-    )
-    if is_single and is_for_staff:
-        review_fields = await _load_review_fields(context, row, registration, credential_rows)
+    is_under_review = is_single and is_for_staff
+    review = await _load_review(context, row, registration, credential_rows) if is_under_review else _Review()
+    has_mfa = await factors.get(tx, account_id) is not None
 
     # Fields that are not passed here come from the columns of ``row``. Fields that are None are left out of the reply.
     return row_to_model(
         ListedAccount,
         row,
         **_profile_fields(row, details, registration),
-        **review_fields,
+        **vars(review),
         causes=[row_to_model(SuspensionCause, cause_row) for cause_row in cause_rows],
         decisions=_list_possible_decisions(row["state"], cause_rows) if is_for_staff else (),
-        has_factor=await factors.get(tx, account_id) is not None,  # whether MFA is set up
-        # This is a reported change, such as retirement, that may end the user's eligibility.
+        has_factor=has_mfa,
         in_question=details["in_question"],
         credentials=[_describe_credential(context, credential_row) for credential_row in credential_rows],
         needs_training=role is not None and role.training,
@@ -135,20 +144,32 @@ async def _describe_account(context: AnyContext, row: Row, *, is_for_staff: bool
     )
 
 
-async def _load_review_fields(
+async def _load_details(context: AnyContext, account_id: str) -> Row:
+    """Return the user's specialty, their training date, and a change that may end their eligibility, such as retirement."""
+    (details,) = await context.tx.rows("lists_accounts.standing", account_id=account_id)
+    return details
+
+
+async def _is_limited(context: AnyContext, account_id: str, role: Role | None, details: Row) -> bool | None:
+    """Return whether a missing training limits the user's access, or None if no training is missing."""
+    if role is None or not role.training or details["trained_on"] is not None:
+        return None
+    return not await has_full_access(context.tx, account_id, role)
+
+
+async def _load_review(
     context: AnyContext, row: Row, registration: Registration, credential_rows: Sequence[Row]
-) -> dict[str, object]:
-    """Return what an administrator needs to review one account's access."""
+) -> _Review:
     account_id = row["account_id"]
     finder = await ConflictFinder.load(context)
-    return {
-        "other_accounts": await finder.describe_others_if_barred(account_id) or None,
-        "delisted_by": await _find_delisting_agency(context, row),
-        "shared_numbers": await _list_shared_numbers(context, account_id) or None,
-        "conflicts": await _list_conflicts(context, account_id, credential_rows) or None,
-        "date_of_birth": registration.applicant.date_of_birth,
-        "cases": await describe_account_cases(context.tx, account_id) or None,
-    }
+    return _Review(
+        other_accounts=await finder.describe_others_if_barred(account_id) or None,
+        delisted_by=await _find_delisting_agency(context, row),
+        shared_numbers=await _list_shared_numbers(context, account_id) or None,
+        conflicts=await _list_conflicts(context, account_id, credential_rows) or None,
+        date_of_birth=registration.applicant.date_of_birth,
+        cases=await describe_account_cases(context.tx, account_id) or None,
+    )
 
 
 async def _find_delisting_agency(context: AnyContext, account_row: Row) -> str | None:

@@ -13,31 +13,32 @@ from handlers.outcomes import Refuse
 from handlers.rights.subjects import is_same_person
 from messages.list import ConductCase, ListedStep, ListedTicket, ListRequested
 from store.contract import Row
-from store.help_desk import tickets as stored
+from store.help_desk import tickets as tickets_store
 from store.help_desk.tickets import Act
 
 _ACTIONS_SHOWN_TO_REQUESTER: Final = frozenset({"answered", "resolved", "closed", "reopened", "reply_received"})
 """The steps of a ticket that its requester sees. The others have texts that the staff wrote for each other."""
 _STAFF_ACTIONS: Final[tuple[Act, ...]] = tuple(action for action in get_args(Act) if action != "reply_received")
-_BLANKED_STAFF_FIELDS: Final = dict.fromkeys(("assignee", "escalated_to", "respond_by", "resolve_by"))
+_FIELDS_SHOWN_TO_REQUESTER: Final = (
+    "ticket_id",
+    "number",
+    "category",
+    "state",
+    "requester_name",
+    "requester_email",
+    "requester_phone",
+    "subject",
+    "description",
+    "opened_at",
+)
+"""Who works on a ticket, and its deadlines, are only for the staff."""
+_STEP_FIELDS_SHOWN_TO_REQUESTER: Final = ("act", "text", "at")
 
 
 @newest_first(owners.requester, page=20, query="lists_help_desk.own_tickets")
 async def tickets(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedTicket]:
     """Your help desk tickets and their responses."""
-    items = []
-    for row in rows:
-        step_rows = await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
-        # A model's fields come from the row unless they are passed. None hides who acted (``by``), to whom the ticket was passed
-        # (``to``), and the ticket's priority after the step (``category``).
-        steps = [
-            row_to_model(ListedStep, step_row, by=None, to=None, category=None)
-            for step_row in step_rows
-            if step_row["act"] in _ACTIONS_SHOWN_TO_REQUESTER
-        ]
-        next_acts = await _filter_allowed_actions(context, row, ["reply_received"])
-        items.append(row_to_model(ListedTicket, row, steps=steps, next_acts=next_acts, **_BLANKED_STAFF_FIELDS))
-    return items
+    return [await _describe_ticket_for_requester(context, row) for row in rows]
 
 
 def _choose_ticket_query(request: ListRequested) -> str:
@@ -77,6 +78,19 @@ async def conduct_cases(context: AnyContext, rows: Sequence[Row]) -> Sequence[Co
     ]
 
 
+async def _describe_ticket_for_requester(context: AnyContext, row: Row) -> ListedTicket:
+    """Copy only the listed fields, so that a new one is not shown by accident."""
+    step_rows = await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
+    steps = [
+        ListedStep.model_validate({name: step_row[name] for name in _STEP_FIELDS_SHOWN_TO_REQUESTER}, strict=False)
+        for step_row in step_rows
+        if step_row["act"] in _ACTIONS_SHOWN_TO_REQUESTER
+    ]
+    next_actions = await _filter_allowed_actions(context, row, ["reply_received"])
+    fields = {name: row[name] for name in _FIELDS_SHOWN_TO_REQUESTER}
+    return ListedTicket.model_validate({**fields, "steps": steps, "next_acts": next_actions}, strict=False)
+
+
 async def _describe_ticket_for_staff(context: AnyContext, row: Row) -> ListedTicket:
     steps = await context.tx.rows("lists_help_desk.ticket_steps", no=row["no"])
     targets = await context.tx.rows("lists_help_desk.ticket_targets", no=row["no"])
@@ -93,7 +107,7 @@ async def _describe_ticket_for_staff(context: AnyContext, row: Row) -> ListedTic
 
 
 async def _filter_allowed_actions(context: AnyContext, row: Row, actions: Iterable[Act]) -> list[Act]:
-    ticket = await stored.get(context.tx, row["ticket_id"])
+    ticket = await tickets_store.get(context.tx, row["ticket_id"])
     assert ticket is not None, "the query found it"
     return [
         action

@@ -1,9 +1,11 @@
 """Decide who may read a list, and which rows belong to the reader (rules 7, 23, 47, 61).
 
 Each list names one of the functions in this module. The function refuses a reader of the wrong type, and returns the
-reader's "owner keys", such as an account ID or DEA numbers. The list's query then runs once for each key. Lists whose
-rows have no owner use the single key ``""``. An ``OtherOwner`` is a key of another type (``sort``), for which the list
-has a separate query.
+reader's "owner keys", such as an account ID or DEA numbers. The list's query then runs once for each key. An ``OtherOwner``
+is a key of another type (``sort``), for which the list has a separate query.
+
+Three functions serve those who report fills, and each adds to the one before it: ``submitter`` returns senders, ``reporter``
+adds pharmacies, and ``uploader`` adds the reader's own address.
 """
 
 from __future__ import annotations
@@ -42,11 +44,13 @@ READERS: Final[Mapping[str, str]] = MappingProxyType({
     ),
 })  # fmt: skip
 """For the documentation: which request field identifies the reader, by the name of the function that checks it."""
+_ALL_ROWS: Final = ("",)
+"""The owner keys for a list whose rows have no owner, so that its query runs once."""
 
 
 async def anyone(_: AnyContext) -> Sequence[str]:
     """Allow everyone to see all rows."""
-    return [""]
+    return list(_ALL_ROWS)
 
 
 async def prescriber(context: AnyContext) -> Sequence[str]:
@@ -75,8 +79,10 @@ async def requester(context: AnyContext) -> Sequence[str]:
     registration = await registrations.get(context.tx, context.message.applicant)
     if registration is None or registration.verified_at is None:
         raise Refuse("email_unverified", "The applicant has not verified an email address.", field="applicant")
-    account = await accounts.get(context.tx, registration.registration_id)  # its address may have changed since
-    return [normalize_address((account or registration).email)]
+    approved_account = await accounts.get(
+        context.tx, registration.registration_id
+    )  # Its address may have changed since.
+    return [normalize_address((approved_account or registration).email)]
 
 
 async def applicant(context: AnyContext) -> Sequence[str]:
@@ -87,17 +93,17 @@ async def applicant(context: AnyContext) -> Sequence[str]:
 async def administrator(context: AnyContext) -> Sequence[str]:
     """Require an administrator, who may see all rows. The message's permission check has already verified the address."""
     _require_field(context, "administrator")
-    return [""]
+    return list(_ALL_ROWS)
 
 
 async def staff(context: AnyContext) -> Sequence[str]:
     """Require support staff or an administrator, who may see all rows of a help desk list (rule 73)."""
-    return [""] if context.message.staff is not None else await administrator(context)
+    return list(_ALL_ROWS) if context.message.staff is not None else await administrator(context)
 
 
 async def submitter(context: AnyContext) -> Sequence[str]:
     """Return the requesting sender itself, or the senders whose file status reports go to the reader's address (rule 47)."""
-    if isinstance(context.message, DispensationListRequested):  # a sender's own request, which names no person
+    if _is_senders_own_request(context):
         return [context.envelope.sender]
     (address,) = await contact(context)
     submitters = context.programme.submitters  # maps a sender to the address that gets its reports
@@ -119,7 +125,7 @@ async def contact(context: AnyContext) -> Sequence[str]:
 async def reporter(context: AnyContext) -> Sequence[str | OtherOwner]:
     """Return the reader's senders and pharmacies. A pharmacy's rows are its contact's, whoever sent them (rule 47)."""
     senders = await submitter(context)
-    if isinstance(context.message, DispensationListRequested):
+    if _is_senders_own_request(context):
         return senders
     (address,) = await contact(context)
     pharmacies = await dispensers.load_by_contact(context.tx, address)
@@ -128,8 +134,13 @@ async def reporter(context: AnyContext) -> Sequence[str | OtherOwner]:
 
 async def uploader(context: AnyContext) -> Sequence[str | OtherOwner]:
     """Return the reader's senders and pharmacies, and the reader's address for files that name no pharmacy."""
-    addresses = [] if isinstance(context.message, DispensationListRequested) else await contact(context)
+    addresses = [] if _is_senders_own_request(context) else await contact(context)
     return [*await reporter(context), *(OtherOwner(key=address, sort="contact") for address in addresses)]
+
+
+def _is_senders_own_request(context: AnyContext) -> bool:
+    """Return whether a pharmacy's software asks for its own rows. Such a request names no person."""
+    return isinstance(context.message, DispensationListRequested)
 
 
 async def _load_reader_account(context: AnyContext) -> Account:

@@ -52,6 +52,7 @@ S = TypeVar("S", bound=Shown)
 _NUMERIC_CURSOR_MAX: Final = 1 << 62
 _COUNTED_MAX: Final = 100_000
 """Far more rows than one prescriber can have."""
+_FIRST_ASCENDING_CURSOR: Final = ""
 _DATE_CURSOR_MAX: Final = "9999"
 """Sorts after every cursor that begins with a date. A letter or symbol would sort before them in some PostgreSQL collations."""
 
@@ -66,7 +67,7 @@ class ReadableList:
     page: int
     """The page size. It is 0 for a list that has no query of its own."""
     first: str | int
-    """The cursor that comes before the first page. It is the empty string for ascending order."""
+    """The cursor that comes before the first page. Its type is that of all cursors of the list."""
     query: str | Callable[[ListRequested], str] = ""
     """The statement, or a function that chooses it, so that each filter has its index. Empty: ``lists.<name>``."""
     states: tuple[str, ...] = ()
@@ -84,6 +85,18 @@ class ReadableList:
     """Pages a list that has no query of its own."""
     has_last_use: bool = False
     """Whether ``unused_since`` can filter the list."""
+    shows_alerts: bool = False
+    """Whether the audit trail records a patient on this list as the view of an alert, and not as a query."""
+
+    @property
+    def is_computed(self) -> bool:
+        """Return whether ``build`` finds the items itself, without a query."""
+        return self.page == 0
+
+    @property
+    def is_descending(self) -> bool:
+        """Return whether the query's rows begin with the highest cursor."""
+        return self.first != _FIRST_ASCENDING_CURSOR
 
 
 REGISTERED_LISTS: dict[str, ReadableList] = {}
@@ -102,6 +115,7 @@ class Options(TypedDict, total=False):
     other_queries: Mapping[str, str]
     counted_column: str
     find_next: FindNext
+    shows_alerts: bool
 
 
 def newest_first(owners: Owners, *, page: int, by_day: bool = False, **options: Unpack[Options]) -> Callable[[B], B]:
@@ -114,7 +128,7 @@ def newest_first(owners: Owners, *, page: int, by_day: bool = False, **options: 
 
 def oldest_first(owners: Owners, *, page: int, **options: Unpack[Options]) -> Callable[[B], B]:
     """Register a list in ascending order, so that the most urgent rows come first."""
-    return _register(owners, page, first_cursor="", options=options)
+    return _register(owners, page, first_cursor=_FIRST_ASCENDING_CURSOR, options=options)
 
 
 def computed_list(owners: Owners, **options: Unpack[Options]) -> Callable[[B], B]:
@@ -168,10 +182,11 @@ async def _read_page(context: AnyContext) -> ListPage:
     definition = REGISTERED_LISTS[message.list]
     owners = await definition.owners(context)
     values = _build_query_parameters(context, definition)
-    rows = await _load_rows(context, definition, owners, values) if definition.page else []
-    page_size = min(definition.page, getattr(message, "limit", None) or definition.page)
+    rows = [] if definition.is_computed else await _load_rows(context, definition, owners, values)
+    limit = message.limit if isinstance(message, ListRequested) else None
+    page_size = min(definition.page, limit or definition.page)
     items = await definition.build(context, rows[:page_size])
-    await _record_patient_access(context, items)
+    await _record_patient_access(context, definition, items)
     next_cursor = str(rows[page_size - 1]["mark"]) if len(rows) > page_size else None
     return ListPage(
         message_id=context.envelope.own_id,
@@ -205,8 +220,7 @@ async def _load_rows(
             other_rows = await context.tx.rows(definition.other_queries[owner.sort], owner=owner.key, **values)
             rows += [row for row in other_rows if row["mark"] not in seen_cursors]
     if len(owners) > 1:
-        is_descending = definition.first != ""
-        rows.sort(key=lambda row: row["mark"], reverse=is_descending)
+        rows.sort(key=lambda row: row["mark"], reverse=definition.is_descending)
     return rows
 
 
@@ -247,7 +261,8 @@ def _build_filter_parameters(
 
 def _build_last_use_parameters(context: AnyContext, definition: ReadableList) -> Mapping[str, str]:
     """Return the filter by last use (rule 22). An account without any use matches only if it could have been used earlier."""
-    unused_since = getattr(context.message, "unused_since", None)
+    message = context.message
+    unused_since = message.unused_since if isinstance(message, ListRequested) else None
     if unused_since is None:
         return {"unused_since": "", "approved_before": ""}
     if not definition.has_last_use:
@@ -282,13 +297,13 @@ def _build_date_parameters(context: AnyContext) -> Mapping[str, Value]:
     }
 
 
-async def _record_patient_access(context: AnyContext, items: Iterable[Item]) -> None:
+async def _record_patient_access(context: AnyContext, definition: ReadableList, items: Iterable[Item]) -> None:
     """Record that the reader has seen each patient on the page."""
     patients = (getattr(item, "patient", None) for item in items)
     patient_ids = [patient.patient_id for patient in patients if patient]
     if not patient_ids:
         return
-    if context.message.list == "posted_alerts":
+    if definition.shows_alerts:
         await record_message_view(context, "alert", await list_viewed_ids(context.tx, patient_ids))
     else:
         await record_message_view(context, "query", patient_ids, on_behalf_of=context.message.on_behalf_of or "")

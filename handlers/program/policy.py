@@ -81,6 +81,17 @@ Positive = Annotated[int, Field(ge=1, le=1_000_000)]
 _Date = Annotated[date, Field(ge=date(1970, 1, 1), le=date(2199, 12, 31))]
 
 
+def _load_state_holidays(state: str) -> HolidayBase:
+    """Load only the library's module for the US, because importing ``holidays.countries`` would load 250 countries.
+
+    This affects the whole process: that package is registered as empty, which skips its ``__init__``.
+    """
+    package = find_spec("holidays.countries")
+    assert package is not None
+    sys.modules.setdefault(package.name, module_from_spec(package))
+    return country_holidays("US", subdiv=state)
+
+
 class Policy(BaseModel):
     """The numbers of the rules. Days are calendar days in the programme's time zone."""
 
@@ -485,12 +496,7 @@ class Policy(BaseModel):
     @cached_property
     def holidays(self) -> HolidayBase:
         """Return the holidays of the state. Each year is computed when it is first needed."""
-        # Importing ``holidays.countries`` would load 250 countries. Registering it as an empty package skips its
-        # ``__init__``, so that only the module for the US is loaded.
-        package = find_spec("holidays.countries")
-        assert package is not None
-        sys.modules.setdefault(package.name, module_from_spec(package))
-        return country_holidays("US", subdiv=self.state)
+        return _load_state_holidays(self.state)
 
     @property
     def state_name(self) -> str:

@@ -1,5 +1,8 @@
 """Let each message type declare which values and links it decides.
 
+A message can run late, for example when an operator replays a dead letter. If a later message has decided the same *subject* by
+then, that decision *supersedes* this one, which is not applied. For example, an old change of address must not undo a newer one.
+
 The modules beside this one have the declarations. A test fails for a message type that has none.
 """
 
@@ -11,7 +14,7 @@ from typing import Any, Final, TypeVar
 
 from messages.errors import Misconfigured
 from messages.message import Message
-from store.messaging.decisions import Subject
+from store.messaging.decisions import StoredDecision, Subject
 
 NO_WITHDRAWAL: Final = 0
 """The severity of a decision that takes no access away."""
@@ -31,12 +34,12 @@ class Decision:
     row: int | None = field(default=None, kw_only=True)
     """Its position in a batch of an import. Only that row is rejected."""
     despite: str = field(default="", kw_only=True)
-    """The code that rejects the message if things are already as it wants them. It then still counts as a decision.
+    """The error code that means "this is already so". A message that is rejected with it still supersedes earlier ones.
 
     For example, a supervisor removes a delegate who is missing only because the message that added her has failed.
     """
     outlasts: str = field(default="", kw_only=True)
-    """The type of a more severe withdrawal that this one does not give way to, because it still has an effect beside it."""
+    """A message type whose withdrawal does not supersede this one although it is more severe, because both have an effect."""
     can_supersede: bool = field(default=True, kw_only=True)
     """Whether it counts against earlier messages."""
     can_be_superseded: bool = field(default=True, kw_only=True)
@@ -55,11 +58,21 @@ class Decision:
     @property
     def is_withdrawal(self) -> bool:
         """Return whether it takes access away."""
-        return self.severity > 0
+        return self.severity > NO_WITHDRAWAL
+
+    def gives_way_to(self, later: StoredDecision) -> bool:
+        """Return whether a later decision on the same subject supersedes this one.
+
+        A later grant always does. A later withdrawal does only if it is more severe: a replayed revocation still applies after
+        a suspension, but not the other way around.
+        """
+        if not later.is_withdrawal:
+            return True
+        return later.severity > self.severity and later.kind != self.outlasts
 
 
 ADDITION: Final = Decision(Subject("", ""), can_supersede=False, can_be_superseded=False)
-"""A part of a message that takes effect even if all of its decisions are left out."""
+"""Stands for a part of a message that only adds something. Nothing supersedes it, so the message always has a part to apply."""
 
 ListDecisions = Callable[[Any], AsyncIterator[Decision]]
 """Takes a message's context before its handler runs. It only reads, and yields nothing about a record that is missing."""

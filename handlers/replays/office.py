@@ -1,4 +1,9 @@
-"""Declare what messages decide about tickets, administrators' tasks and email delivery."""
+"""Declare what messages decide about tickets, administrators' tasks and email delivery.
+
+A message that runs late, such as a replayed dead letter, is not applied if a later one has decided the same subject. For example,
+an old message that resolves a ticket does not undo its reopening. ``despite`` names the error code that means "this is already
+so", with which a message still counts as a decision.
+"""
 
 from __future__ import annotations
 
@@ -49,17 +54,24 @@ async def _tasks(context: HandlerContext[ApprovalFollowedUp]) -> AsyncIterator[D
         yield Decision(Subject("task", context.message.section, task.key), leave_out=without("tasks", task))
 
 
-@decides(MailBounced, MailAddressRestored)
-async def _suppression(context: HandlerContext[MailBounced | MailAddressRestored]) -> AsyncIterator[Decision]:
-    message = context.message
-    subject = Subject("suppression", normalize_address(message.address))
-    if isinstance(message, MailBounced):
-        yield Decision(subject, WITHDRAWAL, can_supersede=message.permanence == "permanent")
-    else:
-        yield Decision(subject)
+@decides(MailBounced)
+async def _bounce(context: HandlerContext[MailBounced]) -> AsyncIterator[Decision]:
+    """Treat a bounce as the withdrawal of an address. Only a permanent one outweighs an earlier restoration."""
+    is_permanent = context.message.permanence == "permanent"
+    yield Decision(_suppression_subject(context.message.address), severity=WITHDRAWAL, can_supersede=is_permanent)
+
+
+@decides(MailAddressRestored)
+async def _restoration(context: HandlerContext[MailAddressRestored]) -> AsyncIterator[Decision]:
+    yield Decision(_suppression_subject(context.message.address))
+
+
+def _suppression_subject(address: str) -> Subject:
+    return Subject("suppression", normalize_address(address))
 
 
 @decides(ImportInvitations)
 async def _invitations(context: HandlerContext[ImportInvitations]) -> AsyncIterator[Decision]:
-    if context.message.step != "send":
+    sets_daily_limit = context.message.step != "send"  # That step uses the daily limit of the last ``line_up``.
+    if sets_daily_limit:
         yield Decision(Subject("invitations per day", ""))

@@ -12,7 +12,7 @@ messages that were sent before it.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Final
 
 from handlers.context import AnyContext
@@ -31,6 +31,22 @@ SUPERSEDED: Final = "superseded"
 
 _Superseded = Mapping[Decision, StoredDecision]
 """Each superseded decision of a message, with the later one."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Partition:
+    """A message's decisions, divided by whether a later message has superseded them."""
+
+    superseded: _Superseded
+    remaining: Sequence[Decision]
+
+    @property
+    def stops_message(self) -> bool:
+        """Return whether the message cannot run without the superseded decisions."""
+        if all(decision.row is not None for decision in self.superseded):  # An import can lose any of its rows.
+            return False
+        can_leave_out = all(decision.leave_out for decision in self.superseded)
+        return not (self.remaining and can_leave_out)
 
 
 async def needs_ordering(tx: Transaction, kind: str, contexts: Sequence[AnyContext], *, is_late: bool) -> bool:
@@ -57,21 +73,19 @@ async def handle_in_order_of_receipt(
         Conflict: another transaction has stored a later decision while the handler ran.
     """
     context = await follow_address_changes(context)
-    own = await _list_decisions(handler.kind, context)
-    superseded = await _find_superseded(tx, own, context) if is_late else {}
-    remaining = [decision for decision in own if decision not in superseded]
-    superseded_by = list(dict.fromkeys(superseded.values()))
-    if superseded and not _can_apply_rest(superseded, remaining):
+    partition = await _partition_decisions(tx, handler.kind, context, is_late=is_late)
+    superseded_by = list(dict.fromkeys(partition.superseded.values()))
+    if partition.stops_message:
         return Refuse(SUPERSEDED, f"This was not applied, because {_describe(superseded_by[0])}."), superseded_by
 
-    outcome = await _handle_rest(handler, context, superseded)
+    outcome = await _handle_rest(handler, context, partition.superseded)
     # The handler may have waited for the locks of a later message, whose decisions were not visible above.
-    if is_late and await _find_superseded(tx, remaining, context):
+    if is_late and await _find_superseded(tx, partition.remaining, context):
         raise Conflict("A later message has just decided the same matter.")
     if isinstance(outcome, Refuse) and outcome.superseded_by is not None:
         outcome, superseded_by = await _name_later_message(tx, outcome, outcome.superseded_by)
 
-    effective = _select_effective(remaining, outcome)
+    effective = _select_effective(partition.remaining, outcome)
     if is_recovered:  # Its inbox number would make it look later than it is, which is safe only for a withdrawal.
         effective = [decision for decision in effective if decision.is_withdrawal]
     await _store_decisions(tx, handler.kind, context, effective)
@@ -84,17 +98,14 @@ async def is_superseded(context: AnyContext) -> bool:
     if kind not in declared:
         return False
     context = await follow_address_changes(await follow_later_moves(context))
-    own = await _list_decisions(kind, context)
-    superseded = await _find_superseded(context.tx, own, context)
-    remaining = [decision for decision in own if decision not in superseded]
-    return bool(superseded) and not _can_apply_rest(superseded, remaining)
+    return (await _partition_decisions(context.tx, kind, context, is_late=True)).stops_message
 
 
 async def leave_out_superseded(context: AnyContext) -> AnyContext:
     """Return the context with only those values of its message that a replay would still apply."""
     message = context.message
-    own = await _list_decisions(message.kind, context)
-    for decision in await _find_superseded(context.tx, own, context):
+    own_decisions = await _list_decisions(message.kind, context)
+    for decision in await _find_superseded(context.tx, own_decisions, context):
         if decision.leave_out is not None:
             message = decision.leave_out(message)
     return replace(context, message=message)
@@ -106,15 +117,21 @@ async def store_past_decisions(context: AnyContext, reply: Answer | None) -> Non
     They were left out if the database knew of no earlier message that could still run. ``reply`` is the stored one, if any.
     """
     kind = context.message.kind
-    own = await _list_decisions(kind, await follow_address_changes(context))
+    own_decisions = await _list_decisions(kind, await follow_address_changes(context))
     if reply is not None and reply.status != "accepted":
-        own = [decision for decision in own if decision.despite == reply.code]
+        own_decisions = [decision for decision in own_decisions if decision.despite == reply.code]
     missing = [
         decision
-        for decision in own
+        for decision in own_decisions
         if decision.can_supersede and not await decisions.is_stored(context.tx, decision.subject, context.seq)
     ]
     await _store_decisions(context.tx, kind, context, missing)
+
+
+async def _partition_decisions(tx: Transaction, kind: str, context: AnyContext, *, is_late: bool) -> _Partition:
+    own_decisions = await _list_decisions(kind, context)
+    superseded = await _find_superseded(tx, own_decisions, context) if is_late else {}
+    return _Partition(superseded, remaining=[decision for decision in own_decisions if decision not in superseded])
 
 
 async def _list_decisions(kind: str, context: AnyContext) -> list[Decision]:
@@ -123,9 +140,9 @@ async def _list_decisions(kind: str, context: AnyContext) -> list[Decision]:
     return [decision async for decision in iter_decisions(context)]
 
 
-async def _store_decisions(tx: Transaction, kind: str, context: AnyContext, own: Sequence[Decision]) -> None:
+async def _store_decisions(tx: Transaction, kind: str, context: AnyContext, own_decisions: Sequence[Decision]) -> None:
     """Store those of a message's decisions that count against earlier messages, with its inbox number and time of sending."""
-    severities = {decision.subject: decision.severity for decision in own if decision.can_supersede}
+    severities = {decision.subject: decision.severity for decision in own_decisions if decision.can_supersede}
     message_id = context.envelope.message_id
     await decisions.put(tx, severities, seq=context.seq, kind=kind, message_id=message_id, sent_by=context.sent_by)
 
@@ -139,9 +156,9 @@ async def _name_later_message(tx: Transaction, refusal: Refuse, seq: int) -> tup
     return replace(refusal, text=f"{refusal.text} It came with {later.description}."), [later]
 
 
-async def _find_superseded(tx: Transaction, own: Sequence[Decision], context: AnyContext) -> _Superseded:
+async def _find_superseded(tx: Transaction, own_decisions: Sequence[Decision], context: AnyContext) -> _Superseded:
     superseded = {}
-    for decision in own:
+    for decision in own_decisions:
         if decision.can_be_superseded and (later := await _find_later(tx, decision, context)):
             superseded[decision] = later
     return superseded
@@ -155,17 +172,9 @@ async def _find_later(tx: Transaction, decision: Decision, context: AnyContext) 
         subjects.append(decision.subject._replace(item=""))
     for subject in subjects:
         async for later in decisions.iter_later(tx, subject, context.seq, context.sent_by, context.journal_place):
-            is_stricter = later.severity > decision.severity and later.kind != decision.outlasts
-            if is_stricter or not later.is_withdrawal:
+            if decision.gives_way_to(later):
                 return later
     return None
-
-
-def _can_apply_rest(superseded: _Superseded, remaining: Sequence[Decision]) -> bool:
-    """Return whether the message can run without these decisions: they are rows of an import, or parts that can be left out."""
-    if all(decision.row is not None for decision in superseded):
-        return True
-    return bool(remaining) and all(decision.leave_out for decision in superseded)
 
 
 async def _handle_rest(handler: Handler, context: AnyContext, superseded: _Superseded) -> Outcome:
@@ -189,15 +198,15 @@ async def _handle_rest(handler: Handler, context: AnyContext, superseded: _Super
     return replace(outcome, status="partly_accepted", code=SUPERSEDED, text=text)
 
 
-def _select_effective(own: Sequence[Decision], outcome: Outcome) -> list[Decision]:
+def _select_effective(own_decisions: Sequence[Decision], outcome: Outcome) -> list[Decision]:
     """Return the decisions that hold after this outcome."""
     if isinstance(outcome, Refuse):
-        return [decision for decision in own if decision.despite == outcome.code]
+        return [decision for decision in own_decisions if decision.despite == outcome.code]
     if not isinstance(outcome, Done):
         return []
-    is_batch = any(decision.row is not None for decision in own)
+    is_batch = any(decision.row is not None for decision in own_decisions)
     rejected_rows = list_rejected_rows(outcome) if is_batch else set()
-    return [decision for decision in own if decision.row not in rejected_rows]
+    return [decision for decision in own_decisions if decision.row not in rejected_rows]
 
 
 def _describe(later: StoredDecision) -> str:

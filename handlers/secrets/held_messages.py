@@ -29,6 +29,9 @@ from store.messaging.held_messages import HeldMessage
 POSTPONEMENT_MAX: Final = timedelta(days=7)
 """How long after a deadline a held message postpones its consequences. One vendor can report for 500 pharmacies."""
 
+_NO_OWNER: Final = ""
+"""The owner key of a message that is no submission. A missing key, by contrast, has not been computed yet."""
+
 _Owner = tuple[Literal["registration_id", "delegate", "owner_key"], str]
 """Whose message it is, as a field and its value."""
 
@@ -71,28 +74,40 @@ async def load_held_submissions(tx: Transaction, vault: Vault, numbers: Collecti
     if numbers is None:
         submissions = await held_messages.list_submissions(tx)
     else:
-        register = (await dispensers.load_by_number(tx, numbers) or {}).values()
-        keys = {key for dispenser in register for key in list_owner_keys(dispenser.submitters, dispenser.contacts)}
-        submissions = await held_messages.list_submissions(tx, keys)
+        submissions = await held_messages.list_submissions(tx, await _load_owner_keys_of_dispensers(tx, numbers))
     times: dict[_Owner, list[datetime]] = defaultdict(list)
     for held in submissions:
-        owner_key = await _load_owner_key(tx, vault, held.seq) if held.owner_key is None else held.owner_key
+        owner_key = held.owner_key
+        if owner_key is None:  # An earlier release has stored the message.
+            owner_key = await _load_owner_key(tx, vault, held.seq)
         times["owner_key", owner_key].append(held.received_at)
     return HeldMessages(times)
 
 
+async def _load_owner_keys_of_dispensers(tx: Transaction, numbers: Collection[str]) -> set[str]:
+    by_number = await dispensers.load_by_number(tx, numbers)
+    if by_number is None:  # No dispenser is registered at all.
+        return set()
+    return {
+        key for dispenser in by_number.values() for key in list_owner_keys(dispenser.submitters, dispenser.contacts)
+    }
+
+
 def compute_owner_key(envelope: Envelope, vault: Vault) -> str:
-    """Return a submission's owner key, or an empty text for any other message.
+    """Return a submission's owner key, or ``_NO_OWNER`` for any other message.
 
     A submission that a portal sent for a contact belongs to that contact, and not to the portal.
     """
     model = kinds().get(envelope.kind)
-    if model is None or model.after_failover != "submission":
-        return ""
+    if model is None or not _is_submission(model):
+        return _NO_OWNER
     message = read_held_message(envelope, vault) if "contact" in model.model_fields else None
     contact = getattr(message, "contact", None)
-    (key,) = list_owner_keys((), [contact]) if contact else list_owner_keys([envelope.sender], ())
-    return key
+    return _hash_contact(contact) if contact else _hash_owner("sender", envelope.sender)
+
+
+def _is_submission(model: type[Message]) -> bool:
+    return model.after_failover == "submission"
 
 
 async def find_missing_owner_keys(tx: Transaction, vault: Vault, *, limit: int) -> dict[int, str]:
@@ -102,15 +117,21 @@ async def find_missing_owner_keys(tx: Transaction, vault: Vault, *, limit: int) 
 
 async def _load_owner_key(tx: Transaction, vault: Vault, seq: int) -> str:
     envelope = await held_messages.load_envelope(tx, seq)
-    return "" if envelope is None else compute_owner_key(envelope, vault)
+    return _NO_OWNER if envelope is None else compute_owner_key(envelope, vault)
 
 
 def list_owner_keys(senders: Iterable[str], contacts: Iterable[str]) -> list[str]:
     """Return the owner keys of these broker users and portal users."""
-    owners = [("sender", sender) for sender in senders]
-    owners += [("contact", normalize_address(contact)) for contact in contacts]
+    return [*(_hash_owner("sender", sender) for sender in senders), *map(_hash_contact, contacts)]
+
+
+def _hash_contact(address: str) -> str:
+    return _hash_owner("contact", normalize_address(address))
+
+
+def _hash_owner(role: Literal["sender", "contact"], name: str) -> str:
     # The hash needs no key, because the register of dispensers has the same addresses in clear text.
-    return [hashlib.sha256(f"{role}:{name}".encode()).hexdigest() for role, name in owners]
+    return hashlib.sha256(f"{role}:{name}".encode()).hexdigest()
 
 
 async def _iter_held(tx: Transaction, *families: str) -> AsyncIterator[HeldMessage]:

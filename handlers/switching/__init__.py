@@ -24,7 +24,7 @@ Words with a special meaning:
 Read the main modules in this order:
 
 1. ``tally.py`` has the loop over a batch's rows, and ``reviews.py`` uses it to import past reviews.
-2. ``accounts.py``, ``dispensers.py`` and ``licenses.py`` import accounts and delegates, pharmacies, and license lists.
+2. ``accounts.py``, ``delegates.py``, ``dispensers.py`` and ``licenses.py`` import users, their links, pharmacies and licenses.
 3. ``fills.py`` imports fills, ``key_conflicts.py`` protects them from each other, and ``snapshots.py`` withdraws missing ones.
 4. ``invitations.py`` invites the imported users, and ``exports.py`` has the tables of `pmp export`.
 """

@@ -1,4 +1,4 @@
-"""Import approved accounts and delegate links from a state's previous system (rules 2, 3, 7 and 130).
+"""Import approved accounts from a state's previous system (rules 2, 3 and 130).
 
 A row is either rejected (``RowRefused``) or stored, possibly with warnings. A cell that could not be read, or has an
 impossible value, is left out of the row with a warning, unless the account cannot work without it.
@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
-from typing import Final
+from typing import Final, NamedTuple
 
 from handlers.accounts.license_scopes import inherit_license_status
 from handlers.accounts.numbers import add_dea_number
 from handlers.accounts.suspensions import record_account_change, update_credential_suspensions
 from handlers.accounts.validity import assess_validity
 from handlers.context import AnyContext, Context, HandlerContext
-from handlers.outcomes import Done, Outcome, Refuse
+from handlers.outcomes import Outcome, Refuse
 from handlers.program.roles import Role, Roles
 from handlers.registration.form import find_impossible_values, validate_form
 from handlers.registry import handles
@@ -23,7 +23,7 @@ from handlers.switching.account_differences import iter_differences
 from handlers.switching.second_accounts import check_not_barred, find_duplicate_warnings
 from handlers.switching.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from messages.errors import FieldFault
-from messages.import_ import ROWS_MAX, ImportAccounts, ImportDelegates, ImportedAccount, ImportedLink, ImportedRows
+from messages.import_ import ImportAccounts, ImportedAccount
 from messages.message import normalize_address
 from messages.registration import Applicant
 from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_cells
@@ -47,7 +47,6 @@ _ESSENTIAL_FIELD_GROUPS: Final = (
 """An open account needs one field of each group that its role requires. Its access and its duties depend on them."""
 _PLACEHOLDER_SUFFIXES: Final = ("NA", "NONE", "NULL")
 """Any letters can be a suffix, but these would turn the prescriber's DEA number into one that no pharmacy reports."""
-_LINK_STATES: Final = {"asked": "is pending", "refused": "was declined", "ended": "was removed"}
 _PLACEHOLDER_NAME_TEXT: Final = "is a placeholder, not a name"
 _UNMATCHED_LICENSE_TEXT: Final = "does not match any license, so a revocation would not suspend this account"
 _UNCHECKED_LICENSE_TEXT: Final = (
@@ -162,36 +161,54 @@ async def _find_account_warnings(context: AnyContext, rows: Mapping[int, Importe
             yield position, FieldFault(field="csp_number", code="unmatched", text=text)
 
 
-async def _store_account(context: AnyContext, row: ImportedAccount) -> AcceptedRow:
-    """Validate and store one account, or compare the row with the account if that exists.
+class _NewAccount(NamedTuple):
+    """A row that has passed all checks."""
 
-    All checks come before the first write, because rejecting a row does not roll anything back.
-    """
-    tx = context.tx
-    account_id = row.account_id
-    registration = await registrations.get(tx, account_id)  # An account has the same ID as its registration.
+    row: ImportedAccount
+    role: Role
+    form: Applicant
+    additional_dea_numbers: Sequence[str]
+
+
+async def _store_account(context: AnyContext, row: ImportedAccount) -> AcceptedRow:
+    """Validate and store one account, or compare the row with the account if that exists."""
+    cleaned_row, _ = _drop_impossible_values(row, context.today)
+    registration = await registrations.get(
+        context.tx, row.account_id
+    )  # An account has the same ID as its registration.
     if registration is not None:
         await _check_is_repetition(context, row, registration)
-        return AcceptedRow(is_changed=False, differences=await _list_differences(context, row))
-    if errors := find_account_errors(row, context.programme.roles, context.today):
+    elif errors := find_account_errors(row, context.programme.roles, context.today):
         raise RowRefused(errors[0].field, errors[0].text)
-    row, _ = _drop_impossible_values(row, context.today)
+    else:
+        await _insert_account(context, await _check_new_account(context, cleaned_row))
+    return AcceptedRow(is_changed=registration is None, differences=await _list_differences(context, cleaned_row))
+
+
+async def _check_new_account(context: AnyContext, row: ImportedAccount) -> _NewAccount:
+    """Run the checks that need the database. They precede all writes, because rejecting a row rolls nothing back."""
     role = context.programme.roles.find_ignoring_punctuation(row.role)
-    assert role is not None  # An unknown role was rejected above.
+    assert role is not None, "find_account_errors rejects an unknown role"
     is_open = row.state in OPEN_STATES
-    if is_open and await registrations.address_in_use(tx, row.email):
+    if is_open and await registrations.address_in_use(context.tx, row.email):
         raise RowRefused("email", "belongs to another open account or registration")
     form = await _build_registration_form(context, row, role)
-    approved_at = context.policy.day_begins(row.approved_on)
     # An institution's DEA number is shared by its prescribers, so it is never one of a person's additional numbers.
     additional_numbers = [number for number in row.further_dea_numbers if number != form.institution_dea_number]
     if is_open:
         await _check_numbers_unused(context, additional_numbers)
         await check_not_barred(context, row)
+    return _NewAccount(row, role, form, additional_numbers)
 
-    await imports.insert_account(tx, row, form, role=role.name, approved_at=approved_at, seq=context.seq)
+
+async def _insert_account(context: AnyContext, new: _NewAccount) -> None:
+    """Store an account with its numbers, training and state, and apply what the license lists say about it."""
+    tx, row = context.tx, new.row
+    account_id = row.account_id
+    approved_at = context.policy.day_begins(row.approved_on)
+    await imports.insert_account(tx, row, new.form, role=new.role.name, approved_at=approved_at, seq=context.seq)
     await prescriber_numbers.rematch_account(tx, account_id)  # Updates which stored fills count as this prescriber's.
-    for number in additional_numbers:
+    for number in new.additional_dea_numbers:
         await add_dea_number(tx, account_id, number, field="further_dea_numbers")
     if row.trained_on is not None:
         await agencies.record_training(tx, account_id, trained_on=row.trained_on, by=IMPORT, now=context.now)
@@ -199,13 +216,11 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> AcceptedR
         await _store_inactive_state(context, row, approved_at)
     await inherit_license_status(context, account_id)
     await apply_silently(context, await credentials.list_for_account(tx, account_id))
-    return AcceptedRow(is_changed=True, differences=await _list_differences(context, row))
 
 
-async def _list_differences(context: AnyContext, row: ImportedAccount) -> list[FieldFault]:
-    account = await accounts.get(context.tx, row.account_id)
+async def _list_differences(context: AnyContext, cleaned_row: ImportedAccount) -> list[FieldFault]:
+    account = await accounts.get(context.tx, cleaned_row.account_id)
     assert account is not None
-    cleaned_row, _ = _drop_impossible_values(row, context.today)
     return [difference async for difference in iter_differences(context, cleaned_row, account)]
 
 
@@ -258,7 +273,7 @@ async def _build_registration_form(context: AnyContext, row: ImportedAccount, ro
     role_without_required_fields = role.model_copy(update={"fields": ()})
     try:
         return await validate_form(context, form, role_without_required_fields)
-    except Refuse as refusal:
+    except Refuse as refusal:  # No field is required and no value is impossible here, so a number must be in use.
         field = refusal.faults[0].field.removeprefix("applicant.")
         if row.state in OPEN_STATES:
             raise RowRefused(field, "belongs to another open account. Two people cannot share this number") from None
@@ -285,69 +300,3 @@ async def apply_silently(context: Context, held: Iterable[HeldCredential]) -> No
         effective_at = context.policy.day_begins(credential.lapses_on) if has_lapsed else context.now
         silent_context = _SilentContext(tx=context.tx, programme=context.programme, now=effective_at, seq=context.seq)
         await update_credential_suspensions(silent_context, [credential])
-
-
-@handles(ImportDelegates, bulk=True)
-async def import_delegates(contexts: Sequence[HandlerContext[ImportDelegates]]) -> list[Outcome]:
-    """Store each link as approved on its old day. The days until the supervisor's next confirmation begin now (rule 23)."""
-    outcomes: list[Outcome] = []
-    for context in contexts:
-        if context.message.missing_since_seq is None:
-            outcomes += await store_row_by_row([context], store=_store_link, finish=_find_link_warnings)
-        else:
-            outcomes.append(await _list_missing_links(context, context.message.missing_since_seq))
-    return outcomes
-
-
-async def _list_missing_links(context: AnyContext, since_seq: int) -> Done:
-    links = await imports.list_missing_links(context.tx, since_seq, limit=ROWS_MAX)
-    return Done(ImportedRows(seq=context.seq, stored=0, repeated=0, refused=(), missing_links=links).as_json())
-
-
-async def _find_link_warnings(context: AnyContext, rows: Mapping[int, ImportedLink]) -> Warnings:
-    """Yield a warning for each account of a link that is not active."""
-    for position, row in rows.items():
-        for name, account_id in (("delegate_id", row.delegate_id), ("supervisor_id", row.supervisor_id)):
-            account = await accounts.get(context.tx, account_id)
-            if account is not None and account.state != "active":
-                yield (
-                    position,
-                    FieldFault(
-                        field=name,
-                        code="not_active",
-                        text=f"is {account.state} in this system, so this delegate relationship grants no access",
-                    ),
-                )
-
-
-async def _store_link(context: AnyContext, row: ImportedLink) -> AcceptedRow:
-    """Validate and store one link, unless the two accounts have or had one."""
-    # Even if the row is rejected, the extract does not lack this link.
-    await imports.mark_link_listed(context.tx, row.delegate_id, row.supervisor_id, seq=context.seq)
-    delegate_role = await load_account_role(context, row.delegate_id, field="delegate_id")
-    if not delegate_role.is_delegate:
-        raise RowRefused("delegate_id", "is not a delegate account")
-    supervisor_role = await load_account_role(context, row.supervisor_id, field="supervisor_id")
-    if not supervisor_role.delegates:
-        raise RowRefused(
-            "supervisor_id", "has a role that cannot have delegates. You can change this in the roles file"
-        )
-    if row.linked_on > context.today:
-        raise RowRefused("linked_on", "is in the future")
-    linked_at = context.policy.day_begins(row.linked_on)
-    ids = (row.delegate_id, row.supervisor_id)
-    if await imports.insert_link(context.tx, *ids, linked_at=linked_at, now=context.now, seq=context.seq):
-        return AcceptedRow(is_changed=True)
-    state = await imports.load_link_state(context.tx, *ids)
-    if state == "approved":
-        return AcceptedRow(is_changed=False)
-    text = f"was not linked, because this delegate relationship {_LINK_STATES[state]} in this system"
-    return AcceptedRow(is_changed=False, differences=[FieldFault(field="delegate_id", code="changed", text=text)])
-
-
-async def load_account_role(context: AnyContext, account_id: str, *, field: str) -> Role:
-    """Return the role of an account in any state. If there is no such account, reject the row because of ``field``."""
-    account = await accounts.get(context.tx, account_id)
-    if account is None:
-        raise RowRefused(field, UNKNOWN_ACCOUNT)
-    return context.programme.roles.named_or_removed(account.role)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import date, timedelta
 from typing import Any, Final
 
 from handlers.context import AnyContext, HandlerContext
@@ -121,37 +121,40 @@ async def _update(context: AnyContext, row: ImportedDispenser, existing: Dispens
     update = plan_update(row, existing, details.closed_on, await _load_edited_values(context, key))
     dispenser = update.dispenser
     if dispenser != existing:
-        await dispensers.change_by_import(tx, dispenser, seq=context.seq)
-        await follow_program(tx, dispenser)
-        for sender in dispenser.submitters[len(existing.submitters) :]:
-            await publishers.allow(tx, sender, key)
+        await _save_entry(context, dispenser, existing)
     if row.facility is not None and "facility" not in update.kept_columns:
         # If the flag disagreed with the stored type, a message that repeats that type would end a protection (rule 98).
         await treatment_statuses.set_type_none(tx, key, is_none=row.facility == "none")
-    if update.closed_on is not None and update.closed_on != details.closed_on:
-        await imports.close_dispenser(tx, key, update.closed_on)
-        if details.closed_on is not None and details.closed_on < update.closed_on:
-            await restore_gaps(context, dispenser, details.closed_on + timedelta(days=1), update.closed_on)
+    await _move_closing_date(context, dispenser, old=details.closed_on, new=update.closed_on)
     exemption = await store_exemption(context, row, dispenser)
     await restore_gaps_of_former_veterinarian(context, dispenser, existing)
     is_changed = dispenser != existing or update.closed_on != details.closed_on or exemption.is_changed
     if is_changed and existing.has_gaps:
         await update_gaps(context, dispenser)
-    kept = await _keep_columns(context, row, dispenser, update.kept_columns)
-    return AcceptedRow(is_changed or kept.is_changed, [*kept.differences, *exemption.differences])
+    warnings = {column: _REMOVED_SUBMITTER if column == "submitters" else _EDITED for column in update.kept_columns}
+    if "facility" in update.kept_columns and row.facility == PROGRAM:  # The protection begins anyway (rule 98).
+        is_changed |= await protect_imported_program(tx, dispenser)
+        warnings["facility"] = _PROGRAM_IS_HIDDEN if await is_undecided(tx, dispenser) else _PROGRAM_IS_DENIED
+    differences = [FieldFault(field=column, code="changed", text=text) for column, text in warnings.items()]
+    return AcceptedRow(is_changed, [*differences, *exemption.differences])
 
 
-async def _keep_columns(
-    context: AnyContext, row: ImportedDispenser, dispenser: Dispenser, columns: Sequence[str]
-) -> AcceptedRow:
-    """Warn of each column that was not applied. If it names a treatment program, the protection begins anyway (rule 98)."""
-    texts = {column: _REMOVED_SUBMITTER if column == "submitters" else _EDITED for column in columns}
-    is_changed = False
-    if "facility" in columns and row.facility == PROGRAM:
-        is_changed = await protect_imported_program(context.tx, dispenser)
-        texts["facility"] = _PROGRAM_IS_HIDDEN if await is_undecided(context.tx, dispenser) else _PROGRAM_IS_DENIED
-    warnings = [FieldFault(field=column, code="changed", text=text) for column, text in texts.items()]
-    return AcceptedRow(is_changed, warnings)
+async def _save_entry(context: AnyContext, dispenser: Dispenser, existing: Dispenser) -> None:
+    """Store a changed entry, and let its new submitters report for it."""
+    await dispensers.change_by_import(context.tx, dispenser, seq=context.seq)
+    await follow_program(context.tx, dispenser)
+    for sender in dispenser.submitters:
+        if sender not in existing.submitters:
+            await publishers.allow(context.tx, sender, dispenser.dispenser)
+
+
+async def _move_closing_date(context: AnyContext, dispenser: Dispenser, *, old: date | None, new: date | None) -> None:
+    """Store a changed closing date. If it is later, the dispenser owes reports for the days in between."""
+    if new is None or new == old:
+        return
+    await imports.close_dispenser(context.tx, dispenser.dispenser, new)
+    if old is not None and old < new:
+        await restore_gaps(context, dispenser, old + timedelta(days=1), new)
 
 
 async def _load_edited_values(context: AnyContext, key: str) -> frozenset[str]:

@@ -31,7 +31,7 @@ async def check_exemption(context: AnyContext, row: ImportedDispenser, existing:
     if not (row.exemption and row.exempt_from_on):
         return
     stored = await imports.find_exemption(context.tx, existing.dispenser, row.exemption, row.exempt_from_on)
-    if stored is not None and _choose_end(row, stored) <= stored.to_on:
+    if stored is not None and not _extends(row, stored):
         return
     if last_day := await find_contradicting_fill(
         context, existing, row.exemption, row.exempt_from_on, row.exempt_to_on
@@ -48,18 +48,33 @@ async def store_exemption(context: AnyContext, row: ImportedDispenser, dispenser
     stored = await imports.find_exemption(tx, key, row.exemption, row.exempt_from_on)
     if stored is None:
         await imports.insert_exemption(tx, key, row.exemption, row.exempt_from_on, row.exempt_to_on, seq=context.seq)
+        # If the reason is a treatment program, this hides the dispenser's fills from law enforcement (rule 98).
         await protect_exempt_dispenser(tx, key, row.exemption)
         return AcceptedRow(is_changed=True)
-    to_on = _choose_end(row, stored)
-    if to_on != (row.exempt_to_on or date.max):
+    return await _move_end(context, row, dispenser, stored)
+
+
+async def _move_end(
+    context: AnyContext, row: ImportedDispenser, dispenser: Dispenser, stored: StoredExemption
+) -> AcceptedRow:
+    """Give a stored exemption the row's end, or warn that its own end was kept."""
+    row_end = row.exempt_to_on or date.max
+    if row_end == stored.to_on:
+        return AcceptedRow(is_changed=False)
+    if _must_keep_end(row, stored):
         text = _EDITED if stored.is_edited else _END_KEPT
         return AcceptedRow(is_changed=False, differences=[FieldFault(field="exempt_to_on", code="changed", text=text)])
-    if to_on != stored.to_on:
-        await imports.set_exemption_end(tx, stored, to_on)
-    if to_on < stored.to_on:
-        await restore_gaps(context, dispenser, to_on + timedelta(days=1), stored.to_on)
-    return AcceptedRow(is_changed=to_on != stored.to_on)
+    await imports.set_exemption_end(context.tx, stored, row_end)
+    is_shortened = row_end < stored.to_on
+    if is_shortened:  # The dispenser owes reports for the days that are no longer exempt.
+        await restore_gaps(context, dispenser, row_end + timedelta(days=1), stored.to_on)
+    return AcceptedRow(is_changed=True)
 
 
-def _choose_end(row: ImportedDispenser, stored: StoredExemption) -> date:
-    return stored.to_on if stored.is_edited or row.exempt_to_on is None else row.exempt_to_on
+def _must_keep_end(row: ImportedDispenser, stored: StoredExemption) -> bool:
+    """Return whether the stored end stays, because it was set in this system, or because the row has none."""
+    return stored.is_edited or row.exempt_to_on is None
+
+
+def _extends(row: ImportedDispenser, stored: StoredExemption) -> bool:
+    return not _must_keep_end(row, stored) and (row.exempt_to_on or date.max) > stored.to_on

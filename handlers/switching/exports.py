@@ -145,33 +145,41 @@ async def _export_accounts(tx: Transaction, rows: Sequence[Row], policy: Policy)
 async def _export_account(tx: Transaction, row: Row, policy: Policy) -> list[str]:
     """Return an account's line: its registration form, updated with everything that has changed since."""
     account_id = row["account_id"]
-    values = json.loads(row["applicant"])  # The registration form.
-    for name in _ACCOUNT_COLUMNS:
-        values[name] = row[name] or values.get(name)
-    values["employer_name"] = row["facility"] or values.get("employer_name")
-
-    # Current numbers are stored without punctuation. The form's spelling is kept as long as it is the same number.
-    # The keys are the kinds of credential: ``dea``, ``license``, and ``csp`` for the state's controlled substance
-    # registration.
-    current_numbers = await exports.load_credential_numbers(tx, account_id)
-    for credential, number in current_numbers.items():
-        field = f"{credential}_number"
-        if number != normalize_identifier(values.get(field) or ""):
-            values[field] = number
-    main_number = normalize_identifier(values.get("dea_number") or "")
-    additional_numbers = await additional_dea_numbers.load_account_numbers(tx, account_id)
-    values["further_dea_numbers"] = [
-        number for number in additional_numbers if normalize_identifier(number) != main_number
-    ]
-
+    values = _read_profile(row)
+    values |= await _load_changed_numbers(tx, account_id, values)
+    values["further_dea_numbers"] = await _load_additional_dea_numbers(tx, account_id, values.get("dea_number") or "")
     if row["state"] == "suspended":
         values["suspended_for"], values["suspended_until"] = await exports.load_suspension(tx, account_id)
-    # These are the identity documents, each under the name of its field in the row.
-    documents = await exports.load_documents(tx, account_id)
-    for name, document in documents.items():
-        document_fields = {field: document[field] for field in ImportedDocument.model_fields}
-        values[name] = ImportedDocument.model_construct(**document_fields)
+    values |= await _load_identity_documents(tx, account_id)
     return _format_line(tables.ACCOUNTS, **values, approved_on=policy.local_date(parse_timestamp(row["approved_at"])))
+
+
+def _read_profile(row: Row) -> dict[str, Any]:
+    form: dict[str, Any] = json.loads(row["applicant"])
+    current = {name: row[name] or form.get(name) for name in _ACCOUNT_COLUMNS}
+    return form | current | {"employer_name": row["facility"] or form.get("employer_name")}
+
+
+async def _load_changed_numbers(tx: Transaction, account_id: str, form: Mapping[str, Any]) -> dict[str, str]:
+    """Return the numbers that differ from the form's, by field, such as ``dea_number``. The others keep their punctuation."""
+    by_credential = await exports.load_credential_numbers(tx, account_id)
+    by_field = {f"{credential}_number": number for credential, number in by_credential.items()}
+    return {
+        field: number for field, number in by_field.items() if number != normalize_identifier(form.get(field) or "")
+    }
+
+
+async def _load_additional_dea_numbers(tx: Transaction, account_id: str, main_number: str) -> list[str]:
+    numbers = await additional_dea_numbers.load_account_numbers(tx, account_id)
+    return [number for number in numbers if normalize_identifier(number) != normalize_identifier(main_number)]
+
+
+async def _load_identity_documents(tx: Transaction, account_id: str) -> dict[str, ImportedDocument]:
+    """Return each document under the name of its field in an account's row."""
+    return {
+        name: ImportedDocument.model_construct(**{field: document[field] for field in ImportedDocument.model_fields})
+        for name, document in (await exports.load_documents(tx, account_id)).items()
+    }
 
 
 async def _export_delegates(_: Transaction, rows: Sequence[Row], policy: Policy) -> Lines:
@@ -227,6 +235,13 @@ def _list_patient_values(patient_id: str, patients: Mapping[str, IdentifyingFact
     return [patient_id, *(getattr(patients.get(patient_id), field, None) for field in _PATIENT_FIELDS)]
 
 
+_MERGES_HEADER: Final = [
+    *("decided_at", "act", "is_undone", "decided_by", "reason"),
+    *_list_patient_headings("patient"),
+    *_list_patient_headings("into"),
+]
+
+
 async def _export_merges(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
     """Return a line for each decision to merge or split patients."""
     patients = await load_patient_details(
@@ -241,6 +256,9 @@ async def _export_merges(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lin
         values += _list_patient_values(row["to_patient_id"], patients)
         lines.append(_format_cells(values))
     return lines
+
+
+_LOOKUPS_HEADER: Final = [*_LOOKUP_COLUMNS, *_list_patient_headings("patient"), "view", "sender", "operator"]
 
 
 async def _export_lookups(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
@@ -265,24 +283,8 @@ TABLES: Mapping[str, Table] = MappingProxyType(
         "delegates": Table(tables.DELEGATES.header, [exports.DELEGATES], _export_delegates),
         "fills": Table(fill_columns.COLUMNS, [exports.FILLS], _export_fills),
         "reviews": Table(tables.REVIEWS.header, [exports.REVIEWS], _export_reviews),
-        "merges": Table(
-            [
-                "decided_at",
-                "act",
-                "is_undone",
-                "decided_by",
-                "reason",
-                *_list_patient_headings("patient"),
-                *_list_patient_headings("into"),
-            ],
-            [exports.MERGES],
-            _export_merges,
-        ),
+        "merges": Table(_MERGES_HEADER, [exports.MERGES], _export_merges),
         # A lookup is a patient report that was released to a user, or any other recorded view of a patient.
-        "lookups": Table(
-            [*_LOOKUP_COLUMNS, *_list_patient_headings("patient"), "view", "sender", "operator"],
-            [exports.RELEASES, exports.QUERIES, exports.VIEWS],
-            _export_lookups,
-        ),
+        "lookups": Table(_LOOKUPS_HEADER, [exports.RELEASES, exports.QUERIES, exports.VIEWS], _export_lookups),
     }
 )

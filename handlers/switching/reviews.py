@@ -5,7 +5,7 @@ A state has about as many reviews as fills, so a batch is read and written with 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Outcome
@@ -30,54 +30,77 @@ async def import_reviews(contexts: Sequence[HandlerContext[ImportReviews]]) -> l
     return [await _store_batch(context) for context in contexts]
 
 
+class _NewReviews:
+    """Collects the valid reviews of a batch that are not stored yet."""
+
+    def __init__(
+        self, accounts: Mapping[str, Reviewer], patient_keys: Mapping[Person, str], stored: Container[ReviewKey]
+    ) -> None:
+        self._accounts = accounts
+        self._patient_keys = patient_keys
+        self._stored = stored
+        self.patient_by_review: dict[ReviewKey, Person] = {}
+
+    async def add(self, context: AnyContext, row: ImportedReview) -> bool:
+        """Validate one row, and return whether its review is new."""
+        person = build_person(row.patient)
+        review = _build_review_key(context, row, self._patient_keys[person], self._accounts)
+        if review in self._stored or review in self.patient_by_review:
+            return False
+        self.patient_by_review[review] = person
+        return True
+
+
 async def _store_batch(context: HandlerContext[ImportReviews]) -> Outcome:
     tx, rows = context.tx, context.message.rows
     account_ids = {account_id for row in rows for account_id in (row.reviewer, row.on_behalf_of) if account_id}
     accounts = await imported_reviews.load_reviewers(tx, account_ids)
-    # Computing a patient key takes longer than storing a review, so each row's is computed once.
-    key_by_person = {person: patient_key(person) for person in {build_person(row.patient) for row in rows}}
-    past_rows = (row for row in rows if row.reviewed_at <= context.now)
-    stored = await imported_reviews.load_keys(
-        tx, {(key_by_person[build_person(row.patient)], _read_day(context, row)) for row in past_rows}
-    )
-    new_reviews: dict[ReviewKey, Person] = {}
+    people = [build_person(row.patient) for row in rows]
+    # Computing a patient key takes longer than storing a review, so each person's is computed once.
+    patient_keys = {person: patient_key(person) for person in set(people)}
+    patient_days = {
+        (patient_keys[person], _read_day(context, row))
+        for row, person in zip(rows, people, strict=True)
+        if row.reviewed_at <= context.now
+    }
+    new_reviews = _NewReviews(accounts, patient_keys, stored=await imported_reviews.load_keys(tx, patient_days))
+    (outcome,) = await store_row_by_row([context], store=new_reviews.add)  # This only validates and counts the rows.
+    await _insert_reviews(context, new_reviews.patient_by_review, accounts)
+    return outcome
 
-    async def add_review(_: AnyContext, row: ImportedReview) -> bool:
-        """Validate one review, and return whether it is new."""
-        person = build_person(row.patient)
-        review = _build_key(context, row, key_by_person[person], accounts)
-        if review in stored or review in new_reviews:
-            return False
-        new_reviews[review] = person
-        return True
 
-    (outcome,) = await store_row_by_row([context], store=add_review)
-    people = set(new_reviews.values())
+async def _insert_reviews(
+    context: AnyContext, patient_by_review: Mapping[ReviewKey, Person], accounts: Mapping[str, Reviewer]
+) -> None:
+    """Store each review with its patient's other key. If there is none yet, store copies under the keys that may appear."""
+    tx = context.tx
+    people = set(patient_by_review.values())
     alternate_keys = await find_alternate_keys(tx, people)
-    also_keys = {review: alternate_keys[person] for review, person in new_reviews.items()}
     future_keys = await find_future_keys(tx, (person for person in people if not alternate_keys[person]))
-    in_advance = {
+    reviews = {review: alternate_keys[person] for review, person in patient_by_review.items()}
+    copies = {
         review._replace(patient_key=key, part=""): ""
-        for review, person in new_reviews.items()
+        for review, person in patient_by_review.items()
         for key in future_keys.get(person, ())
     }
-    await imported_reviews.insert(tx, in_advance | also_keys, accounts, seq=context.seq)
+    await imported_reviews.insert(tx, copies | reviews, accounts, seq=context.seq)
     await similar_names.add_imported_names(tx, build_searched_names(people), seq=context.seq)
-    return outcome
 
 
 def _read_day(context: AnyContext, row: ImportedReview) -> str:
     return context.policy.local_date(row.reviewed_at).isoformat()
 
 
-def _build_key(context: AnyContext, row: ImportedReview, key: str, accounts: Mapping[str, Reviewer]) -> ReviewKey:
+def _build_review_key(
+    context: AnyContext, row: ImportedReview, person_key: str, accounts: Mapping[str, Reviewer]
+) -> ReviewKey:
     """Return what identifies a review of the patient with this key, or reject its row."""
     prescriber_id = _find_prescriber_id(context, row, accounts)
     if row.reviewed_at > context.now:
         raise RowRefused("reviewed_at", "is in the future")
     reviewed_on = _read_day(context, row)
-    part = hash_id_suffix(key, row.patient.zip)
-    return ReviewKey(key, part, row.reviewer, prescriber_id, reviewed_on, format_db_timestamp(row.reviewed_at))
+    part = hash_id_suffix(person_key, row.patient.zip)
+    return ReviewKey(person_key, part, row.reviewer, prescriber_id, reviewed_on, format_db_timestamp(row.reviewed_at))
 
 
 def _find_prescriber_id(context: AnyContext, row: ImportedReview, accounts: Mapping[str, Reviewer]) -> str:
