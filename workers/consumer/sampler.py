@@ -82,8 +82,7 @@ class QueueSampler:
             is_believable = await self._unread.accept_count(self.store, queue, counts, counted_at)
             # A consumer's unacknowledged messages would be missing from the count.
             if is_believable and not counts.consumers:
-                watermark = (
-                    None if counts.messages else counted_at
-                )  # Everything that was sent to an empty queue is processed.
+                # Everything that was sent to an empty queue has been processed.
+                watermark = None if counts.messages else counted_at
                 readings[queue] = Reading(sampled_at=counted_at, message_count=counts.messages, watermark=watermark)
         return readings
