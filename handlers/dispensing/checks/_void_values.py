@@ -13,7 +13,10 @@ from handlers.patients.originals import Original, read_ingredients, read_whole_o
 from messages.record_layout import JSON_NAMES
 from store.dispensing.dispensations import Content
 
-_IGNORED_FIELDS: Final = ("DSP01", "DSP02", "DSP05", "DSP06", "DSP09", "DSP13", "DSP17", "DSP28")
+_STATUS_FIELD: Final = "DSP01"
+_KEY_FIELDS: Final = ("DSP02", "DSP05", "DSP06", "DSP09", "DSP13")
+_SOLD_FIELDS: Final = ("DSP17", "DSP28")
+_IGNORED_FIELDS: Final = (_STATUS_FIELD, *_KEY_FIELDS, *_SOLD_FIELDS)
 """A record's own void has another status, may spell the key differently, and may have another date and time sold."""
 _COMPARED_FIELDS: Final = tuple(
     field
@@ -27,7 +30,7 @@ _INGREDIENT_FIELDS: Final = ("CDI02", "CDI03", "CDI04", "CDI05")
 
 
 def names_patient(void: Content) -> bool:
-    """Return whether a void has more than its key. That of a rejected record may lack a name or a valid birth date."""
+    """Return whether a void has any part of a patient. The void of a rejected record may lack a name or a valid birth date."""
     return bool(void.patient_last_name or void.patient_first_name or void.patient_born_on)
 
 
@@ -45,6 +48,7 @@ def _list_values(content: Content) -> list[str]:
     return [value.casefold() for value in values]
 
 
-def _is_impossible(read_field: Original, field: str, today: str) -> bool:
+def _is_impossible(read_field: Original, field: str, received_on: str) -> bool:
+    """Return whether a field has a date after the record's receipt, or a text that is no date."""
     day = read_record_day(read_field, field)
-    return day.isoformat() > today if day else bool(read_field(field))
+    return day.isoformat() > received_on if day else bool(read_field(field))

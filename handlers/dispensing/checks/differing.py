@@ -20,6 +20,12 @@ MINOR_FIELDS: Final = frozenset({"DSP03", "DSP16"})
 """The date written and the payment type change neither who has a drug nor its dose."""
 _DETAILS: Final = ("PAT19", "PAT11", "PAT09", "PRE05", "PRE06", "DSP04", "DSP24")
 """The patient's sex, suffix and middle name, the prescriber's names, the refills authorized, and the treatment type."""
+_ANIMAL_NAME: Final = "PAT23"
+_UNIT: Final = "DSP11"
+_INGREDIENT_QUANTITY: Final = "CDI04"
+_INGREDIENT_UNIT: Final = "CDI05"
+_WHOLE_FILL: Final = ""
+"""This takes the place of an ingredient's product for a field that describes the whole fill."""
 
 
 def list_differing_fields(one: Content, other: Content) -> list[str]:
@@ -67,10 +73,11 @@ def _list_differing_amounts(one: Content, other: Content) -> list[str]:
 def _read_amounts(content: Content) -> dict[tuple[str, str], Counter[str]]:
     """Return the units and the ingredients' quantities, by field and product. A compound may list one product twice."""
     amounts: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
-    amounts["DSP11", ""][read_original(content.original)("DSP11")] += 1
+    amounts[_UNIT, _WHOLE_FILL][read_original(content.original)(_UNIT)] += 1
+    # Only a compound has stored ingredients, even if another record was sent with some.
     for product, read_field in zip(content.ingredients.split(), read_ingredients(content.original), strict=False):
-        amounts["CDI04", product][canonical_quantity(read_field("CDI04"))] += 1
-        amounts["CDI05", product][read_field("CDI05")] += 1
+        amounts[_INGREDIENT_QUANTITY, product][canonical_quantity(read_field(_INGREDIENT_QUANTITY))] += 1
+        amounts[_INGREDIENT_UNIT, product][read_field(_INGREDIENT_UNIT)] += 1
     return amounts
 
 
@@ -82,21 +89,22 @@ def _contradict(values: Counter[str], other_values: Counter[str]) -> bool:
 
 
 def list_differing_patient_fields(one: Content, other: Content) -> list[str]:
-    """Return the ASAP fields by which two records name different patients. A void need not name any."""
-    if not (one.patient_born_on and other.patient_born_on):
+    """Return the ASAP fields by which two records name different patients."""
+    both_name_patient = one.patient_born_on and other.patient_born_on  # Only a void may lack a birth date.
+    if not both_name_patient:
         return []
     differences = {
         "PAT07": is_other_name(one.patient_last_name, other.patient_last_name),
         "PAT08": is_other_name(one.patient_first_name, other.patient_first_name),
         "PAT18": one.patient_born_on != other.patient_born_on,
         "PAT20": (one.species == ANIMAL) != (other.species == ANIMAL),
-        "PAT23": one.species == other.species == ANIMAL and _names_other_animal(one, other),
+        _ANIMAL_NAME: one.species == other.species == ANIMAL and _names_other_animal(one, other),
     }
     return [field for field, differs in differences.items() if differs]
 
 
 def _names_other_animal(one: Content, other: Content) -> bool:
-    names = [read_original(content.original)("PAT23") for content in (one, other)]
+    names = [read_original(content.original)(_ANIMAL_NAME) for content in (one, other)]
     return all(names) and is_other_name(*names)
 
 

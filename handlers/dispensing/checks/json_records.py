@@ -23,11 +23,12 @@ from messages.asap.fields import (
     resolve_species,
 )
 from messages.asap.normalization import compile_padding_pattern, normalize_value
+from messages.asap.positions import PAT_ANIMAL_NAME, PAT_NAMES, PAT_SPECIES
 from messages.asap.severities import CheckRules
 from messages.asap.table import compile_values_pattern
 from messages.asap.validation_errors import Finding
 from messages.asap.values import Memo, canonical_quantity, iso_date
-from messages.dispensation import Dispenser, Prescriber, Record
+from messages.dispensation import Dispenser, Patient, Prescriber, Record
 from messages.record_layout import JSON_NAMES, VERSION, normalize_strings, to_segment, to_segments
 from messages.values.identifiers import normalize_ndc, prescribing_number
 from store.dispensing.dispensations import Content
@@ -66,10 +67,6 @@ _undated_checks = FieldChecks(VERSION, date.max, Memo(iso_date))
 
 _AGE_YEARS_MAX: Final = 120
 _DAYS_SUPPLY_MAX: Final = 365
-# These are positions in the patient segment (PAT).
-_NAMES: Final = slice(7, 12)
-_SPECIES: Final = 20
-_ANIMAL_NAME: Final = 23
 
 _is_padded = compile_padding_pattern(_SEPARATOR).search
 _Record = TypeVar("_Record", bound=Record)
@@ -125,30 +122,14 @@ class RecordChecks:
 
     def _passes_quick_test(self, record: Record, content: Content) -> bool:
         """Return True if a quick test proves that a record with clean texts is good. False proves nothing."""
-        patient = record.patient
-        filled = record.filled_on
-        sold = record.sold_on
-        # This is one expression because it runs for every record.
+        # This runs for every record, so it calls few functions and stops at the first doubt.
         return bool(
-            # The dates are in order.
-            record.written_on <= filled <= self._today
-            and self._born_after < patient.date_of_birth <= filled
-            and (sold is None or filled <= sold <= self._today)
-            # The amounts are plausible.
+            _has_ordered_dates(record, self._born_after, self._today)
             and record.fill_number <= record.refills_authorized
             and 0 < record.days_supply <= _DAYS_SUPPLY_MAX
             and content.quantity
-            # The product is an NDC in its normal form.
-            and record.product_qualifier == NDC
-            and record.product_id
-            and _normalize_ndc(record.product_id, self._ndc_digits) == record.product_id
-            # The patient has a real name.
-            and patient.last_name.upper() not in PLACEHOLDERS
-            and patient.first_name.upper() not in PLACEHOLDERS
-            # An ID's type or issuer comes only with both the ID and its type.
-            and ((patient.id and patient.id_qualifier) or not (patient.id_qualifier or patient.id_jurisdiction))
-            # An animal has an animal's name, and nobody else does.
-            and ((patient.animal_name or "").strip() if patient.species == ANIMAL else not patient.animal_name)
+            and _is_normal_ndc(record.product_qualifier, record.product_id, self._ndc_digits)
+            and _is_plausible_patient(record.patient)
             and not _check_prescriber(_prescriber_values(vars(record.prescriber)))
         )
 
@@ -166,7 +147,7 @@ class RecordChecks:
             findings += self._dispensing.check_ingredient(ingredient, number)
         # What a prescriber must provide depends on whether the patient is an animal.
         prescriber_findings = _check_prescriber(_prescriber_values(vars(record.prescriber)))
-        species = resolve_species(segments.pat[_SPECIES], segments.pat[_ANIMAL_NAME], segments.pat[_NAMES])
+        species = resolve_species(segments.pat[PAT_SPECIES], segments.pat[PAT_ANIMAL_NAME], segments.pat[PAT_NAMES])
         findings += filter_prescriber_findings(prescriber_findings, species, record.prescriber.license_number or "")
         if segments.air is not None:
             findings += self._fields.additional(segments.air)
@@ -232,6 +213,31 @@ class RecordChecks:
             "",  # The flags, such as late or exempt, are set by later checks.
             self.ingredients(record),
         )
+
+
+def _has_ordered_dates(record: Record, born_after: date, today: date) -> bool:
+    """Return whether the birth and the prescription precede the fill, the sale follows it, and none is in the future."""
+    filled_on = record.filled_on
+    return (
+        record.written_on <= filled_on <= (record.sold_on or today) <= today
+        and born_after < record.patient.date_of_birth <= filled_on
+    )
+
+
+@lru_cache(maxsize=20_000)
+def _is_normal_ndc(qualifier: str | None, product_id: str | None, ndc_digits: int) -> bool:
+    return bool(qualifier == NDC and product_id and _normalize_ndc(product_id, ndc_digits) == product_id)
+
+
+def _is_plausible_patient(patient: Patient) -> bool:
+    """Return whether a patient has a real name, a complete ID if any, and an animal's name exactly if it is an animal."""
+    if patient.last_name.upper() in PLACEHOLDERS or patient.first_name.upper() in PLACEHOLDERS:
+        return False
+    if (patient.id_qualifier or patient.id_jurisdiction) and not (patient.id and patient.id_qualifier):
+        return False
+    if patient.species == ANIMAL:
+        return bool((patient.animal_name or "").strip())
+    return not patient.animal_name
 
 
 def get_dispenser_numbers(dispenser: Dispenser) -> tuple[str, str, str]:

@@ -16,8 +16,18 @@ from handlers.dispensing.checks.differing import outline_fill
 from handlers.dispensing.checks.salvage import SalvagedFile, salvage_file
 from handlers.patients.phonetic_index import patients_by_sound
 from handlers.program.policy import Policy
-from messages.asap import positions
 from messages.asap.fields import resolve_species
+from messages.asap.positions import (
+    PAT_ANIMAL_NAME,
+    PAT_FIRST_NAME,
+    PAT_LAST_NAME,
+    PAT_NAMES,
+    PAT_SPECIES,
+    PAT_ZIP,
+    PRE_DEA,
+    PRE_DEA_SUFFIX,
+    PRE_NPI,
+)
 from messages.asap.reader import FileReader
 from messages.asap.report import FileReport
 from messages.asap.severities import CheckRules, Setting
@@ -29,6 +39,13 @@ from store.dispensing.awaited_changes import AwaitedChange, FillOutline
 from store.dispensing.dispensations import Content
 from store.dispensing.submissions import OpenError
 from store.dispensing.unprojected_patients import PackedRows
+
+# These are the positions of the fields that only this module reads.
+_PAT_GENDER: Final = 19
+_PAT_LOCATION: Final = 21
+_DSP_UNIT: Final = 11
+_DSP_PAYMENT_TYPE: Final = 16
+_DSP_TREATMENT_TYPE: Final = 24
 
 _DISPENSER_NUMBER_FIELDS = {"PHA01", "PHA02", "PHA03"}  # A dispenser's NPI, NCPDP and DEA numbers.
 _INDEXED_PART = slice(IDENTIFIER_CHARS_MAX)
@@ -134,7 +151,7 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
     """
     rules = build_file_rules(policy, now)
     reader = FileReader(body, rules)
-    # ``received_at`` decides if the header can mean two times.
+    # A header's time can be ambiguous, for example when the clocks go back. The time of receipt then decides.
     made_at = reader.header.made_at(policy.zone, received_at=now) if reader.header and not is_made_now else None
     # A file never counts as created after it was received.
     created_at = format_db_timestamp(min(made_at or now, now))
@@ -149,8 +166,8 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
                 faults = (*record.faults, *reader.pharmacies[record.pharmacy].faults)
                 errors.append(build_open_error(record, faults, status=record.status, line=record.line))
     report = reader.report()
-    # The header says whether this is a test file. ``report.form`` is then "test", but "failed" if the whole file is rejected.
-    is_test = reader.header is not None and reader.header.is_test
+    has_test_header = reader.header is not None and reader.header.is_test
+    is_readable_test = report.form == "test"  # A test file that is rejected as a whole has the form "failed".
     return ParsedSubmission(
         report=report,
         control_number=reader.header.control_number if reader.header else "",
@@ -158,12 +175,12 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
         content_digest=reader.content_digest,
         rules=rules,
         pharmacies=tuple(reader.pharmacies),
-        zero_reports=tuple(zero for zero in reader.zero_reports if zero.is_valid and report.form != "test"),
+        zero_reports=tuple(zero for zero in reader.zero_reports if zero.is_valid and not is_readable_test),
         runs=tuple(collector.runs),
         errors=tuple(errors),
         patients=collect_patients(collector.runs),
         made_at=made_at,
-        salvaged=salvage_file(body, rules, is_test=is_test) if reader.failed else None,
+        salvaged=salvage_file(body, rules, is_test=has_test_header) if reader.failed else None,
         earlier_digest=reader.earlier_digest,
     )
 
@@ -215,10 +232,10 @@ class _RunCollector:
             self.runs.append(Run(*self._current_run_key, self._contents, self._lines, self._details))
         self._contents.append(self._build_content(record))
         self._lines.append(record.line)
-        # Older versions of ASAP have no treatment type (DSP24).
-        treatment = record.dsp[24] if len(record.dsp) > 24 else ""
+        # Older versions of ASAP have no treatment type.
+        treatment = record.dsp[_DSP_TREATMENT_TYPE] if len(record.dsp) > _DSP_TREATMENT_TYPE else ""
         dispensed_on = record.sold_on or record.filled_on
-        self._details.append(self._detail(dispensed_on, record.pat[21], treatment, record.dsp[11]))
+        self._details.append(self._detail(dispensed_on, record.pat[_PAT_LOCATION], treatment, record.dsp[_DSP_UNIT]))
 
     def _build_content(self, record: Record) -> Content:
         """Return the content to store. Records share equal texts to save memory."""
@@ -226,7 +243,7 @@ class _RunCollector:
         dsp = record.dsp
         pre = record.pre
         shared = self._shared
-        prescriber_dea = prescribing_number(pre[2], pre[3]) if pre[3] else pre[2]  # PRE03 is its suffix.
+        prescriber_dea = prescribing_number(pre[PRE_DEA], pre[PRE_DEA_SUFFIX]) if pre[PRE_DEA_SUFFIX] else pre[PRE_DEA]
         # The values are in the order of the fields of ``Content``. Keywords would be slower, and this runs for every record.
         values = (
             record.dispenser,
@@ -241,14 +258,14 @@ class _RunCollector:
             record.days_supply,
             record.product_id,
             prescriber_dea[_INDEXED_PART],
-            pre[1][_INDEXED_PART],  # prescriber_npi
-            pat[7][_INDEXED_PART],  # patient_last_name
-            shared[pat[8][_INDEXED_PART]],  # patient_first_name
+            pre[PRE_NPI][_INDEXED_PART],
+            pat[PAT_LAST_NAME][_INDEXED_PART],
+            shared[pat[PAT_FIRST_NAME][_INDEXED_PART]],
             record.born_on,
-            pat[19][_INDEXED_PART],  # patient_gender
-            shared[pat[16][_INDEXED_PART]],  # patient_zip
-            shared[resolve_species(pat[20], pat[23], pat[7:12])],  # species, from its code and the names
-            shared[dsp[16]],  # payment_type
+            pat[_PAT_GENDER][_INDEXED_PART],
+            shared[pat[PAT_ZIP][_INDEXED_PART]],
+            shared[resolve_species(pat[PAT_SPECIES], pat[PAT_ANIMAL_NAME], pat[PAT_NAMES])],
+            shared[dsp[_DSP_PAYMENT_TYPE]],
             record.text,  # original
             " ".join(fault.check for fault in record.faults) if record.faults else "",  # warnings
             1,  # revision
@@ -285,8 +302,8 @@ def build_open_error(
 
 def _outline_record(record: Record) -> FillOutline:
     return FillOutline(
-        last_name=record.pat[positions.PAT_LAST_NAME],
-        first_name=record.pat[positions.PAT_FIRST_NAME],
+        last_name=record.pat[PAT_LAST_NAME],
+        first_name=record.pat[PAT_FIRST_NAME],
         born_on=record.born_on,
         product_id=record.product_id,
         days_supply=str(record.days_supply or ""),

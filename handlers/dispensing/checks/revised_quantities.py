@@ -13,7 +13,7 @@ from handlers.patients.keys import Person, patient_key
 from messages.asap.validation_errors import Finding
 from store.contract import Transaction
 from store.dispensing import dispensations, drugs, repeats
-from store.dispensing.drugs import Drug
+from store.dispensing.drugs import Amount, Drug
 from store.dispensing.record_batch import BATCH_RECORDS
 from store.dispensing.repeats import ActiveRecord
 from store.fill_rows import RecordKey
@@ -31,28 +31,27 @@ async def find_duplicates(
 
 
 async def find_revised_quantities(tx: Transaction, identities: Collection[RecordKey]) -> dict[RecordKey, Finding]:
-    """Return a finding for each of these records that is active beside another quantity of the same fill and drug.
-
-    A record's ``identity`` is its key, and a record is active until it is voided. A finding is a failed check, which becomes
-    a warning for the sender. Drugs are looked up by National Drug Code (NDC).
-    """
-    fills: list[list[ActiveRecord]] = []
-    keys = list(identities)
-    for start in range(0, len(keys), BATCH_RECORDS):
-        page = await repeats.load_active_by_fill(tx, keys[start : start + BATCH_RECORDS])
-        fills += (records for records in page if len(records) > 1)
-    if not fills:
+    """Return a finding for each of these record keys that is active beside another quantity of the same fill and drug."""
+    records_by_fill = await _load_fills_with_several_records(tx, list(identities))
+    if not records_by_fill:
         return {}
-    products: set[str] = set()
-    for records in fills:
-        products.update(record.product_id for record in records)
-    drug_table = await drugs.load_by_ndc(tx, products) or {}
+    products = {record.product_id for records in records_by_fill for record in records}
+    drug_table = await drugs.load_by_ndc(tx, products) or {}  # A site need not have a drug table.
     findings = {}
-    for records in fills:
+    for records in records_by_fill:
         for record in records:
             if record.identity in identities and (finding := _check_record(record, records, drug_table)):
                 findings[record.identity] = finding
     return findings
+
+
+async def _load_fills_with_several_records(tx: Transaction, keys: Sequence[RecordKey]) -> list[list[ActiveRecord]]:
+    """Return the active records of these keys' fills, for each fill that has more than one."""
+    records_by_fill: list[list[ActiveRecord]] = []
+    for start in range(0, len(keys), BATCH_RECORDS):
+        page = await repeats.load_active_by_fill(tx, keys[start : start + BATCH_RECORDS])
+        records_by_fill += (records for records in page if len(records) > 1)
+    return records_by_fill
 
 
 def _check_record(
@@ -87,6 +86,7 @@ def _identify_medicine(record: ActiveRecord, drug_table: Mapping[str, Drug]) -> 
     return drug.composition.ingredient, drug.composition.form
 
 
-def _find_strength(record: ActiveRecord, drug_table: Mapping[str, Drug]) -> object:
+def _find_strength(record: ActiveRecord, drug_table: Mapping[str, Drug]) -> tuple[Amount, ...] | str | None:
+    """Return the strength as numbers if it is understood, or else as text. It is None for an unknown drug."""
     drug = drug_table.get(record.product_id)
     return None if drug is None else drug.amounts or drug.composition.strength

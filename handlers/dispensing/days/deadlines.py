@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
 from types import MappingProxyType
-from typing import Final, get_args
+from typing import Final, NamedTuple, get_args
 
 from handlers.dispensing.days.coverage import MissingPeriod, estimate_daily_fills, find_missing_periods
 from handlers.program.dates import is_business_day, next_business_day
@@ -278,10 +278,19 @@ def check_overdue(
     )
 
 
+class Reminder(NamedTuple):
+    """One of the reminders about a missed deadline."""
+
+    step: int
+    """The business day after the deadline on which it is due, from ``overdue_notice_days``."""
+    further_week: int
+    """It is 0 for the step's own reminder, 1 for the one a week later, and so on."""
+
+
 def identify_latest_reminder(
     dispenser: OverdueDispenser, overdue: Overdue, today: date, policy: Policy, *, excused: Sequence[Period] = ()
-) -> tuple[int, int] | None:
-    """Return the step and the further week of the latest reminder that is due, or None if none is due yet (rule 42).
+) -> Reminder | None:
+    """Return the latest reminder that is due, or None if none is due yet (rule 42).
 
     A reminder is due at each step of ``overdue_notice_days``. Another is due after each further week in which a day went missing.
     """
@@ -289,14 +298,21 @@ def identify_latest_reminder(
     step = max((step for step in policy.overdue_notice_days if step <= max(overdue.business_days, 1)), default=None)
     if step is None:
         return None
-    step_on = overdue.due_on + _DAY
-    while step > 1 and business_days_overdue(overdue.due_on, step_on, policy, dispenser.exemptions) < step:
-        step_on += _DAY
-
+    step_on = _find_step_day(dispenser, overdue.due_on, step, policy)
     week_began_on = today - timedelta(days=(today - step_on).days % 7)
     periods = find_periods_to_remind_of(dispenser, week_began_on, policy, excused=excused)
     newest_due_on = _compute_due_on(dispenser, periods[-1].days[-1], policy)
-    return step, max((newest_due_on - step_on).days // 7 + 1, 0)
+    # A deadline that is missed in the seven days from ``step_on`` causes the first further reminder.
+    further_week = (newest_due_on - step_on).days // 7 + 1
+    return Reminder(step, max(further_week, 0))
+
+
+def _find_step_day(dispenser: OverdueDispenser, deadline: date, step: int, policy: Policy) -> date:
+    """Return the day on which a step's reminder is due."""
+    step_on = deadline + _DAY
+    while step > 1 and business_days_overdue(deadline, step_on, policy, dispenser.exemptions) < step:
+        step_on += _DAY
+    return step_on
 
 
 async def list_escalated_dispensers(

@@ -6,14 +6,13 @@ submission is waiting to be processed. A zero report would hide that those fills
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
 from itertools import groupby
-from typing import Final
 
 from handlers.context import Context
-from handlers.dispensing.days.coverage import find_missing_periods, is_within, iter_days
+from handlers.dispensing.days.coverage import MissingPeriod, find_missing_periods, is_within, iter_days
 from handlers.dispensing.days.deadlines import load_postponed_periods
 from handlers.outcomes import Refuse
 from handlers.program.dates import clip_periods
@@ -24,13 +23,6 @@ from store.dispensing import failed_files, reported_days
 from store.dispensing.dispensers import OverdueDispenser, Period
 from store.operations import unprocessed
 from store.operations.waiting import waiting_since
-
-_DAYS_CHANGED: Final = Refuse(
-    "zero_report_refused",
-    "Some of these days are no longer missing, or have records that are rejected or not processed yet. Please review "
-    "the missing days and try again.",
-    field="missing_periods",
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +36,11 @@ class ZeroDays:
         """Return the periods that a user has confirmed. Reject them all if one may no longer be covered."""
         periods = sorted({(days.from_on, days.to_on) for days in shown})
         if any(clip_periods(self.coverable, *period) != [period] for period in periods):
-            raise _DAYS_CHANGED
+            text = (
+                "Some of these days are no longer missing, or have records that are rejected or not processed yet. Please review "
+                "the missing days and try again."
+            )
+            raise Refuse("zero_report_refused", text, field="missing_periods")
         return periods
 
 
@@ -53,9 +49,13 @@ async def find_zero_days(
 ) -> ZeroDays:
     """Return a dispenser's missing days up to a day, whether or not their deadline has passed."""
     held_periods = {*await _load_held_periods(context, history.dispenser), *also_held}
+    return _split_at_held_days(find_missing_periods(history, through, context.policy), held_periods)
+
+
+def _split_at_held_days(missing_periods: Iterable[MissingPeriod], held_periods: Collection[Period]) -> ZeroDays:
     coverable: list[Period] = []
     held: list[Period] = []
-    for missing in find_missing_periods(history, through, context.policy):
+    for missing in missing_periods:
         # A period is also split at a held day that is not owed, such as a holiday.
         for is_held, run in groupby(iter_days(*missing.period), lambda day: is_within(day, held_periods)):
             if owed := sorted(set(run).intersection(missing.days)):
@@ -65,13 +65,22 @@ async def find_zero_days(
 
 async def describe_zero_days(context: Context, history: OverdueDispenser) -> ZeroReportDays:
     """Return the days that a portal shows before the user confirms a zero report. Today is not over, so it is left out."""
-    # A dead letter's days are not offered. They may still be confirmed, or a replayed zero report would hold its own days.
-    held = await load_held_submissions(context.tx, context.programme.vault, [history.number])
-    postponed = await load_postponed_periods(context.tx, [history], held, context.today, context.policy)
+    dead_letter_periods = await _load_dead_letter_periods(context, history)
     yesterday = context.today - timedelta(days=1)
-    days = await find_zero_days(context, history, yesterday, also_held=postponed.get(history.dispenser, ()))
+    days = await find_zero_days(context, history, yesterday, also_held=dead_letter_periods)
     newest = days.coverable[-dispenser_messages.ZERO_PERIODS_MAX :]
     return ZeroReportDays(coverable=_list_days(newest), held=_list_days(days.held))
+
+
+async def _load_dead_letter_periods(context: Context, history: OverdueDispenser) -> Sequence[Period]:
+    """Return the days that a submission may report which we have failed to process.
+
+    They are not offered, but a confirmation does not check them. The dead letter may be the zero report itself, which would
+    then be rejected when it is replayed.
+    """
+    dead_letters = await load_held_submissions(context.tx, context.programme.vault, [history.number])
+    postponed = await load_postponed_periods(context.tx, [history], dead_letters, context.today, context.policy)
+    return postponed.get(history.dispenser, ())
 
 
 def _list_days(periods: Iterable[Period]) -> tuple[ListedDays, ...]:

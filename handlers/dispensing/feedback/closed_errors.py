@@ -14,7 +14,7 @@ from handlers.program.dates import clip_periods, describe_periods
 from handlers.registry import handles
 from messages.dispenser import DispenserErrorsClosed, ErrorsOfFile
 from store.dispensing import dispensers, reporting_gaps, submissions
-from store.dispensing.dispensers import Dispenser, Period
+from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period
 
 _Context = HandlerContext[DispenserErrorsClosed]
 
@@ -25,30 +25,28 @@ async def _errors_closed(context: _Context) -> Done:
     message = context.message
     if message.dispenser:
         await _cover_confirmed_days(context, message.dispenser)
-        return DONE
-    close = _cover_gaps if message.nothing_dispensed else _end_reminders
-    closed = 0
-    for errors in message.errors or ():
-        closed += await close(context, errors)
-    if not closed:
-        text = "These errors have already been corrected or dismissed."
-        if message.nothing_dispensed:
-            text = "These days are no longer missing, or have records that are rejected or not processed yet."
-        raise Refuse("no_open_errors", text, field="errors")
+    elif message.nothing_dispensed:
+        await _cover_gaps(context, message.errors or ())
+    else:
+        await _end_reminders(context, message.errors or ())
     return DONE
 
 
-async def _end_reminders(context: _Context, errors: ErrorsOfFile) -> int:
-    """Close open errors, and return how many there were. Missing days stay in patient reports."""
-    return await submissions.close_uncorrected(
-        context.tx,
-        errors.file,
-        errors.number,
-        administrator=_name_administrator(context),
-        reason=context.message.reason,
-        now=context.now,
-        problem=errors.problem,
-    )
+async def _end_reminders(context: _Context, selected: Sequence[ErrorsOfFile]) -> None:
+    """Close open errors. Missing days stay in patient reports."""
+    closed_count = 0
+    for errors in selected:
+        closed_count += await submissions.close_uncorrected(
+            context.tx,
+            errors.file,
+            errors.number,
+            administrator=_name_administrator(context),
+            reason=context.message.reason,
+            now=context.now,
+            problem=errors.problem,
+        )
+    if not closed_count:
+        raise Refuse("no_open_errors", "These errors have already been corrected or dismissed.", field="errors")
 
 
 async def _cover_confirmed_days(context: _Context, number: str) -> None:
@@ -56,30 +54,42 @@ async def _cover_confirmed_days(context: _Context, number: str) -> None:
     dispenser = await dispensers.get(context.tx, number)
     if dispenser is None:
         raise UNKNOWN
-    (history,) = (await dispensers.lock_histories(context.tx, [dispenser.dispenser])).values()
-    days = await find_zero_days(context, history, context.received_on)
-    await _record_nothing_dispensed(
-        context, dispenser, days.confirm(context.message.missing_periods or ()), context.seq
-    )
+    history = await _lock_history(context, dispenser.dispenser)
+    days = await find_zero_days(context, history, through=context.received_on)
+    periods = days.confirm(context.message.missing_periods or ())
+    await _record_nothing_dispensed(context, dispenser, periods, settled_seq=context.seq)
 
 
-async def _cover_gaps(context: _Context, errors: ErrorsOfFile) -> int:
+async def _cover_gaps(context: _Context, selected: Sequence[ErrorsOfFile]) -> None:
+    """Cover the missing days of open errors."""
+    period_counts = [await _cover_gaps_of_error(context, errors) for errors in selected]
+    if not any(period_counts):
+        text = "These days are no longer missing, or have records that are rejected or not processed yet."
+        raise Refuse("no_open_errors", text, field="errors")
+
+
+async def _cover_gaps_of_error(context: _Context, errors: ErrorsOfFile) -> int:
     """Cover the gaps of one open error, except for their held days. Return the number of periods."""
     gaps = await reporting_gaps.load_for_error(context.tx, errors.file, errors.number)
     if not gaps:
         return 0
-    (history,) = (await dispensers.lock_histories(context.tx, [gaps[0].dispenser])).values()
-    days = await find_zero_days(context, history, history.covered_to)
+    history = await _lock_history(context, gaps[0].dispenser)
+    days = await find_zero_days(context, history, through=history.covered_to)
     periods = [period for gap in gaps for period in clip_periods(days.coverable, *gap.period)]
     if periods and (dispenser := await dispensers.get(context.tx, history.number)):
-        await _record_nothing_dispensed(context, dispenser, periods, errors.file)
+        await _record_nothing_dispensed(context, dispenser, periods, settled_seq=errors.file)
     return len(periods)
 
 
+async def _lock_history(context: _Context, dispenser_key: str) -> OverdueDispenser:
+    (history,) = (await dispensers.lock_histories(context.tx, [dispenser_key])).values()
+    return history
+
+
 async def _record_nothing_dispensed(
-    context: _Context, dispenser: Dispenser, periods: Sequence[Period], seq: int
+    context: _Context, dispenser: Dispenser, periods: Sequence[Period], *, settled_seq: int
 ) -> None:
-    """Store a zero report on the dispenser's behalf, and who confirmed it. ``seq`` is the message that it settles."""
+    """Store a zero report on the dispenser's behalf, and who confirmed it. ``settled_seq`` is the message that it settles."""
     for first_day, last_day in periods:
         await submissions.insert_zero_report(
             context.tx,
@@ -91,11 +101,12 @@ async def _record_nothing_dispensed(
         )
     reported = ReportedDays(context.received_on, zero_periods=tuple(periods))
     await record_coverage([DispenserSubmission(context, dispenser, reported)])
+    current_number = dispenser.numbers[0]  # Its key, ``dispenser.dispenser``, may be a former number.
     await submissions.insert_closing(
         context.tx,
-        seq,
-        dispenser.numbers[0],
-        errors=1,
+        settled_seq,
+        current_number,
+        errors=1,  # Missing days count as one error, however many they are.
         administrator=_name_administrator(context),
         reason=f"Nothing was dispensed: {describe_periods(periods)}. {context.message.reason}",
         now=context.now,

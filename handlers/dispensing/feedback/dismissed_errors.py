@@ -15,6 +15,8 @@ from store.dispensing.dismissed_errors import RejectedRecord
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.failed_files import AwaitedRecord
 
+_Context = HandlerContext[DispenserErrorDismissed]
+
 _NOT_OPEN: Final = Refuse(
     "no_open_errors",
     "This error has already been closed, or you are not authorized to report for this pharmacy here.",
@@ -25,29 +27,40 @@ _SENT_AGAIN: Final = "The pharmacy confirmed that the rejected file was sent aga
 
 
 @handles(DispenserErrorDismissed)
-async def _dismiss_error(context: HandlerContext[DispenserErrorDismissed]) -> Done:
+async def _dismiss_error(context: _Context) -> Done:
     """Close the error without storing a record. A correction that arrives later is still stored."""
-    contact = normalize_address(context.message.contact)
-    record = await dismissed_errors.load_rejected_record(context.tx, context.message.error_id)
-    if record is None:
+    message = context.message
+    contact = normalize_address(message.contact)
+    error = await dismissed_errors.load_rejected_record(context.tx, message.error_id)
+    if error is None:
         raise _NOT_OPEN
-    pharmacy = await _find_pharmacy(context, record)
+    pharmacy = await _require_own_pharmacy(context, error, contact)
+    is_about_failed_file = message.prescription_number or message.is_sent_again
+    dismiss = _dismiss_part_of_file if is_about_failed_file else _dismiss_whole_error
+    await dismiss(context, error, pharmacy_number=pharmacy.numbers[0], contact=contact)
+    return DONE
+
+
+async def _require_own_pharmacy(context: _Context, error: RejectedRecord, contact: str) -> Dispenser:
+    """Return the error's pharmacy, if the sender may report for it and the person is its contact."""
+    pharmacy = await _find_pharmacy(context, error)
     if pharmacy is None or context.envelope.sender not in pharmacy.submitters:
         raise _NOT_OPEN
     if contact not in map(normalize_address, pharmacy.contacts):
         raise _NOT_OPEN
-    number = pharmacy.numbers[0]
-    if context.message.prescription_number or context.message.is_sent_again:
-        await _dismiss_part_of_file(context, record, number, contact)
-    elif not await dismissed_errors.close_error(
-        context.tx, record, pharmacy_number=number, contact=contact, now=context.now
-    ):
+    return pharmacy
+
+
+async def _dismiss_whole_error(context: _Context, error: RejectedRecord, *, pharmacy_number: str, contact: str) -> None:
+    was_open = await dismissed_errors.close_error(
+        context.tx, error, pharmacy_number=pharmacy_number, contact=contact, now=context.now
+    )
+    if not was_open:
         raise _NOT_OPEN
-    return DONE
 
 
 async def _dismiss_part_of_file(
-    context: HandlerContext[DispenserErrorDismissed], error: RejectedRecord, number: str, contact: str
+    context: _Context, error: RejectedRecord, *, pharmacy_number: str, contact: str
 ) -> None:
     """Stop waiting for one record of a failed file, or for its unreadable records."""
     message = context.message
@@ -64,8 +77,9 @@ async def _dismiss_part_of_file(
         raise _NOT_OPEN
     await failed_files.stop_awaiting(context.tx, failed_file, dismissed, now=context.now)
     reason = _SENT_AGAIN if message.is_sent_again else dismissed_errors.NOT_DISPENSED
+    # A failed file counts as one error, however many records it has. The contact takes the place of an administrator.
     await submissions.insert_closing(
-        context.tx, error.seq, number, errors=1, administrator=contact, reason=reason, now=context.now
+        context.tx, error.seq, pharmacy_number, errors=1, administrator=contact, reason=reason, now=context.now
     )
 
 
@@ -78,11 +92,11 @@ def _is_named(record: AwaitedRecord, message: DispenserErrorDismissed) -> bool:
     )
 
 
-async def _find_pharmacy(context: HandlerContext[DispenserErrorDismissed], record: RejectedRecord) -> Dispenser | None:
-    """Return the pharmacy of a record. If its number is wrong or outdated, that is the only pharmacy of its file."""
-    if pharmacy := await dispensers.get(context.tx, record.dispenser):
+async def _find_pharmacy(context: _Context, error: RejectedRecord) -> Dispenser | None:
+    """Return the pharmacy of an error. If its number is wrong or outdated, that is the only pharmacy of its file."""
+    if pharmacy := await dispensers.get(context.tx, error.dispenser):
         return pharmacy
-    only_pharmacy = await submissions.find_only_pharmacy(context.tx, record.seq)
+    only_pharmacy = await submissions.find_only_pharmacy(context.tx, error.seq)
     if only_pharmacy is None:
         return None
     number, _name = only_pharmacy

@@ -21,17 +21,22 @@ async def group_errors_by_recipient(context: Context) -> Mapping[str, Sequence[U
     spellings: dict[str, str] = {}  # The first spelling of each normalized address, so that a person gets one email.
     async for page in load_due_errors(context):
         register = await dispensers.load_by_number(context.tx, {error.dispenser for error in page}) or {}
-        # A sender is either in the settings, or was added with ``pmp publishers add`` and is stored in the database.
-        possibly_added = context.programme.publishers.may_be_added(error.sender for error in page)
-        added_senders = await publishers.select_active(context.tx, possibly_added)
-        for error in page:
-            if error.sender not in added_senders and not _may_send(context.programme, error.sender):
-                continue
+        for error in await _select_from_active_senders(context, page):
             dispenser = register.get(error.dispenser) or await _identify_pharmacy(context, error)
             for address in dispensers.deduplicate_addresses(await _find_recipients(context, error, dispenser)):
                 spelling = spellings.setdefault(normalize_address(address), address)
                 errors_by_address.setdefault(spelling, []).append(error)
     return errors_by_address
+
+
+async def _select_from_active_senders(
+    context: Context, errors: Sequence[UncorrectedSubmission]
+) -> list[UncorrectedSubmission]:
+    """Return the errors whose sender can still send a correction."""
+    # A sender is either in the settings, or was added with ``pmp publishers add`` and is stored in the database.
+    possibly_added = context.programme.publishers.may_be_added(error.sender for error in errors)
+    added_senders = await publishers.select_active(context.tx, possibly_added)
+    return [error for error in errors if error.sender in added_senders or _may_send(context.programme, error.sender)]
 
 
 async def load_due_errors(
@@ -68,20 +73,35 @@ async def _identify_pharmacy(context: Context, error: UncorrectedSubmission) -> 
 async def _find_recipients(
     context: Context, error: UncorrectedSubmission, dispenser: Dispenser | None
 ) -> Sequence[str]:
-    """Return who is reminded of an open error. An uploader is left out after they stopped being a contact."""
+    """Return who is reminded of an open error.
+
+    The sender of an upload is only a portal, so its errors go to the pharmacy. Otherwise, an address that the settings give
+    the sender takes precedence over all contacts in the registry.
+    """
     if error.problem == "records" and not _may_correct(context, error.sender, dispenser):
         return []
     contacts = dispenser.contacts if dispenser else ()
-    if error.contact:  # This person uploaded the file.
-        is_still_contact = bool(await dispensers.load_by_contact(context.tx, error.contact))
-        return contacts or ([error.contact] if is_still_contact else [])
-    if sender_address := context.programme.submitters.get(error.sender):
-        return [sender_address]
+    if uploader := error.contact:
+        return await _find_upload_recipients(context, uploader, contacts)
+    if configured_address := context.programme.submitters.get(error.sender):
+        return [configured_address]
     if error.problem == "failed_file":
         return [*contacts, *await _find_other_failure_recipients(context, error.sender, dispenser)]
-    if dispenser and contacts and error.sender in dispenser.submitters:
+    return await _find_registered_recipients(context, error.sender, dispenser)
+
+
+async def _find_upload_recipients(context: Context, uploader: str, contacts: Sequence[str]) -> Sequence[str]:
+    """Return the pharmacy's contacts, or else the uploader, as long as that person is still any pharmacy's contact."""
+    is_still_contact = bool(await dispensers.load_by_contact(context.tx, uploader))
+    return contacts or ([uploader] if is_still_contact else [])
+
+
+async def _find_registered_recipients(context: Context, sender: str, dispenser: Dispenser | None) -> Sequence[str]:
+    """Prefer the pharmacy's contacts if the sender may report for it, and otherwise the sender's own contact."""
+    contacts = dispenser.contacts if dispenser else ()
+    if dispenser and contacts and sender in dispenser.submitters:
         return contacts
-    sender_contact = await find_sender_contact(context, error.sender)
+    sender_contact = await find_sender_contact(context, sender)
     return [sender_contact] if sender_contact else contacts
 
 

@@ -38,6 +38,8 @@ _FAULT_FACTS = ("check", "prescription", "fill_date", "field", "message", "for_v
 _STATUS_SUFFIXES = {"new": "", "revise": " (revision)", "void": " (void)"}
 _ROWS_MAX = 5000
 """A notification cannot have more rows (notifier/template_variables.py)."""
+_OVERDUE_KEY = rf"(?P<owner>.+?):(?P<step>{DAY}:\d+(?::\d+)?)(?::.+@.+)?"
+"""The dispenser, the missed deadline, the reminder's name and perhaps an address, as in "AB1234563:2026-03-02:5:1"."""
 
 
 @reminder("submission.error_reminder", key=DAY_AND_ADDRESS)
@@ -52,7 +54,7 @@ async def _check_open_errors(email: QueuedEmail) -> Variables | Withhold:
     return {**email.variables, **await describe_errors(email, still_open)} if still_open else NO_LONGER_TRUE
 
 
-@reminder("submission.overdue", key=rf"(?P<owner>.+?):(?P<step>{DAY}:\d+(?::\d+)?)(?::.+@.+)?")
+@reminder("submission.overdue", key=_OVERDUE_KEY)
 async def _check_missing_days(email: QueuedEmail) -> Variables | Withhold:
     """List only the days that are still missing."""
     history = (await dispensers.load_histories(email.tx, [email.owner])).get(email.owner)
@@ -90,8 +92,7 @@ def name_latest_reminder(
     latest = identify_latest_reminder(history, overdue, context.today, context.policy, excused=postponed)
     if latest is None:
         return None
-    business_day, further_week = latest
-    return f"{business_day}:{further_week}" if further_week else str(business_day)
+    return f"{latest.step}:{latest.further_week}" if latest.further_week else str(latest.step)
 
 
 def describe_missing_days(overdue: Overdue) -> dict[str, JsonValue]:
@@ -119,7 +120,7 @@ async def describe_errors(context: Context, errors: Sequence[UncorrectedSubmissi
     awaited = await _load_awaited(context, [error for error in errors if error.problem == "failed_file"])
     return {
         "errors": sum(error.errors for error in listed),
-        "files": [await _describe_error(context, error, awaited[error.seq]) for error in listed[:_ROWS_MAX]],
+        "files": [await _describe_error(context, error, awaited.get(error.seq, ())) for error in listed[:_ROWS_MAX]],
         "faults": [{name: fault.get(name) for name in _FAULT_FACTS} for fault in faults],
         "error_ids": [[str(error.seq), error.dispenser] for error in errors] if len(errors) <= _ROWS_MAX else None,
     }
@@ -148,10 +149,7 @@ async def _load_awaited(context: Context, errors: Sequence[UncorrectedSubmission
 async def _describe_error(
     context: Context, error: UncorrectedSubmission, awaited: Collection[AwaitedRecord]
 ) -> dict[str, JsonValue]:
-    """Return one row of a reminder.
-
-    ``error.seq`` identifies the submission, ``dispenser`` is the pharmacy's number, and ``errors`` counts its open errors.
-    """
+    """Return one row of a reminder."""
     last_reminder_on = error.reported_on + timedelta(days=context.policy.error_reminder_days)
     row: dict[str, JsonValue] = {
         "file": name_file(error),
@@ -161,17 +159,28 @@ async def _describe_error(
         "last_on": last_reminder_on.isoformat(),
     }
     if error.problem == "failed_file":
-        # This is the stored file status report, whose ``faults`` are its errors and warnings.
-        reports = await submissions.load_reports(context.tx, [error.seq])
-        causes = [fault["message"] for fault in reports[error.seq]["faults"] if fault["severity"] != "warning"]
-        row["failure"] = causes[0] if causes else reports[error.seq]["text"]
-        if any(fault["check"] == DISCARDED_CHECK for fault in reports[error.seq]["faults"]):
-            row["is_discarded"] = 1
-        records = sorted(record for record in awaited if not record.is_file)
-        names = [
-            f"{sanitize_identifier(record.prescription_number)}{_STATUS_SUFFIXES[record.status]}" for record in records
-        ]
-        row["missing_prescriptions"] = ", ".join(names[:NAMED_RECORDS_MAX]) or None
-        row["missing_unnamed"] = len(names[NAMED_RECORDS_MAX:])
-        row["awaits_file"] = int(len(records) < len(awaited))
+        row |= await _describe_failure(context, error.seq) | _describe_awaited(awaited)
     return row
+
+
+async def _describe_failure(context: Context, seq: int) -> dict[str, JsonValue]:
+    """Return why a file failed, according to its status report."""
+    report = (await submissions.load_reports(context.tx, [seq]))[seq]
+    causes = [fault["message"] for fault in report["faults"] if fault["severity"] != "warning"]
+    variables: dict[str, JsonValue] = {"failure": causes[0] if causes else report["text"]}
+    if any(fault["check"] == DISCARDED_CHECK for fault in report["faults"]):
+        variables["is_discarded"] = 1
+    return variables
+
+
+def _describe_awaited(awaited: Collection[AwaitedRecord]) -> dict[str, JsonValue]:
+    """Return which prescriptions of a failed file must be sent again, and whether its unreadable records must be."""
+    records = sorted(record for record in awaited if not record.is_file)
+    names = [
+        f"{sanitize_identifier(record.prescription_number)}{_STATUS_SUFFIXES[record.status]}" for record in records
+    ]
+    return {
+        "missing_prescriptions": ", ".join(names[:NAMED_RECORDS_MAX]) or None,
+        "missing_unnamed": len(names[NAMED_RECORDS_MAX:]),
+        "awaits_file": int(any(record.is_file for record in awaited)),
+    }

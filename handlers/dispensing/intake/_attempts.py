@@ -48,7 +48,9 @@ class SubmissionAttempt:
     checked: CheckedSubmission
     """The records to store, and the errors and warnings so far. Storing the records can add to those."""
     file_name: str
+    """The name that the sender gave the file, if any."""
     body_bytes: int
+    """The size of the submission as it was sent."""
     contact: str
     """The person who uploaded the file through a portal. It is empty for any other submission."""
 
@@ -80,7 +82,7 @@ async def check_attempt(
         submission = await backdate_to_first_attempt(context, submission, contact)
     products = _collect_products(submission)
     register_checks, registrations = await load_checks_and_registrations(context, submission.pharmacies, products)
-    registrations = resent.settled.sources(registrations)  # This blanks the entries of settled pharmacies.
+    registrations = resent.settled.blank_settled(registrations)
     checked = CheckedSubmission(submission, register_checks, registrations)
     checked.note_differences(resent.differences)  # This warns of settled records that were revised or voided since.
     return SubmissionAttempt(

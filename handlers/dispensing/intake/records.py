@@ -6,7 +6,7 @@ A record's status is new, revise or void. The verdict in the reply says what hap
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 from functools import cache
@@ -67,6 +67,7 @@ async def record_submitted_all(contexts: Sequence[RecordContext]) -> list[Outcom
     """Store, revise or void each record, or refuse it with the id of its check (rules 45 to 49)."""
     checked = await _check(contexts)
     records = [record for record in checked if isinstance(record, _Record)]
+    # Each of these two steps can reject further records.
     await _relocate(_select_accepted(records))
     await _store(_select_accepted(records))
     if accepted := _select_accepted(records):
@@ -314,8 +315,13 @@ async def _warn_of_results(records: Sequence[_Record]) -> None:
         duplicate = duplicates.get(record.context.seq)
         if duplicate:
             record.add_finding(duplicate)
-        if record.difference and not (duplicate and record.difference.check.startswith("R32")):
+        if record.difference and not (duplicate and _is_duplicate_finding(record.difference)):
             record.add_finding(record.difference)
+
+
+def _is_duplicate_finding(finding: Finding) -> bool:
+    """Return whether a finding is one of the forms of check R32, such as R32.revised."""
+    return finding.check.startswith("R32")
 
 
 async def _find_duplicates(records: Sequence[_Record]) -> dict[int, Finding]:
@@ -388,27 +394,38 @@ def _count_by_day_sold(records: Sequence[_Record]) -> Counter[date]:
 
 async def _close_corrected_errors(records: Sequence[_Record]) -> None:
     """Close the open errors that these records correct, including those of failed files."""
-    context = records[0].context
-    dispensers_by_number = {record.content.dispenser: record.dispenser for record in records}
-    all_numbers = {
-        number: dispenser.numbers if dispenser else (number,) for number, dispenser in dispensers_by_number.items()
-    }
-    senders = {record.context.envelope.sender for record in records}
+    all_numbers = _map_to_all_numbers(records)
     numbers = set(all_numbers).union(*all_numbers.values())
-    problems = await submissions.load_open_problems(context.tx, numbers, senders)
+    senders = {record.context.envelope.sender for record in records}
+    problems = await submissions.load_open_problems(records[0].context.tx, numbers, senders)
     if "records" in problems:
-        arrived = [
-            submissions.describe_arrival(
-                record.content, record.status, sender=record.context.envelope.sender, created_at=record.content.said_at
-            )
-            for record in records
-        ]
-        await submissions.close_corrected(context.tx, arrived, now=context.now, seq=context.seq)
+        await _close_rejected_records(records)
     if "failed_file" in problems:
-        arrivals: dict[tuple[str, str], Arrival] = {}
-        for record in records:
-            sender = record.context.envelope.sender
-            number = record.content.dispenser
-            arrival = arrivals.setdefault((sender, number), Arrival(sender, all_numbers[number]))
-            arrival.add(record.content, record.status)
-        await close_replaced_files(context, list(arrivals.values()))
+        await _close_failed_files(records, all_numbers)
+
+
+async def _close_rejected_records(records: Sequence[_Record]) -> None:
+    context = records[0].context
+    arrived = [
+        submissions.describe_arrival(
+            record.content, record.status, sender=record.context.envelope.sender, created_at=record.content.said_at
+        )
+        for record in records
+    ]
+    await submissions.close_corrected(context.tx, arrived, now=context.now, seq=context.seq)
+
+
+async def _close_failed_files(records: Sequence[_Record], all_numbers: Mapping[str, tuple[str, ...]]) -> None:
+    arrivals: dict[tuple[str, str], Arrival] = {}
+    for record in records:
+        sender = record.context.envelope.sender
+        number = record.content.dispenser
+        arrival = arrivals.setdefault((sender, number), Arrival(sender, all_numbers[number]))
+        arrival.add(record.content, record.status)
+    await close_replaced_files(records[0].context, list(arrivals.values()))
+
+
+def _map_to_all_numbers(records: Sequence[_Record]) -> dict[str, tuple[str, ...]]:
+    """Return all numbers of each dispenser, by the number under which its records are stored."""
+    dispensers_by_number = {record.content.dispenser: record.dispenser for record in records}
+    return {number: dispenser.numbers if dispenser else (number,) for number, dispenser in dispensers_by_number.items()}

@@ -15,7 +15,7 @@ from typing import Any
 from handlers.context import AnyContext
 from handlers.dispensing.checks.parsing import ParsedSubmission
 from handlers.dispensing.checks.register_checks import PharmacyRegistration
-from messages.asap.report import FileReport
+from messages.asap.report import FileReport, PharmacyCounts
 from messages.asap.validation_errors import Fault
 from store.contract import format_db_timestamp, parse_timestamp
 from store.dispensing import repeats
@@ -40,7 +40,7 @@ class SettledPharmacies:
         unregistered_labels = {fault["pharmacy"] for fault in errors if fault["check"] == "R21"}
         # A report lists a limited number of faults, so other errors may have displaced an R21 error.
         # In that case, every pharmacy of which nothing was accepted counts as barred.
-        is_truncated = len(errors) == len(report["faults"]) < report["faults_total"]
+        is_truncated = _may_omit_errors(report)
         barred = set()
         for pharmacy, counts in zip(read.pharmacies, report["pharmacies"], strict=False):
             if counts["valid"]:
@@ -57,7 +57,7 @@ class SettledPharmacies:
         retried_numbers = {pharmacy.dispenser for pharmacy in read.pharmacies if pharmacy.index not in self.places}
         return replace(
             read,
-            report=self._with_earlier_errors(read),
+            report=self._restore_report(read),
             # ``fields`` are a pharmacy's details in the file. Without them, its stored details are not updated again.
             pharmacies=tuple(
                 replace(pharmacy, fields=()) if pharmacy.index in self.places else pharmacy
@@ -68,9 +68,9 @@ class SettledPharmacies:
             errors=tuple(error for error in read.errors if error.dispenser in retried_numbers),
         )
 
-    def sources(self, sources: Sequence[PharmacyRegistration]) -> list[PharmacyRegistration]:
+    def blank_settled(self, registrations: Sequence[PharmacyRegistration]) -> list[PharmacyRegistration]:
         """Blank out the register entries of settled pharmacies, so that they are not checked or emailed again."""
-        return [_UNREGISTERED if index in self.places else source for index, source in enumerate(sources)]
+        return [_UNREGISTERED if index in self.places else entry for index, entry in enumerate(registrations)]
 
     def counts(self, place: int) -> Counts:
         """Return the counts that a pharmacy starts with. What took effect before is a duplicate now."""
@@ -79,13 +79,22 @@ class SettledPharmacies:
         block = self.report["pharmacies"][place]
         return Counts(duplicates=block["valid"] - block["voids_not_found"], voids_not_found=block["voids_not_found"])
 
-    def _with_earlier_errors(self, read: ParsedSubmission) -> FileReport:
+    def _restore_report(self, read: ParsedSubmission) -> FileReport:
         """Return the parser's report, with the first attempt's counts and faults for the settled pharmacies.
 
         A submission is validated in two stages: by the parser, and then against the database. The second stage is not repeated
         for settled pharmacies, so its results come from the earlier report.
         """
-        report = read.report
+        faults = self._find_earlier_faults(read)
+        errors_first = sorted((*read.report.faults, *faults), key=lambda fault: fault.severity == "warning")
+        return replace(
+            read.report,
+            pharmacies=self._restore_counts(read.report),
+            faults=tuple(errors_first[: read.rules.faults_listed]),
+            faults_total=read.report.faults_total + len(faults),
+        )
+
+    def _restore_counts(self, report: FileReport) -> tuple[PharmacyCounts, ...]:
         pharmacies = list(report.pharmacies)
         for index in self.places:
             earlier_counts = self.report["pharmacies"][index]
@@ -95,29 +104,29 @@ class SettledPharmacies:
                 with_warnings=earlier_counts["with_warnings"],
                 with_errors=earlier_counts["with_errors"],
             )
+        return tuple(pharmacies)
+
+    def _find_earlier_faults(self, read: ParsedSubmission) -> list[Fault]:
+        """Return the settled pharmacies' faults that only the earlier report has."""
         labels = {read.pharmacies[index].label for index in self.places}
-        listed = {(fault.check, fault.line) for fault in report.faults}
-        # A fault's ``ending`` is the closing sentence of its message. A stored message already includes it, so it stays empty.
-        earlier = tuple(
-            Fault(**fault, ending="")
+        listed = {(fault.check, fault.line) for fault in read.report.faults}
+        return [
+            Fault(**fault, ending="")  # A stored message already includes its closing sentence.
             for fault in self.report["faults"]
             if fault["pharmacy"] in labels and (fault["check"], fault["line"]) not in listed
-        )
-        faults = sorted((*report.faults, *earlier), key=lambda fault: fault.severity == "warning")
-        return replace(
-            report,
-            pharmacies=tuple(pharmacies),
-            faults=tuple(faults[: read.rules.faults_listed]),  # The most that a report may list, errors first.
-            faults_total=report.faults_total + len(earlier),
-        )
+        ]
+
+
+def _may_omit_errors(report: Mapping[str, Any]) -> bool:
+    """Return whether a report's list of faults, which has the errors first, was cut off before the first warning."""
+    faults = report["faults"]
+    return all(fault["severity"] == "error" for fault in faults) and len(faults) < report["faults_total"]
 
 
 async def backdate_to_first_attempt(context: AnyContext, read: ParsedSubmission, contact: str) -> ParsedSubmission:
     """Return a submission with the time of its first attempt, if any, so that it undoes no correction made since.
 
-    ``contact`` is the person who uploaded the file, if any. A record's ``said_at`` is the time that orders its versions, and
-    ``identity`` is its key. ``made_at``, the creation time that the file states, is cleared. ``control_number`` is the
-    sender's ID for the submission.
+    ``contact`` is the person who uploaded the file, if any.
     """
     first = None
     for digest in reversed(read.digests):

@@ -2,6 +2,7 @@
 
 Such a contact is *in question* until an administrator replaces or confirms it. Its emails continue, because the mailbox may be
 the pharmacy's only one. A confirmation covers the situation at that time, so a later loss of access raises the question again.
+An address is *vacant* if an account has moved away from it, and nobody has confirmed the contact since.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from messages.message import normalize_address
 from store.accounts import accounts, addresses
 from store.accounts.addresses import KnownAccount
 from store.dispensing import contact_access
+from store.dispensing.contact_access import Vacancy
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +29,7 @@ class _Holder:
 
     account_id: str
     situation: str
-    """A text that changes whenever a confirmation must no longer apply."""
+    """A text that changes whenever a confirmation must no longer apply. It is stored, so its wording must stay."""
     problem: ContactProblem | None
     lost_access_at: datetime | None = None
 
@@ -64,16 +66,21 @@ class ContactAdvice:
 
 
 async def confirm_contact(context: AnyContext, address: str) -> None:
-    """Keep a contact despite what has happened to its holders. A replayed message confirms nothing that it could not know."""
+    """Keep a contact despite what has happened to its holders."""
     known_accounts = await addresses.list_accounts(context.tx, address)
     holders = [await _describe_holder(context, address, known) for known in known_accounts]
     vacancy = await contact_access.get_vacancy(context.tx, address)
-    changes = [vacancy.moved_at if vacancy else None, *(holder.lost_access_at for holder in holders)]
-    if any(changed_at and changed_at > context.received_at for changed_at in changes):
-        return
+    if _has_changed_since(context.received_at, holders, vacancy):
+        return  # The message is delayed or replayed, so its sender has not seen the present situation.
     await contact_access.end_vacancy(context.tx, address)
     for holder in holders:
         await contact_access.confirm(context.tx, address, holder.account_id, holder.situation)
+
+
+def _has_changed_since(moment: datetime, holders: Iterable[_Holder], vacancy: Vacancy | None) -> bool:
+    """Return whether an account has lost its access, or has moved away from the address, after a moment."""
+    change_times = [vacancy.moved_at if vacancy else None, *(holder.lost_access_at for holder in holders)]
+    return any(changed_at and changed_at > moment for changed_at in change_times)
 
 
 async def _find_problem(context: Context, address: str) -> ContactProblem | None:

@@ -40,24 +40,32 @@ async def update_exemption_marks(context: Context) -> AsyncIterator[None]:
         if dispenser is None:
             continue
         if exemption.reason == "treatment":
-            await change(context, partial(_leave_to_treatment_marks, exemption=exemption, dispenser=dispenser))
-            yield
-            continue
-        is_complete = True
-        async for page in _page_own_records(tx, dispenser):
-            for row in page:
-                if not _is_wrongly_marked(row, exemption, dispenser, context.policy):
-                    continue
-                if row["seq"] <= projected_seq:
-                    if exemption.is_repair and EXEMPT in row["marks"]:
-                        await change(context, partial(_record_repair, row=row, dispenser=dispenser, seq=projected_seq))
-                    await change(context, partial(_store_marks, row=row, dispenser=dispenser, exemption=exemption))
-                else:  # The projection may be about to copy the old mark, so this record waits for the next run.
-                    is_complete = False
-            yield
-        if is_complete:
-            await change(context, partial(_finish, exemption=exemption))
+            await change(context, partial(_request_program_check, exemption=exemption, dispenser=dispenser))
+        else:
+            async for _ in _correct_records(context, exemption, dispenser, projected_seq):
+                yield
         yield
+
+
+async def _correct_records(
+    context: Context, exemption: ChangedExemption, dispenser: Dispenser, projected_seq: int
+) -> AsyncIterator[None]:
+    """Correct the marks for one exemption, and yield after each page, so that the job can commit its changes."""
+    is_complete = True
+    async for page in _page_own_records(context.tx, dispenser):
+        for row in page:
+            if not _is_wrongly_marked(row, exemption, dispenser, context.policy):
+                continue
+            if row["seq"] > projected_seq:
+                # The projection may be about to copy the old mark, so this record waits for the next run.
+                is_complete = False
+                continue
+            if exemption.is_repair and EXEMPT in row["marks"]:
+                await change(context, partial(_record_repair, row=row, dispenser=dispenser, seq=projected_seq))
+            await change(context, partial(_mark_by_registry, row=row, dispenser=dispenser, exemption=exemption))
+        yield
+    if is_complete:
+        await change(context, partial(_finish, exemption=exemption))
 
 
 async def _page_own_records(tx: Transaction, dispenser: Dispenser) -> AsyncIterator[Sequence[Row]]:
@@ -103,12 +111,14 @@ async def _record_repair(context: Context, row: Row, dispenser: Dispenser, seq: 
     await program_numbers.record_other_change(context.tx, dispenser.dispenser, row["dispenser"], marks_change)
 
 
-async def _store_marks(context: Context, row: Row, dispenser: Dispenser, exemption: ChangedExemption) -> None:
+async def _mark_by_registry(context: Context, row: Row, dispenser: Dispenser, exemption: ChangedExemption) -> None:
+    """Give a record the exemption that the registry now gives it, if any."""
     if patient_key := await store_exemption(context, row, dispenser, reason=None, is_repair=exemption.is_repair):
         await treatments.mark_for_recount(context.tx, [patient_key])
 
 
-async def _leave_to_treatment_marks(context: Context, exemption: ChangedExemption, dispenser: Dispenser) -> None:
+async def _request_program_check(context: Context, exemption: ChangedExemption, dispenser: Dispenser) -> None:
+    """Leave these records to ``treatment_marks.py``, because their mark depends on more than the exemption (rule 98)."""
     numbers = await pharmacy_numbers.list_record_numbers(context.tx, dispenser)
     await program_numbers.request_check(context.tx, dispenser.dispenser, numbers, is_repair=exemption.is_repair)
     await _finish(context, exemption)

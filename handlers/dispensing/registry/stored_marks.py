@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from handlers.context import Context
 from handlers.dispensing.checks.exemptions import find_exemption, is_reportable
 from handlers.dispensing.checks.record_dates import read_dispensed_on
@@ -17,6 +19,8 @@ from store.patients import rekeying
 from store.reviews import treatments
 from store.reviews.treatments import RETURNED
 
+_PATIENT_LOCATION: Final = "PAT21"
+
 
 def list_products(row: Row) -> list[str]:
     """Return a record's product, or the ingredients of a compound."""
@@ -26,7 +30,7 @@ def list_products(row: Row) -> list[str]:
 
 def find_facility_exemption(row: Row, facility: Facility, policy: Policy) -> str | None:
     """Return why a record from this type of facility is exempt, apart from treatment."""
-    location = read_original(row["original"])("PAT21")
+    location = read_original(row["original"])(_PATIENT_LOCATION)
     return find_exemption(
         facility, patient_location=location, treatment_type="", days_supply=row["days_supply"], policy=policy
     )
@@ -50,16 +54,14 @@ async def store_exemption(
 ) -> str | None:
     """Give a record this exemption, or else the one that the registry gives it, if any. The caller has the patient recounted.
 
-    Return the patient's key, or None if the record has changed since it was read. An exempt record is not late, and never becomes
-    late again. If an earlier release exempted a record by mistake (``is_repair``), nobody has missed a review for it.
+    Return the patient's key, or None if the record has changed since it was read. If an earlier release exempted a record by
+    mistake (``is_repair``), nobody has missed a review for it.
     """
     person = Person._make(read_fill_patient(row))
     is_for_animal = is_animal(person.species)
-    flags = [
-        flag for flag in row["marks"].split() if not flag.startswith(EXEMPT) and flag not in (LATE, NOT_REPORTABLE)
-    ]
     if dispenser and not reason:
         reason = find_registered_exemption(row, dispenser, context.policy)
+    flags = _drop_replaced_flags(row["marks"])
     if reason:
         flags.append(EXEMPT + reason)
     elif not await _must_be_reported(context, row, is_for_animal=is_for_animal):
@@ -70,12 +72,22 @@ async def store_exemption(
     if not await exempt_records.set_marks(context.tx, row, marks):
         return None
     key = patient_key(person)
-    duty = treatments.compute_duty(marks, is_animal=is_for_animal)
-    await rekeying.move_with_duty(context.tx, row, was=key, becomes=key, has_duty=duty)
+    await _store_duty(context, row, key, treatments.compute_duty(marks, is_animal=is_for_animal))
     return key
 
 
+def _drop_replaced_flags(marks: str) -> list[str]:
+    """Return the flags that do not depend on the exemption. An exempt record is not late, and never becomes late again."""
+    return [flag for flag in marks.split() if not flag.startswith(EXEMPT) and flag not in (LATE, NOT_REPORTABLE)]
+
+
+async def _store_duty(context: Context, row: Row, key: str, duty: int) -> None:
+    """Store whether a record obliges its prescriber to review. It stays under its patient key."""
+    await rekeying.move_with_duty(context.tx, row, was=key, becomes=key, has_duty=duty)
+
+
 async def _must_be_reported(context: Context, row: Row, *, is_for_animal: bool) -> bool:
+    """Return False only if the drug table shows that this supply need not be reported. An unknown drug may be monitored."""
     listed_drugs = (await drugs.load_by_ndc(context.tx, list_products(row)) or {}).values()
     return not listed_drugs or any(
         is_reportable(drug, days_supply=row["days_supply"], is_animal=is_for_animal, policy=context.policy)
