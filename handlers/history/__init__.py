@@ -17,16 +17,23 @@ Each folder imports only those after it. Start with ``searches/requests.py``.
 
 Words with a special meaning in all folders:
 
-* A *history* is a patient report, and an *answer* is the reply to a request. A *copy* is either a stored answer, or the report
-  that an administrator makes for the patient.
-* The ``Asker`` is the requesting user. Its ``sees`` is the access level of the role, and its ``audience`` is the kind of reader,
-  which decides what a report contains. The audience ``treating`` is prescribers, pharmacists and their delegates.
-* ``criteria`` are what the user typed. ``listed`` persons were offered as choices, and ``similar`` ones may be the same patient.
-* To *release* fills is to give them to a user, and a *look* is one user's access to one patient's fills. A search without a
-  report is a *miss*. A report is *required* if the patient is on the prescriber's own list of due reviews or alerts.
-* A ``Request`` is a stored search. A *case* is an investigation, under whose ``case_number`` an investigator requests reports.
-* A ``Dispensed`` is one fill with its drugs and its supply. A *hidden* fill is one that the audience may not see.
-* Records are ``unprojected`` until the projection has indexed them, so a report finds them by birth dates (``born_on``).
-* ``decided_id`` is a patient's ID by merges and separations alone, so *namesakes* (people with the same key) can share it.
-* A *treatment number* is that of an opioid treatment program, whose fills are hidden from investigators.
+* *answer*: the reply to a request.
+* ``Asker``: the requesting user. Its ``sees`` is the access level of the user's role.
+* *audience*: the kind of reader, which decides what a report contains. ``treating`` is prescribers, pharmacists and delegates.
+* *case*: an investigation, under whose ``case_number`` an investigator requests reports.
+* *copy*: a stored answer. A *patient's copy* is the report that an administrator makes for the patient.
+* *criteria*: what the user typed.
+* ``Dispensed``: one fill with its drugs and its supply.
+* *hidden* fill: one that the audience may not see, such as an opioid treatment program's for an investigator.
+* *history*: a patient report.
+* *listed* person: one who was offered as a choice.
+* *look*: one user's access to one patient's fills.
+* *miss*: a search that gave no report.
+* *release*: to give fills to a user.
+* ``Request``: a stored search.
+* *required* report: one on a patient from the prescriber's own list of due reviews or alerts.
+* *similar* person: one who may be the same patient, but whose fills are not in the report.
+* *treatment number*: the number of an opioid treatment program.
+
+``handlers.patients`` explains patient keys and IDs, namesakes, and the records that await projection.
 """

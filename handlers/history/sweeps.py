@@ -18,15 +18,27 @@ from store.history.requests import Request
 @daily(DAILY_TIMES["history_expiry"])
 async def history_expiry(context: Context) -> AsyncIterator[None]:
     """Remind investigators of approved reports, expire those not retrieved in time, and close requests whose case is closed."""
+    for task in (_expire_uncollected, _remind_of_approved, _close_pointless):
+        async for _ in task(context):
+            yield  # Each task yields after a page, so that the job can commit its changes in short transactions.
+
+
+async def _expire_uncollected(context: Context) -> AsyncIterator[None]:
     async for page in requests.uncollected(context.tx, today=context.today):
-        for no in page:
-            await change(context, partial(_expire, no=no))
+        for request_number in page:
+            await change(context, partial(_expire, request_number=request_number))
         yield
+
+
+async def _remind_of_approved(context: Context) -> AsyncIterator[None]:
     async for request_ids in requests.iter_approved(context.tx):
         for request_id in request_ids:
             with skipping_failure(context):
                 await _remind_if_due(context, request_id)
         yield
+
+
+async def _close_pointless(context: Context) -> AsyncIterator[None]:
     async for pending in requests.page_pending(context.tx):
         for request in pending:
             with skipping_failure(context):
@@ -44,6 +56,7 @@ async def _remind_if_due(context: Context, request_id: str) -> None:
     investigator = await accounts.get(context.tx, request.requester_id)
     assert investigator is not None
     assert request.collect_until is not None
+    # With ``last_day``, the email about the decision reads as a reminder.
     context.notify(
         "history.decided",
         investigator.email,
@@ -60,9 +73,10 @@ async def _remind_if_due(context: Context, request_id: str) -> None:
 
 
 async def _close_if_pointless(context: Context, request: Request) -> None:
+    """Check again before closing, because this may run in a later transaction."""
     if reason := await explain_lost_purpose(context.tx, request, context.today):
         await requests.close_pending(context.tx, request.request_id, reason=reason, now=context.now)
 
 
-async def _expire(context: Context, no: int) -> None:
-    await requests.expire_one(context.tx, no, today=context.today)
+async def _expire(context: Context, request_number: int) -> None:
+    await requests.expire_one(context.tx, request_number, today=context.today)

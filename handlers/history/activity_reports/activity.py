@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import date, datetime
 from typing import Final
 
 from handlers.context import HandlerContext
@@ -44,6 +45,7 @@ from messages.history import HistoryActivityRequested, Period
 from messages.values.date_display import format_date
 from store.accounts import last_uses
 from store.history import requests
+from store.history.requests import Request
 from store.reviews import reviews
 
 _Context = HandlerContext[HistoryActivityRequested]
@@ -71,37 +73,64 @@ async def activity_requested(context: _Context) -> Done:
         newest = await read_newest_days(context.tx, subject, asker.period, limit=FILLS_MAX)
         all_fills = await build_fills_from_rows(context.tx, newest.rows, context.policy, context.today)
         visible_fills = await select_visible_fills(context.tx, all_fills, asker.audience)
-        if asker.sees != "administrator":
+        if access_level != "administrator":
             await _check_own_numbers(context, visible_fills)
     except Refuse as refusal:
         raise await record_refused_query(context, refusal, message.requester, on_behalf_of=None) from None
 
     request = await store_new_request(context, draft)  # The stored request has its number.
-    if newest.first_day is None:
-        too_many = f"There are more than {FILLS_MAX:,} fills on a single day, which exceeds the limit for one report."
-        # This stores the outcome of the request.
-        await requests.settle(context.tx, request.request_id, "error", now=context.now)
-        # The stored reply is encrypted and sent after the commit.
-        return await store_reply(context, request.request_id, "error", text=too_many)
-    advice = NO_FILLS_ADVICE if asker.sees == "administrator" and not visible_fills else None
-    if newest.first_day > asker.period.from_on:
-        last_omitted_day = newest.first_day - DAY
-        advice = (
+    if newest.first_day is None:  # Not even the newest day fits into a report.
+        return await _reply_too_many(context, request)
+    advice = _choose_advice(asker, newest.first_day, visible_fills)
+    shown_period = Period(from_on=newest.first_day, to_on=asker.period.to_on)
+    return await _release(
+        context,
+        replace(asker, period=shown_period),
+        request,
+        subject,
+        visible_fills,
+        complete_to=newest.complete_to,
+        advice=advice,
+    )
+
+
+async def _reply_too_many(context: _Context, request: Request) -> Done:
+    text = f"There are more than {FILLS_MAX:,} fills on a single day, which exceeds the limit for one report."
+    await requests.settle(context.tx, request.request_id, "error", now=context.now)
+    return await store_reply(context, request.request_id, "error", text=text)
+
+
+def _choose_advice(asker: Asker, first_shown_on: date, fills: Sequence[Dispensed]) -> str | None:
+    """Return what the user can do if the report omits earlier days, or has no fills."""
+    if first_shown_on > asker.period.from_on:
+        last_omitted_day = first_shown_on - DAY
+        return (
             "Only the most recent fills are shown. "
             f"To see earlier fills, request a date range that ends on {format_date(last_omitted_day)}."
         )
-        asker = replace(asker, period=Period(from_on=newest.first_day, to_on=asker.period.to_on))
+    return NO_FILLS_ADVICE if asker.sees == "administrator" and not fills else None
+
+
+async def _release(
+    context: _Context,
+    asker: Asker,
+    request: Request,
+    subject: Subject,
+    fills: Sequence[Dispensed],
+    *,
+    complete_to: datetime | None,
+    advice: str | None,
+) -> Done:
+    """Build the report on these fills, record the access, and reply."""
     report_parameters = await build_report_request(context, asker, request)
     report = await list_fills(
-        context.tx, report_parameters, visible_fills, context.policy, now=context.now, complete_to=newest.complete_to
+        context.tx, report_parameters, fills, context.policy, now=context.now, complete_to=complete_to
     )
-    report = describe_subject(report, subject, visible_fills)
-    if not message.pharmacy:
-        report = await mark_unmatched_prescriptions(
-            context.tx, report, visible_fills, context.policy, context.programme.roles
-        )
+    report = describe_subject(report, subject, fills)
+    if not context.message.pharmacy:
+        report = await mark_unmatched_prescriptions(context.tx, report, fills, context.policy, context.programme.roles)
     # The access log records each patient whose fills are released.
-    patient_ids = await find_unmerged_ids(context.tx, [fill.row for fill in visible_fills])
+    patient_ids = await find_unmerged_ids(context.tx, [fill.row for fill in fills])
     return await release_activity_report(context, asker, request, report, sorted(patient_ids), text=advice)
 
 

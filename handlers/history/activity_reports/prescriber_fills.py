@@ -58,17 +58,26 @@ async def read_fills(
     tx: Transaction, prescriber: NamedPrescriber, period: Period, limit: int
 ) -> fills.FillSearchResult:
     """Return the prescriber's newest fills, including hidden ones."""
-    # This comes first. The projection stores a record's pair of numbers before it advances, so one of the two reads has the pair.
+    # The projection may index a record between these two reads. It stores the record's pair of DEA number and NPI before it
+    # advances, so in this order, at least one of the reads finds the pair.
     unprojected = await fills.load_unread_fills(tx, from_on=period.from_on, to_on=period.to_on)
-    linked_numbers = await prescriber_numbers.find_dea_numbers(tx, prescriber.numbers)
-    linked_numbers |= {dea for dea, npi in map(read_number_pair, unprojected.rows) if dea and npi in prescriber.numbers}
-    linked_numbers -= set(prescriber.numbers)
+    linked_numbers = await _find_linked_numbers(tx, prescriber, unprojected.rows)
+    # A number that is nobody's own is taken for a hospital's. Under a colleague's, only fills with the prescriber's NPI count.
     registered = await prescriber_numbers.find_dea_holders(tx, linked_numbers)
     select_rows = partial(_select_rows, tx, prescriber, hospital_numbers=linked_numbers - registered.keys())
     searched_numbers = {*prescriber.numbers, *linked_numbers}
     return await fills_by_prescriber.load_selected(
         tx, searched_numbers, unprojected, select_rows, from_on=period.from_on, to_on=period.to_on, limit=limit
     )
+
+
+async def _find_linked_numbers(
+    tx: Transaction, prescriber: NamedPrescriber, unprojected_rows: Sequence[Row]
+) -> set[str]:
+    """Return the other DEA numbers that pharmacies have reported together with the prescriber's NPI."""
+    stored = await prescriber_numbers.find_dea_numbers(tx, prescriber.numbers)
+    newest = {dea for dea, npi in map(read_number_pair, unprojected_rows) if dea and npi in prescriber.numbers}
+    return (stored | newest) - set(prescriber.numbers)
 
 
 async def _select_rows(

@@ -52,27 +52,41 @@ async def write_subject_warning(tx: Transaction, request: Request, subject: Subj
 
 
 async def _describe_shared_number(tx: Transaction, request: Request, subject: Subject) -> str | None:
-    """Look at the fills that the report would have, so that a pharmacy's correction also ends the warning."""
-    period = Period(from_on=request.from_on, to_on=request.to_on)
-    newest = await read_prescriber_fills(tx, subject, period, FILLS_MAX)
-    reported = Counter(map(_read_reported, newest.rows[:FILLS_MAX]))
-    # Under a registered prescriber's own number, another name without another NPI is usually a pharmacy's mistake.
-    people = _tell_apart(
-        description for description, _ in reported.most_common() if description.has_both_numbers or not subject.names
-    )
-    _, number = request.subject.split()
-    if len(people) > 1:
-        names = [f"{first_name} {last_name}".title() for last_name, first_name in (person.name for person in people)]
-        evidence = f"The fills in this date range name several prescribers, including {join_with_and(names)}."
-    elif subject.entered and subject.name and not subject.names:
-        evidence = "The accounts of several prescribers have it."
-    elif await prescriber_numbers.is_institution_number(tx, number):
-        evidence = "A prescriber has registered it as the DEA number of an institution."
-    else:
+    """Return the warning if several prescribers seem to use the number."""
+    evidence = await _find_evidence_of_sharing(tx, request, subject)
+    if evidence is None:
         return None
     return (
         f"This number appears to be shared. {evidence} The report would list the patients of everyone who uses it. "
         "If the case is about one prescriber, ask the investigator to request that prescriber's own NPI instead."
+    )
+
+
+async def _find_evidence_of_sharing(tx: Transaction, request: Request, subject: Subject) -> str | None:
+    """Return a sentence with the strongest sign that a number is shared, or None if there is none."""
+    people = await _list_reported_prescribers(tx, request, subject)
+    if len(people) > 1:
+        names = [f"{first_name} {last_name}".title() for last_name, first_name in (person.name for person in people)]
+        return f"The fills in this date range name several prescribers, including {join_with_and(names)}."
+    # Any accounts with the number give the subject a name, but it has ``names`` only if they are all one person's.
+    is_on_several_accounts = subject.entered and subject.name and not subject.names
+    if is_on_several_accounts:
+        return "The accounts of several prescribers have it."
+    _, number = request.subject.split()
+    if await prescriber_numbers.is_institution_number(tx, number):
+        return "A prescriber has registered it as the DEA number of an institution."
+    return None
+
+
+async def _list_reported_prescribers(tx: Transaction, request: Request, subject: Subject) -> list[_Reported]:
+    """Return the people in the fills that the report would have, so that a pharmacy's correction also ends the warning."""
+    period = Period(from_on=request.from_on, to_on=request.to_on)
+    newest = await read_prescriber_fills(tx, subject, period, FILLS_MAX)
+    reported = Counter(map(_read_reported, newest.rows[:FILLS_MAX]))
+    # Under a registered prescriber's own number, another name without another NPI is usually a pharmacy's mistake.
+    is_registered = bool(subject.names)
+    return _tell_apart(
+        description for description, _ in reported.most_common() if description.has_both_numbers or not is_registered
     )
 
 

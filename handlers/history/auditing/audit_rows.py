@@ -8,16 +8,15 @@ patient has fills under the clinician's own DEA number, NPI or pharmacy.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import date, datetime
 from itertools import chain
 
 from handlers.history.auditing.treating import numbers_in_fills
 from handlers.history.contents.completeness import assess_completeness
-from handlers.patients.keys import KEY_DIGITS
+from handlers.patients.keys import extract_keys
 from handlers.patients.names import repair_encoding
-from handlers.patients.namesakes import ParsedRecord
 from handlers.patients.persons import LoadedPatient, load_patients_with_unprojected, select_patient_records
 from handlers.patients.unprojected_records import UnprojectedRecords
 from messages.history import Animal
@@ -33,36 +32,56 @@ from store.operations import unprocessed
 from store.reviews.reviews import Numbers
 
 
+@dataclass(frozen=True, slots=True)
+class _Fills:
+    """The records of the patients in an audit, and the numbers by which its clinicians would appear in them."""
+
+    patients: Sequence[LoadedPatient]
+    numbers_by_clinician: Mapping[str, Numbers]
+    is_complete: bool
+    """Whether no record can be missing, so that a clinician's absence from them proves something."""
+
+    def classify(self, search: Search, patient_ids: Sequence[str]) -> OwnFills:
+        """Return whether the patients of a search have a record with one of the clinician's numbers."""
+        numbers = self.numbers_by_clinician[_get_clinician_id(search)]
+        records = select_patient_records(patient_ids, self.patients)
+        columns = ("prescriber_dea", "prescriber_npi", "dispenser")
+        reported_numbers = {record.row[column] for record in records for column in columns}
+        if reported_numbers.intersection(numbers):
+            return "some"
+        # An NPI alone cannot prove that there are none, because many records have no NPI.
+        if records and self.is_complete and (numbers.dea or numbers.others):
+            return "none"
+        return "unknown"
+
+
 async def audited_searches(
     tx: Transaction, found: Sequence[Search], audited: Sequence[str] = (), *, now: datetime
 ) -> tuple[AuditedSearch, ...]:
     """Describe the searches in ``found``. ``audited`` has the patient's IDs if the audit is about a patient."""
     users = await _load_users(tx, found)
     origins = await query_origins.load_by_seq(tx, {search.seq for search in found})
-    if audited:  # A view may be stored under a spelling that was corrected, and that another patient really has.
-        found = [_assign_view(search, audited) for search in found]
-    patients_by_search = {search: audited or _get_patient_ids(search) for search in found if _is_clinical(search)}
-    queried_ids = [search.patient_id for search in found if search.act == "query" and search.patient_id]
-
-    has_backlog = await _has_backlog(tx, now=now)  # This comes first, because a file may be stored while we read.
-    unprojected = UnprojectedRecords(tx)  # The newest records, which are not yet indexed by patient.
-    # A patient ID begins with the patient key, under which the records are stored.
-    patient_keys = {patient_id[:KEY_DIGITS] for patient_id in chain(queried_ids, *patients_by_search.values())}
-    # This loads the persons under these keys, each with their records.
-    patients = await load_patients_with_unprojected(unprojected, patient_keys)
-    clinician_ids = set(map(_get_clinician_id, patients_by_search))
-    numbers_by_clinician = {user_id: await numbers_in_fills(tx, user_id) for user_id in sorted(clinician_ids)}
-    has_all_records = not has_backlog and unprojected.complete_to is None
-
-    own_fills = {}
-    for search, patient_ids in patients_by_search.items():
-        numbers = numbers_by_clinician[_get_clinician_id(search)]
-        records = select_patient_records(patient_ids, patients)
-        own_fills[search] = _classify_own_fills(numbers, records, has_all_records=has_all_records)
+    # A view may be stored under a spelling that was corrected, and that another patient really has.
+    searches = [_assign_view(search, audited) for search in found] if audited else found
+    patients_by_search = {search: audited or _get_patient_ids(search) for search in searches if _is_clinical(search)}
+    queried_ids = [search.patient_id for search in searches if search.act == "query" and search.patient_id]
+    patient_ids = chain(queried_ids, *patients_by_search.values())
+    fills = await _load_fills(tx, patient_ids, set(map(_get_clinician_id, patients_by_search)), now=now)
+    own_fills = {search: fills.classify(search, ids) for search, ids in patients_by_search.items()}
     return tuple(
-        _add_origin(_describe_search(search, users, patients, own_fills.get(search)), search, origins[search.seq])
-        for search in found
+        _describe_search(search, origins[search.seq], users, fills.patients, own_fills.get(search))
+        for search in searches
     )
+
+
+async def _load_fills(
+    tx: Transaction, patient_ids: Iterable[str], clinician_ids: Iterable[str], *, now: datetime
+) -> _Fills:
+    has_backlog = await _has_backlog(tx, now=now)  # This comes first, because a file may be stored while we read.
+    unprojected = UnprojectedRecords(tx)
+    patients = await load_patients_with_unprojected(unprojected, extract_keys(patient_ids))
+    numbers_by_clinician = {user_id: await numbers_in_fills(tx, user_id) for user_id in sorted(clinician_ids)}
+    return _Fills(patients, numbers_by_clinician, is_complete=not has_backlog and unprojected.complete_to is None)
 
 
 async def _has_backlog(tx: Transaction, *, now: datetime) -> bool:
@@ -77,19 +96,6 @@ def _assign_view(search: Search, audited: Sequence[str]) -> Search:
     """Let a view name the audited patient."""
     is_under_other_id = search.view and search.patient_id and search.patient_id not in audited
     return replace(search, patient_id=audited[0]) if is_under_other_id else search
-
-
-def _add_origin(entry: AuditedSearch, search: Search, origin: Origin) -> AuditedSearch:
-    """Add who sent the request. If that was an operator, the user has attested to nothing and needs no fill to explain it."""
-    updates: dict[str, object] = {"sender": origin.sender or None}
-    if operator := search.operator or origin.operator:
-        updates |= {
-            "operator": operator,
-            "operator_id": build_operator_id(operator),
-            "is_attested": None,
-            "own_fills": None,
-        }
-    return entry.model_copy(update=updates)
 
 
 async def _load_users(tx: Transaction, searches: Sequence[Search]) -> dict[str, Account]:
@@ -122,18 +128,6 @@ def _get_clinician_id(search: Search) -> str:
     return search.on_behalf_of or search.requester_id
 
 
-def _classify_own_fills(numbers: Numbers, records: Sequence[ParsedRecord], *, has_all_records: bool) -> OwnFills:
-    """Return whether a patient's records have one of a user's numbers."""
-    columns = ("prescriber_dea", "prescriber_npi", "dispenser")
-    reported_numbers = {record.row[column] for record in records for column in columns}
-    if reported_numbers.intersection(numbers):
-        return "some"
-    # An NPI alone cannot prove that there are none, because many records have no NPI.
-    if records and has_all_records and (numbers.dea or numbers.others):
-        return "none"
-    return "unknown"
-
-
 def typed_names(search: Search) -> list[Similar]:
     """Return the patient under each name that the user typed."""
     if not search.criteria:
@@ -141,7 +135,6 @@ def typed_names(search: Search) -> list[Similar]:
     criteria = json.loads(search.criteria)
     born_on = date.fromisoformat(criteria["date_of_birth"])
     return [
-        # This model is simply a person's name and birth date in a reply.
         Similar(
             first_name=name["first_name"],
             middle_name=name.get("middle_name") or "",
@@ -153,17 +146,22 @@ def typed_names(search: Search) -> list[Similar]:
 
 
 def _describe_search(
-    search: Search, users: Mapping[str, Account], patients: Sequence[LoadedPatient], own_fills: OwnFills | None
+    search: Search,
+    origin: Origin,
+    users: Mapping[str, Account],
+    patients: Sequence[LoadedPatient],
+    own_fills: OwnFills | None,
 ) -> AuditedSearch:
     user = users.get(search.requester_id)
     supervisor = users.get(search.on_behalf_of)
     audited_user = users.get(_get_audited_user_id(search))
     has_only_id = search.act == "query" and search.patient_id
     names = _describe_queried_patient(search, patients) if has_only_id else typed_names(search)
-    # ``search.persons`` has the candidates that were offered, and ``search.patient_ids`` the patients who were released.
     chosen = [person for patient_id, person in json.loads(search.persons) if patient_id in search.patient_ids]
+    # If an operator made the search, the user has attested to nothing, and needs no fill to explain it.
+    operator = search.operator or origin.operator
     # A clinician's request is refused unless the user attests that the patient is a current one.
-    is_attested = search.act == "request" and _is_clinical(search)
+    is_attested = search.act == "request" and _is_clinical(search) and not operator
     return AuditedSearch(
         at=search.asked_at,
         act=_classify_action(search),
@@ -182,8 +180,11 @@ def _describe_search(
         case_number=search.case_number or None,
         reason=search.reason or None,
         is_attested=is_attested or None,
-        own_fills=own_fills,
+        own_fills=None if operator else own_fills,
         view=search.view or None,
+        sender=origin.sender or None,
+        operator=operator or None,
+        operator_id=build_operator_id(operator) if operator else None,
     )
 
 

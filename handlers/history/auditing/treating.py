@@ -47,31 +47,33 @@ class TreatmentChecker:
     context: DigestContext
     _numbers: dict[str, frozenset[str]] = field(default_factory=dict)
 
-    async def known(self, looks: Iterable[PatientAccess]) -> list[PatientAccess]:
+    async def select_identifiable(self, looks: Iterable[PatientAccess]) -> list[PatientAccess]:
         """Return the looks of users who can be identified in fills. A pharmacist must have registered a pharmacy's number."""
         return [look for look in looks if await self._load_numbers(look.acts_for)]
 
-    async def among(self, looks: Iterable[PatientAccess]) -> set[PatientAccess]:
+    async def select_treated(self, looks: Iterable[PatientAccess]) -> set[PatientAccess]:
         """Return the looks at patients whom the user treats."""
         numbers_by_look = {look: await self._load_numbers(look.acts_for) for look in looks}
         if not numbers_by_look:
             return set()
         keys_by_patient = await _load_record_keys(self.context.tx, {look.patient_id for look in numbers_by_look})
-        since = self.context.today - timedelta(days=_LOOKS_DAYS + _TREATED_DAYS)
-        # Records are stored by month, which is written as a number such as 202607.
-        first_month = to_month_number(since.isoformat())
-        first_month_by_key = {key: first_month for keys in keys_by_patient.values() for key in keys}
-        records = await treatments.load_patient_records(self.context.tx, first_month_by_key)
-        # A fill also counts for the prescriber whose National Provider Identifier it has.
-        records = [*records, *await attribute_by_npi(self.context.tx, records)]
-        relationships = {
-            (record.patient_key, number) for record in records for number in (record.prescriber, record.dispenser)
-        }
+        relationships = await self._load_relationships(chain.from_iterable(keys_by_patient.values()))
         treated_looks = set()
         for look, numbers in numbers_by_look.items():
-            if look.is_required or not relationships.isdisjoint(product(keys_by_patient[look.patient_id], numbers)):
+            has_own_fill = not relationships.isdisjoint(product(keys_by_patient[look.patient_id], numbers))
+            is_from_own_list = look.is_required  # The patient has a due review or a clinical alert.
+            if has_own_fill or is_from_own_list:
                 treated_looks.add(look)
         return treated_looks
+
+    async def _load_relationships(self, patient_keys: Iterable[str]) -> set[tuple[str, str]]:
+        """Return the pairs of patient key and prescriber's or pharmacy's number in these patients' recent fills."""
+        since = self.context.today - timedelta(days=_LOOKS_DAYS + _TREATED_DAYS)
+        first_month = to_month_number(since.isoformat())
+        records = await treatments.load_patient_records(self.context.tx, dict.fromkeys(patient_keys, first_month))
+        # A fill also counts for the prescriber whose NPI it has.
+        records = [*records, *await attribute_by_npi(self.context.tx, records)]
+        return {(record.patient_key, number) for record in records for number in (record.prescriber, record.dispenser)}
 
     async def _load_numbers(self, account_id: str) -> frozenset[str]:
         if account_id not in self._numbers:
@@ -119,8 +121,8 @@ async def find_users_with_many_untreated_looks(
     untreated_counts: Counter[str] = Counter()
     acts_for: dict[str, str] = {}
     async for page in requests.page_accesses(context.tx, since=context.now - timedelta(days=_LOOKS_DAYS)):
-        identifiable_looks = await treating.known(page)
-        treated_looks = await treating.among(identifiable_looks)
+        identifiable_looks = await treating.select_identifiable(page)
+        treated_looks = await treating.select_treated(identifiable_looks)
         acts_for.update((look.requester_id, look.acts_for) for look in identifiable_looks)
         look_counts.update(look.requester_id for look in identifiable_looks)
         untreated_counts.update(look.requester_id for look in identifiable_looks if look not in treated_looks)

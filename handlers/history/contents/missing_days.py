@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from datetime import date
 from itertools import groupby
@@ -37,6 +37,24 @@ class MissingDays:
     """One caution for each pharmacy with recent days that are overdue, or whose records are awaited."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Gaps:
+    """What one pharmacy has not reported within a report's period."""
+
+    overdue: Sequence[MissingPeriod]
+    """The days whose deadline has passed."""
+    skipped: Sequence[MissingPeriod]
+    """The days before the last reported one. They are not presented as reported, even before their deadline has passed."""
+    awaited_days: Set[date]
+    """The days whose records were in a file that failed."""
+
+    def list_unknown_periods(self, within: Period) -> tuple[Period, ...]:
+        """Return the days of all three kinds, oldest first."""
+        missing_days = _collect_days((missing.period for missing in (*self.overdue, *self.skipped)), within)
+        runs = _group_into_runs({*self.awaited_days, *missing_days})
+        return tuple(Period(from_on=run.days[0], to_on=run.days[-1]) for run in runs)
+
+
 async def check_reported_days(
     tx: Transaction,
     pharmacies: Mapping[str, Pharmacy],
@@ -61,30 +79,30 @@ async def check_reported_days(
     cautions: dict[str, Caution] = {}
     for number, history in histories.items():
         pharmacy = pharmacies[number]
-        overdue = _select_overlapping(find_overdue_periods(history, today, policy), period)
-        # A skipped day is not presented as reported, even before its deadline has passed.
-        skipped = _select_overlapping(find_missing_periods(history, history.covered_to, policy), period)
-        awaited_days = _list_days(awaited_periods[history.dispenser], period)
-        unknown_days = awaited_days | _list_days((missing.period for missing in (*overdue, *skipped)), period)
-        changes = _choose_reported_dates(pharmacy, history, skipped, today, policy) | {
-            "overdue_days": sum(len(missing.days) for missing in overdue),
-            "missing_periods": tuple(Period(from_on=run.days[0], to_on=run.days[-1]) for run in _join(unknown_days))
-            or None,
+        gaps = _Gaps(
+            overdue=_select_overlapping(find_overdue_periods(history, today, policy), period),
+            skipped=_select_overlapping(find_missing_periods(history, history.covered_to, policy), period),
+            awaited_days=_collect_days(awaited_periods[history.dispenser], period),
+        )
+        changes = {
+            **_choose_reported_dates(pharmacy, history, gaps.skipped, today, policy),
+            "overdue_days": sum(len(missing.days) for missing in gaps.overdue),
+            "missing_periods": gaps.list_unknown_periods(period) or None,
         }
         updated[number] = pharmacy.model_copy(update=changes)
         phone = pharmacy.phone or (history.contact_phone if is_clinical else "")
-        if caution := _write_caution(pharmacy.name, phone, overdue, awaited_days, since=today - CAUTION_AGE_MAX):
+        if caution := _write_caution(pharmacy.name, phone, gaps, since=today - CAUTION_AGE_MAX):
             cautions.setdefault(history.dispenser, caution)
     return MissingDays(updated, tuple(cautions.values()))
 
 
 def _choose_reported_dates(
     pharmacy: Pharmacy, history: OverdueDispenser, skipped: Sequence[MissingPeriod], today: date, policy: Policy
-) -> dict[str, object]:
-    # A pharmacy that has reported through its closing has no date, unless it skipped days.
-    last_reported_on = pharmacy.reported_to and max(
-        pharmacy.reported_to, find_last_reported_day(history, today, policy)
-    )
+) -> dict[str, date | None]:
+    """Return the day through which a pharmacy has reported without a gap and, after a gap, the last day that it has reported."""
+    last_reported_on = None  # A pharmacy that has reported through its closing has no date, unless it skipped days.
+    if pharmacy.reported_to is not None:
+        last_reported_on = max(pharmacy.reported_to, find_last_reported_day(history, today, policy))
     if not skipped:
         return {"reported_to": last_reported_on}
     return {
@@ -97,23 +115,21 @@ def _select_overlapping(missing: Sequence[MissingPeriod], period: Period) -> lis
     return [one for one in missing if one.days[0] <= period.to_on and one.days[-1] >= period.from_on]
 
 
-def _list_days(periods: Iterable[tuple[date, date]], within: Period) -> set[date]:
+def _collect_days(periods: Iterable[tuple[date, date]], within: Period) -> set[date]:
     return {day for first, last in periods for day in iter_days(max(first, within.from_on), min(last, within.to_on))}
 
 
-def _join(days: Iterable[date]) -> list[MissingPeriod]:
+def _group_into_runs(days: Iterable[date]) -> list[MissingPeriod]:
     """Return the runs of consecutive days, oldest first."""
     runs = groupby(enumerate(sorted(days)), lambda numbered: numbered[1].toordinal() - numbered[0])
     return [MissingPeriod([day for _, day in run]) for _, run in runs]
 
 
-def _write_caution(
-    name: str, phone: str, overdue: Sequence[MissingPeriod], awaited_days: Iterable[date], *, since: date
-) -> Caution | None:
+def _write_caution(name: str, phone: str, gaps: _Gaps, *, since: date) -> Caution | None:
     """Return the caution about the days from ``since`` on. A period that began earlier is named in full."""
-    recent = [missing for missing in overdue if missing.days[-1] >= since]
+    recent = [missing for missing in gaps.overdue if missing.days[-1] >= since]
     named_periods = [missing.period for missing in recent]
-    awaited = _join(day for day in awaited_days if day >= since and not is_within(day, named_periods))
+    awaited = _group_into_runs(day for day in gaps.awaited_days if day >= since and not is_within(day, named_periods))
     sentences = []
     if recent:
         sentences += [

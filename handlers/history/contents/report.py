@@ -19,14 +19,8 @@ from handlers.history.contents.fills import build_fill_line, is_for_animal
 from handlers.history.contents.indicators import build_indicators, build_thresholds, describe_assessment, report_policy
 from handlers.history.contents.missing_days import check_reported_days
 from handlers.history.contents.oversight import load_accesses, posted_alerts
-from handlers.history.contents.people import (
-    adjust_reporting_dates,
-    build_identities,
-    build_prescribers,
-    describe_pharmacies,
-    load_owners,
-    reported_patient,
-)
+from handlers.history.contents.people import build_identities, build_prescribers, reported_patient
+from handlers.history.contents.pharmacies import adjust_reporting_dates, describe_pharmacies, load_owners
 from handlers.history.contents.supplies import Dispensed, PatientFills, load_patient_fills
 from handlers.history.contents.visibility import TREATMENT_PROGRAM_NOTICE, select_visible_fills
 from handlers.operations.held_fills import find_held_fills
@@ -114,10 +108,14 @@ class _RiskAssessment:
     policy: Policy
     """The policy whose thresholds were applied."""
     results: Sequence[RuleAssessment]
-    """One result for each rule, in the order of ``_RULES``. It is empty unless the reader is clinical."""
+    """One result for each rule that applies. It is empty unless the reader is clinical."""
     gaps: Sequence[Caution]
     """The reasons why the patient may have fills that were not assessed."""
     is_animal: bool
+
+    def get_result(self, rule: Rule) -> RuleAssessment:
+        """Return the result of a rule that was assessed."""
+        return next(result for result in self.results if result.rule == rule)
 
 
 async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, *, now: datetime) -> HistoryReport:
@@ -151,15 +149,20 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
     if is_clinical and not risk.is_animal:
         updates["summary"] = report.summary.model_copy(update=_summarize_doses(request, risk, today))
         updates["facts"] = await _collect_facts(tx, request, report, fills, risk)
-    if request.audience in ("patient", "administrator"):
-        # This lists who has accessed the patient's records.
-        updates["access"] = await load_accesses(
-            tx, request.people, policy, is_for_patient=request.audience == "patient"
-        )
-    if request.audience == "administrator":
-        # These are the alerts that users have posted about the patient.
-        updates["alerts"] = await posted_alerts(tx, request.people, policy)
+    updates |= await _load_oversight_fields(tx, request, policy)
     return report.model_copy(update=updates)
+
+
+async def _load_oversight_fields(tx: Transaction, request: ReportRequest, policy: Policy) -> dict[str, object]:
+    """Return who has accessed the patient's records, and the alerts that users have posted, for those who may see them."""
+    if request.audience == "patient":
+        return {"access": await load_accesses(tx, request.people, policy, is_for_patient=True)}
+    if request.audience == "administrator":
+        return {
+            "access": await load_accesses(tx, request.people, policy, is_for_patient=False),
+            "alerts": await posted_alerts(tx, request.people, policy),
+        }
+    return {}
 
 
 async def _load_visible_fills(tx: Transaction, request: ReportRequest, policy: Policy, today: date) -> PatientFills:
@@ -179,6 +182,7 @@ async def _load_visible_fills(tx: Transaction, request: ReportRequest, policy: P
     history = await load_fills(rows=request.records)
     in_period = await select_visible_fills(tx, history.supplies, request.audience)
     if is_investigator and len(in_period) < len(history.supplies):
+        # A hidden fill can move the dates of the supplies after it, which would reveal it. So the others are built again.
         in_period = list((await load_fills(rows=[fill.row for fill in in_period])).supplies)
     earlier = history.earlier
     if earlier:
@@ -238,7 +242,8 @@ def _build_indicator_fields(
 
 def _summarize_doses(request: ReportRequest, risk: _RiskAssessment, today: date) -> Mapping[str, object]:
     """Return the clinical fields of the summary. A period in the past lacks fills that may be active today."""
-    _, overlap_result, mme_result = risk.results
+    overlap_result = risk.get_result("opioid_with_benzodiazepine")
+    mme_result = risk.get_result("daily_mme")
     includes_today = request.period.to_on >= today
     may_have_unassessed_supply = any(supply.may_end_on >= today for supply in mme_result.unassessed)
     active_mme = sum_daily_mme(risk.supplies, today)
@@ -254,9 +259,8 @@ async def _collect_facts(
     tx: Transaction, request: ReportRequest, report: HistoryReport, fills: Sequence[Dispensed], risk: _RiskAssessment
 ) -> tuple[Fact, ...]:
     """Return the clinical observations that no indicator covers, such as the use of several sedatives at once."""
-    _, _, mme_result = risk.results
     observations = facts.find_drug_combinations(fills, report.fills, risk.span)
-    observations += facts.about_dose(mme_result, risk.span, risk.policy.alert_daily_mme)
+    observations += facts.about_dose(risk.get_result("daily_mme"), risk.span, risk.policy.alert_daily_mme)
     if request.audience == "treating":
         observations += await facts.about_animals(tx, _collect_name_variants(request, fills), risk.span)
     return tuple(observations)

@@ -101,22 +101,19 @@ async def load_patient_fills(
     first_day = from_on.isoformat()
     last_day = to_on.isoformat()
     lookback_days = max(LOOKBACK_DAYS, policy.alert_window_days) if with_earlier else 0
-    lookback_start = add_days(first_day, -lookback_days)
+    lookback_start = date.fromisoformat(add_days(first_day, -lookback_days))
 
     loaded: _LoadedRecords | None
     if rows is not None and len(rows) <= _ROWS_MAX:
-        in_range = ((read_patient_record(row), row) for row in rows if lookback_start <= row["filled_on"] <= last_day)
-        loaded = _LoadedRecords(_sort_newest_first(in_range), complete_to=None)
+        loaded = _select_records(rows, lookback_start, to_on)
     else:
-        loaded = await _load_records(tx, patient_ids, born_on, date.fromisoformat(lookback_start), to_on)
+        loaded = await _load_records(tx, patient_ids, born_on, lookback_start, to_on)
+    has_earlier = with_earlier and loaded is not None
     if loaded is None and with_earlier:  # There are too many records, so try the period alone.
         loaded = await _load_records(tx, patient_ids, born_on, from_on, to_on)
-        with_earlier = False
-    if loaded is None:
-        raise _build_too_many_refusal()
-    count_in_period = sum(record.filled_on >= first_day for record, _ in loaded.records)
-    if count_in_period > FILLS_MAX:
-        raise _build_too_many_refusal()
+    if loaded is None or sum(record.filled_on >= first_day for record, _ in loaded.records) > FILLS_MAX:
+        text = f"The search found more than {FILLS_MAX:,} fills. Please select a shorter date range."
+        raise Refuse("too_many_fills", text, field="period")
 
     # Every recent record is kept, because a short period needs the same chain of refills as a year does.
     # An older one is kept only if it may still count on the period's first day.
@@ -131,15 +128,17 @@ async def load_patient_fills(
     programs = await _find_marked_programs(tx, relevant)
     dispensed = _build_fills(attributed, drug_data, programs, today, policy)
     return PatientFills(
-        supplies=dispensed[:count_in_period],
+        supplies=[fill for fill in dispensed if fill.record.filled_on >= first_day],
         complete_to=loaded.complete_to,
-        earlier=dispensed[count_in_period:] if with_earlier else None,
+        earlier=[fill for fill in dispensed if fill.record.filled_on < first_day] if has_earlier else None,
     )
 
 
-def _build_too_many_refusal() -> Refuse:
-    text = f"The search found more than {FILLS_MAX:,} fills. Please select a shorter date range."
-    return Refuse("too_many_fills", text, field="period")
+def _select_records(rows: Iterable[Row], from_on: date, to_on: date) -> _LoadedRecords:
+    """Return the records in a period, from all of the patients' rows."""
+    first_day, last_day = from_on.isoformat(), to_on.isoformat()
+    in_period = ((read_patient_record(row), row) for row in rows if first_day <= row["filled_on"] <= last_day)
+    return _LoadedRecords(_sort_newest_first(in_period), complete_to=None)
 
 
 async def _load_records(
@@ -157,19 +156,8 @@ async def _load_records(
     if len(projected_rows) > _ROWS_MAX:
         return None
 
-    # If the ownership lists single records, the unprojected records of all its patient keys have already been read.
-    # Otherwise they are read now, which takes the birth date of each key.
-    if ownership.records is None:
-        if projected_rows and len(ownership.keys) == 1:
-            sample_rows = projected_rows
-        else:  # Read one row for each spelling of the patient, whatever its date.
-            sample_rows = await fills.load_newest_by_variant(tx, ownership.keys)
-        birth_dates = {
-            read_identity(row).patient_key: row["patient_born_on"] for row in (*sample_rows, *unprojected.rows)
-        }
-        # A patient key does not reveal its birth date, so the reader is told the birth date of each.
-        unprojected.note(birth_dates)
-        await unprojected.read_keys(ownership.keys)
+    if ownership.records is None:  # Otherwise the unprojected records of all its keys have been read already.
+        await _read_unprojected(tx, unprojected, ownership.keys, projected_rows)
 
     first_day = from_on.isoformat()
     last_day = to_on.isoformat()
@@ -177,6 +165,20 @@ async def _load_records(
     records = [(read_patient_record(row), row) for row in (*projected_rows, *unprojected_rows)]
     records_by_key = {record.key: (record, row) for record, row in records if ownership.has(record)}
     return _LoadedRecords(_sort_newest_first(records_by_key.values()), unprojected.complete_to)
+
+
+async def _read_unprojected(
+    tx: Transaction, unprojected: UnprojectedRecords, keys: Collection[str], projected_rows: Sequence[Row]
+) -> None:
+    """Read the unprojected records of these patient keys. They are found by birth date, which a key does not reveal."""
+    if projected_rows and len(keys) == 1:
+        sample_rows = projected_rows
+    else:  # Read one row for each spelling of the patient, whatever its date.
+        sample_rows = await fills.load_newest_by_variant(tx, keys)
+    unprojected.note(
+        {read_identity(row).patient_key: row["patient_born_on"] for row in (*sample_rows, *unprojected.rows)}
+    )
+    await unprojected.read_keys(keys)
 
 
 def _sort_newest_first(records: Iterable[RecordAndRow]) -> list[RecordAndRow]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from handlers.history.contents.people import find_treatment_programs
+from handlers.history.contents.pharmacies import find_treatment_programs
 from handlers.history.contents.supplies import Dispensed, filter_visible_fills
 from handlers.outcomes import Refuse
 from messages.history_report import Audience

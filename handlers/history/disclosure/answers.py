@@ -16,6 +16,7 @@ from joserfc.jwk import ECKey
 from pydantic import JsonValue
 
 from handlers.context import HandlerContext
+from handlers.history.contents.pharmacies import UNNAMED_PREFIX
 from handlers.history.contents.visibility import refuse_treatment_programs
 from handlers.history.disclosure.copies import encrypt_copy, open_copy
 from handlers.history.sealing import read_public_key, seal
@@ -55,14 +56,16 @@ async def store_reply(
 async def store_repeated_reply(
     context: HandlerContext[Any], request: Request, *, is_unchanged: bool = False, report_id: str | None = None
 ) -> Done:
-    """Answer as before, for a message that repeats a request. Only the ``message_id`` is new, unless ``is_unchanged``.
+    """Answer a message that repeats a request with a saved reply.
 
-    That is the request's first report or the one with ``report_id``. If it has no report, it is the last answer.
+    The reply is the one with ``report_id``. Without an ID, it is the first one that has a report, or else the last one. It gets
+    this message's ``message_id``, unless ``is_unchanged`` is set.
     """
     copies = await requests.copies(context.tx, request.request_id)
     if not copies:
         raise Refuse("not_answered", "The results of this request are not available yet.", field="request_id")
-    reply_json = _select_reply(copies, context.programme.report_keys, report_id)
+    keys = context.programme.report_keys
+    reply_json = _open_first_report(copies, keys) if report_id is None else _open_report(copies, keys, report_id)
     saved_reply = json.loads(reply_json)
     if request.audience == "investigator" and context.message.requester == request.requester_id:
         _check_saved_candidates(saved_reply)
@@ -90,17 +93,20 @@ def _check_saved_candidates(reply: Mapping[str, Any]) -> None:
 async def _check_saved_pharmacies(context: HandlerContext[Any], reply: Mapping[str, Any]) -> None:
     """Refuse a saved report with the fills of a pharmacy that was registered as a treatment program only later (rule 98)."""
     pharmacies = reply.get("report", {}).get("pharmacies", ())
-    # A record counts under the first of these numbers that it has. A retail pharmacy may share its NPI with a program.
+    numbers = set(map(_read_pharmacy_number, pharmacies))
+    text = "This saved report is no longer available to law enforcement. Please submit a new request (rule 98)."
+    await refuse_treatment_programs(context.tx, numbers, text, field="request_id")
+
+
+def _read_pharmacy_number(pharmacy: Mapping[str, str]) -> str:
+    """Return the number under which a saved report's pharmacy has its records. A retail one may share its NPI with a program."""
     # An unregistered pharmacy that has reported no details has its number only in its name.
-    numbers = {
+    return (
         pharmacy.get("dea")
         or pharmacy.get("npi")
         or pharmacy.get("ncpdp")
-        or pharmacy["name"].removeprefix("Pharmacy ")
-        for pharmacy in pharmacies
-    }
-    text = "This saved report is no longer available to law enforcement. Please submit a new request (rule 98)."
-    await refuse_treatment_programs(context.tx, numbers, text, field="request_id")
+        or pharmacy["name"].removeprefix(UNNAMED_PREFIX)
+    )
 
 
 async def stored_answers(context: HandlerContext[Any], request: Request) -> list[dict[str, Any]]:
@@ -112,30 +118,35 @@ async def stored_answers(context: HandlerContext[Any], request: Request) -> list
     return replies
 
 
-def _select_reply(copies: Sequence[ReportCopy], keys: Mapping[str, bytes], report_id: str | None) -> str:
-    """Return the reply with this report. Without an ID, return the first reply with any report, or else the last reply.
+def _open_first_report(copies: Sequence[ReportCopy], keys: Mapping[str, bytes]) -> str:
+    """Return the first reply that has a report, or else the last reply.
 
-    A copy that cannot be decrypted may be the requested one, so no other reply is returned in its place.
+    A copy that cannot be decrypted may have the first report, so no later reply is returned in its place.
     """
     reply_json = ""
-    refusal = None
     for copy in copies:
         try:
-            # This decrypts the copy. It raises ``Misconfigured`` if the copy was erased, or its key is missing or wrong.
             reply_json = open_copy(copy, keys)
         except Misconfigured:
-            refusal = _explain_unreadable_copy(copy)
-            if report_id is None:
-                raise refusal from None
+            raise _explain_unreadable_copy(copy) from None
+        if json.loads(reply_json).get("report"):
+            break
+    return reply_json
+
+
+def _open_report(copies: Sequence[ReportCopy], keys: Mapping[str, bytes], report_id: str) -> str:
+    """Return the reply that has this report."""
+    refusal = Refuse("report_unknown", "This request does not have a report with this ID.", field="report_id")
+    for copy in copies:
+        try:
+            reply_json = open_copy(copy, keys)
+        except Misconfigured:
+            refusal = _explain_unreadable_copy(copy)  # This copy may be the requested one.
             continue
         report = json.loads(reply_json).get("report")
-        if report and report_id in (None, report["report_id"]):
+        if report and report["report_id"] == report_id:
             return reply_json
-    if report_id is not None:
-        raise refusal or Refuse(
-            "report_unknown", "This request does not have a report with this ID.", field="report_id"
-        )
-    return reply_json
+    raise refusal
 
 
 def _explain_unreadable_copy(copy: ReportCopy) -> Refuse:

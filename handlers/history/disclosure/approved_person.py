@@ -36,34 +36,36 @@ def may_be_approved_person(patient: LoadedPatient, criteria: Criteria, animal: A
 
 def _is_variant_of_person(variant: NameVariant, criteria: Criteria) -> bool:
     names = Names.written(criteria.last_name, criteria.first_name)
-    birth_date = _compare_birth_dates(criteria.date_of_birth.isoformat(), variant.born_on)
+    birth_date = _rate_birth_date(criteria.date_of_birth.isoformat(), variant.born_on)
     is_other_sex = {criteria.gender, variant.sex} == {"F", "M"}
     for last, first in ((variant.last, variant.first), (variant.first, variant.last)):  # The fields may be swapped.
-        first_name = _compare_first_names(names.first, first, middle=variant.middle)
+        first_name = _rate_first_name(names.first, first, middle=variant.middle)
         is_sibling = is_other_sex and first_name != "equal"
-        if not is_sibling and _is_enough((_compare_last_names(names.last, last), first_name, birth_date)):
+        if not is_sibling and _is_enough((_rate_last_name(names.last, last), first_name, birth_date)):
             return True
     return False
 
 
 def _is_variant_of_owner(variant: NameVariant, criteria: Criteria, animal: Animal) -> bool:
     """Compare no first name, because an animal's record may have the animal's. The same is true of its birth date."""
-    last_name = _compare_last_names(Names.written(criteria.last_name, criteria.first_name).last, variant.last)
+    last_name = _rate_last_name(Names.written(criteria.last_name, criteria.first_name).last, variant.last)
     birth_dates = [day.isoformat() for day in (criteria.date_of_birth, animal.date_of_birth) if day]
-    return any(_is_enough((last_name, _compare_birth_dates(day, variant.born_on))) for day in birth_dates)
+    return any(_is_enough((last_name, _rate_birth_date(day, variant.born_on))) for day in birth_dates)
 
 
 def _is_enough(fits: Iterable[_Fit]) -> bool:
     differences = [fit for fit in fits if fit != "equal"]
-    return differences == ["loose"] or set(differences) <= {"close"}
+    are_all_close = all(fit == "close" for fit in differences)
+    has_single_loose_value = differences == ["loose"]
+    return are_all_close or has_single_loose_value
 
 
-def _compare_last_names(words: _Words, other: _Words) -> _Fit:
+def _rate_last_name(words: _Words, other: _Words) -> _Fit:
     level = compare_name(prepare_name(words), prepare_name(other))
     return "different" if level in ("initial", "") else _rate_level(level, words, other)
 
 
-def _compare_first_names(words: _Words, other: _Words, *, middle: _Words) -> _Fit:
+def _rate_first_name(words: _Words, other: _Words, *, middle: _Words) -> _Fit:
     level = compare_first_name(prepare_name(words), prepare_name(other))
     if level == "other" and (words == middle or _is_nickname_with_typo(words, other)):
         return "loose"
@@ -83,15 +85,17 @@ def _rate_level(level: str, words: _Words, other: _Words) -> _Fit:
         return "equal"
     if level in ("slip", "nickname"):
         return "close"
+    if level in ("initial", "similar", ""):  # The level is empty if a name is a placeholder.
+        return "loose"
     has_one_typo = differ_by_typo("".join(words), "".join(other))
     if level == "word":  # Garcia fits Garcia Lopez, but Garcia Perez does not.
         is_part = set(words) <= set(other) or set(other) <= set(words)
         return "close" if is_part or has_one_typo else "different"
-    # In a short name, one different letter is a typing error or another name.
-    return "loose" if level != "other" or has_one_typo else "different"
+    # The level is "other". In a short name, one different letter is a typing error or another name.
+    return "loose" if has_one_typo else "different"
 
 
-def _compare_birth_dates(born_on: str, other: str) -> _Fit:
+def _rate_birth_date(born_on: str, other: str) -> _Fit:
     level = compare_birth_dates(born_on, other)
     if level == "equal":
         return "equal"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from handlers.patients.keys import KEY_DIGITS, Person, patient_key
+from handlers.patients.keys import Person, extract_keys, patient_key
 from handlers.patients.lookup import load_patient_lookup
 from handlers.patients.namesakes import parse_records
 from handlers.patients.persons import load_patients_with_unprojected, select_patient_records
@@ -34,24 +34,37 @@ async def find_included_ids(
 
     ``records`` are all of their records. If the caller has not read them, ``born_on`` finds those that await projection.
     """
-    keys = {patient_id[:KEY_DIGITS] for patient_id in patient_ids}
-    if records is not None and _collect_keys(records) <= set(patient_ids):  # This is the usual case.
+    keys = extract_keys(patient_ids)
+    if records is not None and _are_all_under_own_ids(records, patient_ids):  # This is the usual case.
         return set(patient_ids)
     if not await patients.select_merged_or_split(tx, keys):
         return set(patient_ids)
     if records is None:
-        unprojected = UnprojectedRecords(tx)
-        await unprojected.read(born_on)
-        loaded = await load_patients_with_unprojected(unprojected, keys)
-        records = [entry.row for entry in select_patient_records(patient_ids, loaded)]
+        records = await _load_records(tx, patient_ids, born_on)
     lookup = await load_patient_lookup(tx, keys, records)
     included_ids = set(patient_ids)
     for entry in parse_records(records):
-        if lookup.owner_of_entry(entry) in patient_ids:
+        current_id = lookup.owner_of_entry(entry)
+        has_merged_key = entry.key not in keys
+        if current_id in patient_ids:
             included_ids.add(lookup.id_of_entry(entry))
-        elif entry.key not in keys:  # This is one of several namesakes. The bare key would stand for all of them.
+        elif has_merged_key:
+            # The report has this record, but not all of its current ID, so it covers one of several namesakes. The bare key
+            # would stand for all of them.
             included_ids.add(entry.id_by_home)
     return included_ids
+
+
+def _are_all_under_own_ids(records: Sequence[Row], patient_ids: Sequence[str]) -> bool:
+    """Return whether each record's key is one of the IDs. A patient's ID is the key, unless there are merges or namesakes."""
+    return _collect_keys(records) <= set(patient_ids)
+
+
+async def _load_records(tx: Transaction, patient_ids: Sequence[str], born_on: Collection[str]) -> list[Row]:
+    unprojected = UnprojectedRecords(tx)
+    await unprojected.read(born_on)
+    loaded = await load_patients_with_unprojected(unprojected, extract_keys(patient_ids))
+    return [entry.row for entry in select_patient_records(patient_ids, loaded)]
 
 
 async def list_viewed_ids(tx: Transaction, patient_ids: Collection[str]) -> list[str]:

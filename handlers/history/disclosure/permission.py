@@ -114,21 +114,7 @@ async def check_may_copy(context: HandlerContext[HistoryCopyRequested]) -> Asker
 async def check_may_audit(context: HandlerContext[Any]) -> None:
     """Refuse an audit that is not an administrator's, or is of their own searches. Such an attempt is recorded (rule 124)."""
     message = context.message
-    account = await accounts.get(context.tx, message.requester)
-    if account is None or not context.programme.roles.named_or_removed(account.role).is_admin:
-        refusal = Refuse(
-            "not_an_administrator", "Only administrators can audit searches (rule 124).", field="requester"
-        )
-        raise await record_refused_query(context, refusal, message.requester, on_behalf_of=None)
-    # One person may have several accounts, and may audit none of them.
-    if isinstance(message, HistoryUserAudited) and message.account_id in await find_own_account_ids(
-        context, account.email
-    ):
-        refusal = Refuse(
-            "own_account",
-            "You cannot audit your own searches. Please ask another administrator (rule 124).",
-            field="account_id",
-        )
+    if refusal := await _find_auditor_refusal(context):
         raise await record_refused_query(context, refusal, message.requester, on_behalf_of=None)
     if isinstance(message, HistoryPatientAudited):
         _check_patient_details(context)
@@ -137,13 +123,28 @@ async def check_may_audit(context: HandlerContext[Any]) -> None:
     check_can_answer(context)
 
 
+async def _find_auditor_refusal(context: HandlerContext[HistoryPatientAudited | HistoryUserAudited]) -> Refuse | None:
+    """Return why this user may not make this audit, or None."""
+    message = context.message
+    account = await accounts.get(context.tx, message.requester)
+    if account is None or not context.programme.roles.named_or_removed(account.role).is_admin:
+        return Refuse("not_an_administrator", "Only administrators can audit searches (rule 124).", field="requester")
+    if not isinstance(message, HistoryUserAudited):
+        return None
+    # One person may have several accounts, and may audit none of them.
+    if message.account_id in await find_own_account_ids(context, account.email):
+        text = "You cannot audit your own searches. Please ask another administrator (rule 124)."
+        return Refuse("own_account", text, field="account_id")
+    return None
+
+
 async def validate_request(
     context: HandlerContext[Any], last_day: date | None = None, *, days: int = 0, checks_limit: bool = True
 ) -> Period:
-    """Return the days of the report. If the request names none, the report reaches back ``days`` days from its last day.
+    """Check what every request for a report needs, and return the report's period.
 
-    With ``days=0``, the program's default applies. ``last_day``, such as a date of death, is the latest day that the report
-    may include, and defaults to today.
+    If the request names no period, the report reaches back ``days`` days, or else the program's default. ``last_day``, such as
+    a date of death, is the latest day that the report may include, and defaults to today.
 
     Raises:
         Refuse: the period is not possible, the answer would reach nobody, or the user asks too often.
@@ -159,10 +160,10 @@ async def find_search_limit_end(context: HandlerContext[Any]) -> datetime | None
     """Return the first full minute in which the user may search again, or None if the user may search now."""
     requester = context.message.requester
     limit = context.policy.history_searches_max
-    if (
-        await requests.count_recent_searches(context.tx, requester, now=context.now, minutes=_RATE_LIMIT_MINUTES)
-        < limit
-    ):
+    search_count = await requests.count_recent_searches(
+        context.tx, requester, now=context.now, minutes=_RATE_LIMIT_MINUTES
+    )
+    if search_count < limit:
         return None
     window = timedelta(minutes=_RATE_LIMIT_MINUTES)
     search_times = await requests.load_recent_search_times(context.tx, requester, since=context.now - window)

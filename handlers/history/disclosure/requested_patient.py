@@ -115,11 +115,13 @@ async def find_animals_named_alike(search: Search, criteria: Criteria, asker: As
 async def find_patient_for_user(
     context: HandlerContext[HistoryRequested], asker: Asker, request: Request
 ) -> SearchResult:
-    """Search like ``find_patient``, but keep only the prescriber's own patient if the report is required work (rule 105)."""
+    """Search like ``find_patient``, but keep only the patient who is on the prescriber's own list, if there is one (rule 105).
+
+    That list has the due reviews and the clinical alerts. A report from it is *required*, and exempt from the search limit.
+    """
     found = await find_patient(context, asker, request)
     listed_id = context.message.patient_id
-    # Additional names are searches for anybody, so a listed patient among them does not lift the limit.
-    if asker.sees != "treating" or request.animal or request.other_names or not (found.certain or listed_id):
+    if not _may_be_required(asker, request) or not (found.certain or listed_id):
         return found
     required = await find_required_matches(
         context, asker, found.search, found.matches, certain=found.certain, listed_id=listed_id
@@ -128,6 +130,11 @@ async def find_patient_for_user(
         return found
     is_one_patient = len(required) == 1 or required == found.certain
     return SearchResult(found.search, required, certain=required if is_one_patient else (), is_required=True)
+
+
+def _may_be_required(asker: Asker, request: Request) -> bool:
+    """Return whether a clinician searches for one person. With additional names, a search could be for anybody."""
+    return asker.sees == "treating" and not request.animal and not request.other_names
 
 
 def read_searched_names(request: Request) -> list[Criteria]:

@@ -75,7 +75,8 @@ async def _warn_of_missing_npi(context: HandlerContext[Any], asker: Asker) -> Re
     """Return the warning, if it applies. With a suffix, the review is complete for the records that have that suffix."""
     if not await _is_npi_missing(context, asker):
         return None
-    return _NPI_MISSING.model_copy(update={"is_complete": any(await _load_numbers(context, asker))})
+    has_suffixed_number = any(await _load_numbers(context, asker))
+    return _NPI_MISSING.model_copy(update={"is_complete": has_suffixed_number})
 
 
 async def assess_search_without_report(context: HandlerContext[Any], asker: Asker) -> ReviewStatus | None:
@@ -99,23 +100,43 @@ async def assess_report(
     still_due = await _find_other_due_reviews(context, asker, search, shared_ids, patient_ids) or None
     own_ids = []
     for shared_id in sorted(shared_ids):
-        own_namesakes = await find_own_namesakes(context, search, shared_id, numbers)
-        if not own_namesakes or not own_namesakes.isdisjoint(patient_ids):
+        if await _shows_own_patient(context, search, shared_id, numbers, patient_ids):
             own_ids.append(shared_id)
         elif await load_running_treatments(context, [shared_id], numbers):
             status = _OTHER_PATIENT.model_copy(update={"still_due": still_due})
             return ReportReview(status, is_withheld=True)  # It would postpone the namesake's review.
+    status = await _describe_review(context, asker, own_ids, numbers)
+    viewed_alerts = await _list_unviewed_alerts(context, own_ids, numbers)
+    return ReportReview(status.model_copy(update={"still_due": still_due}), viewed_alerts=viewed_alerts)
+
+
+async def _shows_own_patient(
+    context: HandlerContext[Any], search: Search, shared_id: str, numbers: Numbers, patient_ids: Sequence[str]
+) -> bool:
+    """Return False if namesakes share an ID, and the prescriber's fills are only those of one who is not in the report."""
+    own_namesakes = await find_own_namesakes(context, search, shared_id, numbers)
+    return not own_namesakes or not own_namesakes.isdisjoint(patient_ids)
+
+
+async def _describe_review(
+    context: HandlerContext[Any], asker: Asker, own_ids: Sequence[str], numbers: Numbers
+) -> ReviewStatus:
+    """Return whether today's review is complete, how long it lasts, and when the next one is due."""
     next_due_on = await _find_next_due_date(context, own_ids, numbers)
     status = await _warn_of_missing_npi(context, asker) or ReviewStatus(is_complete=True)
     covers_until = context.today + timedelta(days=context.policy.review_window_days) if status.is_complete else None
-    status = status.model_copy(
-        update={"covers_until": covers_until, "next_due_on": next_due_on, "still_due": still_due}
-    )
-    viewed_alerts = []
+    return status.model_copy(update={"covers_until": covers_until, "next_due_on": next_due_on})
+
+
+async def _list_unviewed_alerts(
+    context: HandlerContext[Any], own_ids: Sequence[str], numbers: Numbers
+) -> list[tuple[str, str]]:
+    """Return the pairs of patient ID and prescriber number that have clinical alerts which the prescriber has not yet seen."""
+    alerts = []
     for patient_id in own_ids:
         unaware = await work_lists.list_prescribers_with_unviewed_alerts(context.tx, patient_id)
-        viewed_alerts += [(patient_id, number) for number in numbers if number in unaware]
-    return ReportReview(status, viewed_alerts=viewed_alerts)
+        alerts += [(patient_id, number) for number in numbers if number in unaware]
+    return alerts
 
 
 async def _find_other_due_reviews(
@@ -132,8 +153,7 @@ async def _find_other_due_reviews(
         for shared_id in sorted(shared_ids):
             if not await has_due_review(context, shared_id, numbers):
                 continue
-            own_namesakes = await find_own_namesakes(context, search, shared_id, numbers)
-            if not own_namesakes or not own_namesakes.isdisjoint(patient_ids):
+            if await _shows_own_patient(context, search, shared_id, numbers, patient_ids):
                 due.append(
                     OtherDueReview(supervisor_id=link.supervisor_id, supervisor_name=link.name, patient_id=shared_id)
                 )

@@ -6,12 +6,13 @@ administrator who approves the request, or makes the copy, is told instead, and 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from handlers.context import AnyContext
 from handlers.history.disclosure.requested_patient import find_approved_patient
 from handlers.patients.candidates import LISTED_MAX
+from handlers.patients.matches import Match
 from handlers.patients.persons import LoadedPatient
 from handlers.patients.search import Search
 from messages.history import Animal, Criteria
@@ -49,18 +50,28 @@ async def check_approval(context: AnyContext, request: Request) -> SplitWarning:
     criteria = Criteria.model_validate_json(request.criteria)
     animal = Animal.model_validate_json(request.animal) if request.animal else None
     offered = await find_approved_patient(Search(context.tx), criteria, animal)
-    exact = [match for match in offered if match.is_exact]
-    # The first search has forgotten the hidden records, which may be what links two spellings.
+    # That search has dropped the hidden records. They may be what links two spellings, so a new search reads them again.
     search = Search(context.tx)
     pairs = []
-    for match in exact if len(exact) == 1 else offered[:LISTED_MAX]:
+    for match in _select_obtainable(offered):
         birth_dates = {criteria.date_of_birth.isoformat(), match.identity.born_on}
         pairs += await _find_pairs(search, match.patient_id, birth_dates)
+    return await _propose_and_warn(context, await _drop_hidden_pairs(context, pairs), _APPROVAL_WARNING)
+
+
+def _select_obtainable(offered: Sequence[Match]) -> Sequence[Match]:
+    """Return the patients whose report the investigator could get: the only exact match, or else anyone on the list."""
+    exact = [match for match in offered if match.is_exact]
+    return exact if len(exact) == 1 else offered[:LISTED_MAX]
+
+
+async def _drop_hidden_pairs(context: AnyContext, pairs: Sequence[_Pair]) -> list[_Pair]:
+    """Drop each pair whose other patient has only a treatment program's fills, which would add nothing to the report."""
     numbers = {entry.row["dispenser"] for pair in pairs for entry in pair.other.entries}
-    visible = numbers - await number_holders.find_treatment_numbers(context.tx, numbers) if numbers else set()
-    # A record that has only a treatment program's fills would add nothing to the report.
-    pairs = [pair for pair in pairs if any(entry.row["dispenser"] in visible for entry in pair.other.entries)]
-    return await _build_warning(context, pairs, _APPROVAL_WARNING)
+    if not numbers:
+        return []
+    hidden_numbers = await number_holders.find_treatment_numbers(context.tx, numbers)
+    return [pair for pair in pairs if any(entry.row["dispenser"] not in hidden_numbers for entry in pair.other.entries)]
 
 
 async def check_copy(
@@ -69,7 +80,7 @@ async def check_copy(
     """Return the warning about a patient's copy that combines these patients."""
     pairs = [pair for patient_id in patient_ids for pair in await _find_pairs(search, patient_id, birth_dates)]
     left_out = [pair for pair in pairs if {pair.other.patient_id, pair.other.decided_id}.isdisjoint(patient_ids)]
-    return await _build_warning(context, left_out, _COPY_WARNING)
+    return await _propose_and_warn(context, left_out, _COPY_WARNING)
 
 
 async def _find_pairs(search: Search, patient_id: str, birth_dates: Iterable[str]) -> list[_Pair]:
@@ -80,7 +91,8 @@ async def _find_pairs(search: Search, patient_id: str, birth_dates: Iterable[str
     return [_Pair(patient, other) for other in others] if patient else []
 
 
-async def _build_warning(context: AnyContext, pairs: Collection[_Pair], text: str) -> SplitWarning:
+async def _propose_and_warn(context: AnyContext, pairs: Collection[_Pair], text: str) -> SplitWarning:
+    """Make sure that the administrator has a possible match to decide for each pair, and return the warning about them."""
     if not pairs:
         return SplitWarning()
     numbers: set[int] = set()

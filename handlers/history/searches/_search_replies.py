@@ -30,9 +30,9 @@ from handlers.history.searches._candidates import (
     serialize_candidates,
 )
 from handlers.history.searches.searched_names import (
-    count_searched_names,
     find_names_without_fills,
-    remember_searched_names,
+    record_reviews_of_names,
+    store_prescriber_spellings,
 )
 from handlers.outcomes import Done
 from handlers.patients.candidates import LISTED_MAX
@@ -62,7 +62,7 @@ async def reply_to_search(context: HandlerContext[Any], asker: Asker, request: R
     search, matches = result.search, result.matches
     await _propose_namesakes(context, search, matches)
     if not request.animal:
-        await remember_searched_names(context, asker, read_searched_names(request))
+        await store_prescriber_spellings(context, asker, read_searched_names(request))
     if result.certain:
         patient_ids = [match.patient_id for match in result.certain]
         return await answer_with_report(context, asker, request, search, patient_ids)
@@ -157,7 +157,7 @@ async def _count_names_beside_report(
     names = read_searched_names(request)
     matches = await search.find_by_names(names, animal=None)
     if search.is_complete:
-        await count_searched_names(context, asker, await find_names_without_fills(search, names, matches))
+        await record_reviews_of_names(context, asker, await find_names_without_fills(search, names, matches))
 
 
 async def _count_search_without_patient(
@@ -167,7 +167,7 @@ async def _count_search_without_patient(
     if not search.is_complete:  # The patient may be in the records that were not searched.
         return
     if await find_names_without_fills(search, names, matches) == names:
-        await count_searched_names(context, asker, names)
+        await record_reviews_of_names(context, asker, names)
 
 
 async def _answer_without_report(

@@ -34,8 +34,10 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
     if request is None or investigator is None:
         raise _NOT_PENDING
     occasion = request.request_id
-    # All workers read this queue, so a take-back can overtake its approval. It then denies the request, and the approval fails.
-    if message.takes_back and request.state != "received":
+    # All workers read this queue, so a take-back can overtake its approval. Every take-back is also a denial, so it then
+    # denies the pending request, and the approval fails.
+    is_pending = request.state == "received"
+    if message.takes_back and not is_pending:
         await _take_back(context, request)
         occasion = f"{request.request_id}:taken back"
     else:
@@ -56,7 +58,7 @@ async def _decide(context: HandlerContext[HistoryRequestDecided], request: Reque
         raise _NOT_PENDING
     # The administrator may approve a period other than the requested one.
     period = message.period or Period(from_on=request.from_on, to_on=request.to_on)
-    if request.subject and message.decision == "approve":
+    if _is_for_activity_report(request) and message.decision == "approve":
         await approve_subject(context, request, period)
     await requests.decide(
         context.tx,
@@ -64,7 +66,7 @@ async def _decide(context: HandlerContext[HistoryRequestDecided], request: Reque
         "approved" if message.decision == "approve" else "denied",
         period,
         by=message.administrator,
-        reason=request.reason,
+        reason=request.reason,  # The investigator's reason stays. The administrator's is stored beside it below.
         # This is the last day on which the investigator can collect the report.
         collect_until=context.today + timedelta(days=context.policy.history_collect_days),
         now=context.now,
@@ -89,20 +91,30 @@ async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
     validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     request = await require_own_request(context)  # Refuses a request that another user made.
     actor, access_level = await load_report_reader(context, message.requester, on_behalf_of=None)
-    # The last page of an activity report can be collected again, in case its reply was lost.
-    is_repeat = request.state == "collected" and bool(request.subject and message.page)
-    is_open = request.state in _COLLECTED_FROM or is_repeat
-    if not is_open or request.collect_until is None or context.today > request.collect_until:
-        raise Refuse("not_approved", f"{_explain_unavailable(request, context.today)} (rule 97).", field="request_id")
+    _require_collectable(request, context.today, page=message.page)
     # The approval is for an investigator's report, even if the user's role has changed since.
     if access_level != "investigator":
         raise Refuse("not_approved", "This report was approved for another role (rule 97).", field="requester")
     asker = Asker(actor, access_level, Period(from_on=request.from_on, to_on=request.to_on))
-    if request.subject:
+    if _is_for_activity_report(request):
         return await collect_page(context, asker, request)
     if message.page not in (None, 1):
         raise Refuse("report_unknown", "A patient report has only one page.", field="page")
     return await search_and_reply(context, asker, request)
+
+
+def _is_for_activity_report(request: Request) -> bool:
+    """Return whether a request is about a prescriber or a pharmacy, and not about a patient."""
+    return bool(request.subject)
+
+
+def _require_collectable(request: Request, today: date, *, page: int | None) -> None:
+    # The last page of an activity report can be collected again, in case its reply was lost.
+    is_repeat = request.state == "collected" and _is_for_activity_report(request) and bool(page)
+    is_open = request.state in _COLLECTED_FROM or is_repeat
+    is_in_time = request.collect_until is not None and today <= request.collect_until
+    if not (is_open and is_in_time):
+        raise Refuse("not_approved", f"{_explain_unavailable(request, today)} (rule 97).", field="request_id")
 
 
 def _explain_unavailable(request: Request, today: date) -> str:
@@ -112,7 +124,8 @@ def _explain_unavailable(request: Request, today: date) -> str:
     is_late = request.collect_until is not None and today > request.collect_until
     if request.state == "collected":
         text = "The status of this request is collected. To see the report again, open the saved report"
-        return f"{text}, or send the number of a page, such as page: 1" if request.subject and not is_late else text
+        has_pages = _is_for_activity_report(request) and not is_late
+        return f"{text}, or send the number of a page, such as page: 1" if has_pages else text
     if request.collect_until and is_late and request.state != "denied":
         return (
             f"This approval has expired. The last day to retrieve the report was {format_date(request.collect_until)}"

@@ -12,7 +12,8 @@ from datetime import date, datetime, timedelta
 from itertools import product
 from typing import Final, NamedTuple
 
-from handlers.history.contents.people import build_identities, build_prescribers, load_pharmacies, reported_patient
+from handlers.history.contents.people import build_identities, build_prescribers, reported_patient
+from handlers.history.contents.pharmacies import load_pharmacies
 from handlers.history.contents.supplies import Dispensed, load_patient_fills
 from handlers.outcomes import Refuse
 from handlers.patients.keys import hash_id_suffix

@@ -37,14 +37,16 @@ async def _is_merged_into(search: Search, criteria: Criteria, patient_ids: Colle
     return any(owner in patient_ids for owner in owners.values())
 
 
-async def remember_searched_names(context: HandlerContext[Any], asker: Asker, names: Iterable[Criteria]) -> None:
+async def store_prescriber_spellings(context: HandlerContext[Any], asker: Asker, names: Iterable[Criteria]) -> None:
     """Store a prescriber's spellings, because the pharmacy's may differ slightly (rule 107)."""
     if await is_for_prescriber(context, asker):
-        people = [Person(name.last_name, name.first_name, name.date_of_birth.isoformat(), "", "") for name in names]
+        people = [
+            Person(name.last_name, name.first_name, name.date_of_birth.isoformat(), gender="", zip="") for name in names
+        ]
         await record_searched_names(context, people)
 
 
-async def count_searched_names(context: HandlerContext[Any], asker: Asker, names: Iterable[Criteria]) -> None:
+async def record_reviews_of_names(context: HandlerContext[Any], asker: Asker, names: Iterable[Criteria]) -> None:
     """Store a review of each name. It counts as soon as a pharmacy reports the first fill under that name."""
     keys: list[str] = []
     for criteria in names:

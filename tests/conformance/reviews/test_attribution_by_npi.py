@@ -215,7 +215,9 @@ async def test_a_fill_under_a_hospital_number_shows_that_the_prescriber_treats_t
 
     async def find_treated(tx):
         (looks,) = [page async for page in requests.page_accesses(tx, since=office.now - timedelta(days=1))]
-        return await TreatmentChecker(DigestContext(tx=tx, programme=office.programme, now=office.now)).among(looks)
+        return await TreatmentChecker(DigestContext(tx=tx, programme=office.programme, now=office.now)).select_treated(
+            looks
+        )
 
     assert bool(await office.store.read(find_treated)) is is_treating
 
