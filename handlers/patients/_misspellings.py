@@ -7,7 +7,7 @@ Kathrine is a correction, but Brandon for Brendan is one only if both records ha
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Final, NamedTuple
+from typing import Final
 
 from handlers.patients._key_changes import KeyChange
 from handlers.patients.model import PROBABLE_BITS, ComparisonResult, NameVariant, ValueFrequencies, compare
@@ -18,18 +18,6 @@ from store.contract import Transaction
 
 _MISSPELLED_LEVELS: Final = frozenset({"equal", "word", "nickname", "slip"})
 """The names agree, share a word, are nicknames, or have one typing error. Merely "similar" names suggest twins."""
-
-
-class _Levels(NamedTuple):
-    """How well each field of two records agrees, in the words of ``comparison_levels.py``."""
-
-    last_name: str
-    first_name: str
-    birth_date: str
-    sex: str
-    middle_name: str
-    suffix: str
-    identity_number: str
 
 
 async def load_frequencies(tx: Transaction, entries: Collection[ParsedRecord]) -> ValueFrequencies:
@@ -61,7 +49,7 @@ def _is_misspelling(verdict: ComparisonResult) -> bool:
     """Return whether two records probably describe one person, and do not differ as those of twins do."""
     if _has_conflicting_traits(verdict) or not verdict.is_probable:
         return False
-    levels = _Levels(*verdict.levels)
+    levels = verdict.field_levels
     if levels.identity_number == "equal":
         return True
     differences = [
@@ -75,7 +63,7 @@ def _is_misspelling(verdict: ComparisonResult) -> bool:
 
 def _may_be_several_misspellings(verdict: ComparisonResult) -> bool:
     """Return whether two records that differ in several fields are neither strangers, twins, nor parent and child."""
-    levels = _Levels(*verdict.levels)
+    levels = verdict.field_levels
     has_other_last_name = levels.last_name not in _MISSPELLED_LEVELS
     has_other_birth_date = levels.birth_date not in ("equal", "slip")
     are_strangers = verdict.stranger < PROBABLE_BITS or (has_other_last_name and has_other_birth_date)
@@ -87,5 +75,5 @@ def _may_be_several_misspellings(verdict: ComparisonResult) -> bool:
 
 def _has_conflicting_traits(verdict: ComparisonResult) -> bool:
     """Return whether the middle names, suffixes or identity numbers differ, even if only by a typing error."""
-    has_typo_in_middle_name = _Levels(*verdict.levels).middle_name == "slip"
+    has_typo_in_middle_name = verdict.field_levels.middle_name == "slip"
     return verdict.is_contradicted or has_typo_in_middle_name or "identity number" in verdict.differs

@@ -7,13 +7,14 @@ pending match is checked once, and again when its records change. A match that i
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection, Set
 from datetime import datetime
 from itertools import combinations, product
 from typing import Final, NamedTuple
 
 from handlers.patients.decisions import merge_patients
-from handlers.patients.keys import KEY_DIGITS
+from handlers.patients.keys import extract_keys
 from handlers.patients.merge_rule import load_merge_evidence
 from handlers.patients.model import ValueFrequencies, compare
 from handlers.patients.persons import LoadedPatient, load_patients
@@ -66,15 +67,20 @@ async def apply_check(tx: Transaction, check: MergeCheck, *, audit_keys: AuditKe
     if set(current_ids.values()) != check.patient_ids:
         return  # An administrator has merged one of them meanwhile, so the match is checked again.
     await merge_checks.mark_checked(tx, check.match.no)
-    if not check.patient_ids or await _is_left_to_administrators(tx, check.patient_ids):
-        return
+    if check.patient_ids and not await _is_left_to_administrators(tx, check.patient_ids):
+        await _merge_and_audit(tx, check, audit_keys, now)
+
+
+async def _merge_and_audit(tx: Transaction, check: MergeCheck, audit_keys: AuditKeys, now: datetime) -> None:
     # The patient with the most keys keeps its ID, so that an earlier merge is not moved, and can be undone by itself.
     keys = await patients.load_keys(tx, check.patient_ids)
     target_id = max(sorted(keys), key=lambda patient_id: len(keys[patient_id]))
+    # No message has caused this merge, so the negative of the match's number takes the place of a sequence number.
     decision = Decision(by=SYSTEM, reason=_REASON, now=now, seq=-check.match.no)
     recording_tx = Recording(tx, audit_keys.first)
     await _keep_known_alerts(tx, check.patient_ids)
     await merge_patients(recording_tx, check.patient_ids - {target_id}, target_id, decision)
+    # A later recheck of the merge needs to know which addresses and phone numbers were rare today.
     await merge_checks.mark_merge_checked(tx, check.match.no, check.rare_homes)
     entry = AuditEntry(
         actor="pmp",
@@ -91,16 +97,16 @@ async def _find_group(tx: Transaction, pair: Set[str]) -> list[LoadedPatient]:
     cluster = await _load_cluster(tx, pair)
     if len(pair) < 2 or len(cluster) > _PATIENTS_MAX:
         return []
-    loaded = await load_patients(tx, {patient_id[:KEY_DIGITS] for patient_id in cluster})
+    loaded = await load_patients(tx, extract_keys(cluster))
     people = [person for person in loaded if person.decided_id in cluster and not person.is_animal]
     counts = ValueFrequencies()
     await load_value_frequencies(tx, (variant for person in people for variant in person.forms), counts)
 
     group = _collect_same_people(pair, people, counts)
     group_ids = frozenset(person.patient_id for person in group)
-    # An ID with a suffix belongs to one of several namesakes, so it is never among these plain keys.
-    has_plain_ids = pair <= group_ids and all(len(patient_id) == KEY_DIGITS for patient_id in group_ids)
-    return group if has_plain_ids else []
+    # A namesake's ID has a suffix after the key, and differs from the ID in the pair.
+    has_namesake = not pair <= group_ids or extract_keys(group_ids) != group_ids
+    return [] if has_namesake else group
 
 
 def _collect_same_people(
@@ -108,8 +114,12 @@ def _collect_same_people(
 ) -> list[LoadedPatient]:
     """Return a pair with everyone who is the same as one of them, directly or through others."""
     group = [person for person in people if person.decided_id in pair]
-    for member in group:  # This also visits the members that it appends.
-        group += [person for person in people if person not in group and _are_same(member, person, counts)]
+    unvisited = deque(group)
+    while unvisited:
+        member = unvisited.popleft()
+        same_people = [person for person in people if person not in group and _are_same(member, person, counts)]
+        group += same_people
+        unvisited += same_people
     return group
 
 
@@ -131,7 +141,7 @@ async def _load_cluster(tx: Transaction, patient_ids: Set[str]) -> set[str]:
 async def _is_left_to_administrators(tx: Transaction, patient_ids: Collection[str]) -> bool:
     """Return whether an administrator has separated one of these patients or declined two of them, or must decide a mix-up."""
     unmerged_ids = {key for keys in (await patients.load_keys(tx, patient_ids)).values() for key in keys}
-    keys = unmerged_ids | {unmerged_id[:KEY_DIGITS] for unmerged_id in unmerged_ids}
+    keys = unmerged_ids | extract_keys(unmerged_ids)
     decisions = await patients.load_decisions(tx, keys)
     if any(decision.act in _SEPARATING_ACTS and not decision.is_automatic for decision in decisions):
         return True

@@ -1,4 +1,4 @@
-"""Handle decisions to merge, split and separate patients, and the posting and withdrawal of patient alerts (rule 28).
+"""Handle decisions to merge, split and separate patients (rules 117 to 119).
 
 No decision loses data. A changed patient is flagged so that their treatments are recounted.
 """
@@ -13,11 +13,9 @@ from pydantic import JsonValue
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.keys import split_patient_id
-from handlers.patients.lookup import load_patient_lookup, resolve_patient
+from handlers.patients.lookup import load_patient_lookup
 from handlers.registry import handles
 from messages.patient import (
-    PatientAlertPosted,
-    PatientAlertWithdrawn,
     PatientMerged,
     PatientMergeDeclined,
     PatientMergeUndone,
@@ -27,7 +25,7 @@ from messages.patient import (
     PatientToldApart,
 )
 from store.contract import Transaction
-from store.patients import identities, merge_checks, patients, posted_alerts, proposals
+from store.patients import identities, merge_checks, patients, proposals
 from store.patients.patients import Decision
 from store.patients.proposals import Proposal, State
 from store.reviews import corrections, treatments
@@ -54,9 +52,8 @@ async def merged(context: HandlerContext[PatientMerged]) -> Done:
     # The system may have been faster. The merge then becomes the administrator's, so that the system never undoes it.
     await proposals.confirm_merges(context.tx, {message.patient_id, *message.same_as}, _build_decision(context))
     target_id = await patients.find_patient_id(context.tx, message.patient_id)
-    source_ids = {await patients.find_patient_id(context.tx, patient_id) for patient_id in message.same_as} - {
-        target_id
-    }
+    current_ids = {await patients.find_patient_id(context.tx, patient_id) for patient_id in message.same_as}
+    source_ids = current_ids - {target_id}
     if not source_ids:
         return Done({"patient_id": target_id, "merged": 0})
     key_count, proposal_number = await merge_patients(context.tx, source_ids, target_id, _build_decision(context))
@@ -123,23 +120,33 @@ async def merge_declined(context: HandlerContext[PatientMergeDeclined]) -> Done:
             f"This possible match {_STATE_TEXTS[proposal.state]} and is no longer pending.",
             field="proposal",
         )
-    proposed_ids = [patient_id for patient_id in (proposal.patient_id, proposal.other_id) if patient_id]
-    persons = [await patients.find_patient_id(context.tx, patient_id) for patient_id in proposed_ids]
-    keys = await patients.load_keys(context.tx, persons)
-    proposal_numbers = {proposal.no}
-    if not proposal.is_mix:  # A possible mix-up has only one patient ID.
-        person, other_person = persons
-        related = await proposals.load_by_key_pairs(context.tx, keys[person], keys[other_person])
-        proposal_numbers.update(other.no for other in related)
-    for number in proposal_numbers:
-        await proposals.decide(context.tx, number, "declined", _build_decision(context))
+    decline = _close_mix_up if proposal.is_mix else _decline_match
+    affected_keys = await decline(context, proposal)
     # For alerts, the records of namesakes now count together, and those of two patients no longer do.
-    affected_keys = [key for person in persons for key in keys[person]]
-    if not proposal.is_mix:
-        await corrections.drop_between(context.tx, affected_keys)
     await treatments.mark_for_recount(context.tx, affected_keys)
-    await merge_checks.request_check(context.tx, affected_keys)
+    await merge_checks.request_check(context.tx, affected_keys)  # The proposal may have prevented an automatic merge.
     return DONE
+
+
+async def _close_mix_up(context: HandlerContext[PatientMergeDeclined], mix_up: Proposal) -> list[str]:
+    """Keep the records as one patient, and return that patient's keys."""
+    patient_id = await patients.find_patient_id(context.tx, mix_up.patient_id)
+    keys = await patients.load_keys(context.tx, [patient_id])
+    await proposals.decide(context.tx, mix_up.no, "declined", _build_decision(context))
+    return [*keys[patient_id]]
+
+
+async def _decline_match(context: HandlerContext[PatientMergeDeclined], match: Proposal) -> list[str]:
+    """Decline every possible match between two patients, and return the keys of both."""
+    patient_id = await patients.find_patient_id(context.tx, match.patient_id)
+    other_id = await patients.find_patient_id(context.tx, match.other_id)
+    keys = await patients.load_keys(context.tx, [patient_id, other_id])
+    related = await proposals.load_by_key_pairs(context.tx, keys[patient_id], keys[other_id])
+    for number in {match.no, *(proposal.no for proposal in related)}:
+        await proposals.decide(context.tx, number, "declined", _build_decision(context))
+    both_keys = [*keys[patient_id], *keys[other_id]]
+    await corrections.drop_between(context.tx, both_keys)
+    return both_keys
 
 
 @handles(PatientMixReopened)
@@ -177,11 +184,12 @@ async def told_apart(context: HandlerContext[PatientToldApart]) -> Done:
     The answer names those whose records the projection has read by now.
     """
     key = context.message.patient_id
-    await _check_not_merged(context, context.message)
+    await patients.lock_decisions(context.tx)
+    await _check_not_merged(context.tx, key)
     # This returns False if the key is already separated.
     if not await patients.split_key(context.tx, key, _build_decision(context)):
         raise Refuse("told_apart", "The records under this patient ID have already been separated.", field="patient_id")
-    await _queue_recount(context, key, mix_up_state="told_apart")
+    await _reassess_key(context, key, mix_up_state="told_apart")
     # The lookup says which of the separated people each record now belongs to.
     lookup = await load_patient_lookup(context.tx, [key])
     records = await treatments.load_patient_records(context.tx, {key: 0})  # Starting from month 0 selects them all.
@@ -194,14 +202,15 @@ async def told_apart(context: HandlerContext[PatientToldApart]) -> Done:
 async def rejoined(context: HandlerContext[PatientRejoined]) -> Done:
     """Assign all records of a key to one person again."""
     key = context.message.patient_id
-    await _check_not_merged(context, context.message)
+    await patients.lock_decisions(context.tx)
+    await _check_not_merged(context.tx, key)
     if not await patients.rejoin(context.tx, key, _build_decision(context)):
         raise Refuse("not_told_apart", "The records under this patient ID have not been separated.", field="patient_id")
-    await _queue_recount(context, key, mix_up_state="declined")
+    await _reassess_key(context, key, mix_up_state="declined")
     return Done({"patient_id": key})
 
 
-async def _queue_recount(context: HandlerContext[Any], key: str, mix_up_state: State) -> None:
+async def _reassess_key(context: HandlerContext[Any], key: str, mix_up_state: State) -> None:
     """Count the records of a key again, and compare its persons with others again.
 
     The open proposals about the key end, and its possible mix-up, if it has one, gets ``mix_up_state``.
@@ -211,10 +220,9 @@ async def _queue_recount(context: HandlerContext[Any], key: str, mix_up_state: S
     await identities.compare_again(context.tx, key)
 
 
-async def _check_not_merged(context: HandlerContext[Any], message: PatientToldApart | PatientRejoined) -> None:
+async def _check_not_merged(tx: Transaction, key: str) -> None:
     """Refuse a key with merged keys. They must be split off first."""
-    await patients.lock_decisions(context.tx)
-    if merged_with := await patients.merged_keys(context.tx, message.patient_id):
+    if merged_with := await patients.merged_keys(tx, key):
         text = f"Undo this patient's merges first. These patient IDs were merged with this patient: {' '.join(merged_with)}."
         raise Refuse("merged", text, field="patient_id")
 
@@ -234,35 +242,3 @@ async def _check_ids_are_unambiguous(context: HandlerContext[PatientMerged], ids
             )
         if suffix and not is_separated:
             raise Refuse("not_told_apart", f"The records under patient ID {key} have not been separated.", field=field)
-
-
-@handles(PatientAlertPosted)
-async def alert_posted(context: HandlerContext[PatientAlertPosted]) -> Done:
-    """Store the alert with its author. Only the administrators see it, in their digest (rule 28)."""
-    message = context.message
-    patient = await resolve_patient(context.tx, message.patient)
-    is_new = await posted_alerts.post(
-        context.tx, message, patient_key=patient.key, part=patient.part, now=context.now, seq=context.seq
-    )
-    if not is_new:
-        raise Refuse("alert_exists", "A patient alert with this ID has already been posted.", field="alert_id")
-    return DONE
-
-
-@handles(PatientAlertWithdrawn)
-async def alert_withdrawn(context: HandlerContext[PatientAlertWithdrawn]) -> Done:
-    """Withdraw an alert, but keep it in the store. Its author and every administrator may do this (rule 28)."""
-    message = context.message
-    alert = await posted_alerts.get(context.tx, message.alert_id)
-    if alert is None:
-        raise Refuse("alert_unknown", "There is no patient alert with this ID.", field="alert_id")
-    if message.administrator is None and message.author != alert.author_id:
-        raise Refuse(
-            "not_the_author",
-            "Only the author or an administrator can withdraw a patient alert (rule 28).",
-            field="author",
-        )
-    withdrawn_by = message.administrator or alert.author_id
-    if not await posted_alerts.withdraw(context.tx, message.alert_id, by=withdrawn_by, now=context.now):
-        raise Refuse("alert_withdrawn", "This patient alert has already been withdrawn.", field="alert_id")
-    return DONE

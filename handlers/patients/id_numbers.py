@@ -35,13 +35,14 @@ class NewHolders(NamedTuple):
 async def find_new_holders(tx: Transaction, entries: Iterable[ParsedRecord]) -> NewHolders:
     """Return the holders in these records that must still be stored."""
     seen = {(_hash_number(number), entry.key) for entry in entries for number in entry.traits.numbers}
-    holders = await _load_holders(tx, {hashed for hashed, _key in seen})
+    holders = await _load_holders(tx, {number_hash for number_hash, _key in seen})
     new = NewHolders(set(), set())
-    for hashed, key in sorted(seen):
-        if key not in holders[hashed] and len(holders[hashed]) <= _HOLDERS_MAX:
-            new.blocking_keys.add(BlockingKey(clue=hashed, holder=key, zip=""))
-            new.earlier_keys.update(holders[hashed])
-            holders[hashed].add(key)
+    for number_hash, patient_key in sorted(seen):
+        holder_keys = holders[number_hash]
+        if patient_key not in holder_keys and len(holder_keys) <= _HOLDERS_MAX:
+            new.blocking_keys.add(BlockingKey(clue=number_hash, holder=patient_key, zip=""))
+            new.earlier_keys.update(holder_keys)
+            holder_keys.add(patient_key)
     return new
 
 
@@ -61,35 +62,44 @@ async def _find_filler_numbers(tx: Transaction, variants: Collection[NameVariant
     holders = await _load_holders(tx, hashes.values())
     birth_dates = {text for variant in variants for text in _spell_birth_date(variant.born_on)}
     fillers = set()
-    for number, hashed in hashes.items():
-        is_obvious = number.text in birth_dates or len(holders[hashed]) > _HOLDERS_MAX
-        if is_obvious or await _is_shared_by_strangers(tx, hashed, holders[hashed], variants):
+    for number, number_hash in hashes.items():
+        is_obvious = number.text in birth_dates or len(holders[number_hash]) > _HOLDERS_MAX
+        if is_obvious or await _is_shared_by_strangers(tx, number_hash, holders[number_hash], variants):
             fillers.add(number)
     return fillers
 
 
 async def _is_shared_by_strangers(
-    tx: Transaction, hashed: str, holder_keys: set[str], own_variants: Collection[NameVariant]
+    tx: Transaction, number_hash: str, holder_keys: set[str], own_variants: Collection[NameVariant]
 ) -> bool:
     """Return whether the current records of several unrelated adults have a number. A child's may have a parent's."""
     other_keys = holder_keys - {variant.key for variant in own_variants}
     if len(other_keys) <= _STRANGERS_MAX:
         return False
     entries = parse_distinct_records(await fills.load_all_by_patient_keys(tx, other_keys))
-    others = {entry.form for entry in entries if hashed in map(_hash_number, entry.traits.numbers)}
+    others = {entry.form for entry in entries if number_hash in map(_hash_number, entry.traits.numbers)}
+    return len(_list_unrelated_adults(others, own_variants)) > _STRANGERS_MAX
+
+
+def _list_unrelated_adults(variants: Iterable[NameVariant], own_variants: Collection[NameVariant]) -> list[NameVariant]:
+    """Return one adult from each family other than the patient's own."""
     strangers: list[NameVariant] = []
-    for other in sorted(others):
-        if not other.is_child and not any(_are_related(other, known) for known in (*own_variants, *strangers)):
-            strangers.append(other)
-    return len(strangers) > _STRANGERS_MAX
+    for variant in sorted(variants):
+        if not variant.is_child and not any(_are_related(variant, known) for known in (*own_variants, *strangers)):
+            strangers.append(variant)
+    return strangers
 
 
 def _are_related(variant: NameVariant, other: NameVariant) -> bool:
     """Return whether two records may describe one person, or members of one family."""
+    if variant.key == other.key:
+        return True
     verdict = compare(variant, other, ValueFrequencies())
-    last, first, birth, *_ = verdict.levels
+    levels = verdict.field_levels
+    has_related_last_name = levels.last_name != "other"
     shares_home = "phone" in verdict.agrees or {"street", "ZIP code"} <= set(verdict.agrees)
-    return variant.key == other.key or (last != "other" and (shares_home or first == birth == "equal"))
+    may_be_same_person = levels.first_name == levels.birth_date == "equal"
+    return has_related_last_name and (shares_home or may_be_same_person)
 
 
 def _spell_birth_date(born_on: str) -> set[str]:

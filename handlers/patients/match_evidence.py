@@ -13,7 +13,7 @@ from itertools import product
 from typing import Final
 
 from handlers.patients.blocking_keys import KeyAndZip
-from handlers.patients.keys import KEY_DIGITS, Person, patient_key, short_zip
+from handlers.patients.keys import Person, extract_keys, patient_key, short_zip
 from handlers.patients.model import NameVariant, ValueFrequencies, compare_patients
 from handlers.patients.namesakes import ParsedRecord, select_distinct_records
 from handlers.patients.persons import load_patients
@@ -28,6 +28,7 @@ from store.reviews.spans import Span
 
 CHOSEN_BY_USER: Final = "chosen as one patient"
 """The beginning of the evidence that a user added both patients to one report."""
+_NO_MESSAGE_SEQ: Final = 0
 _REASON: Final = "The records that suggested this match were corrected or voided."
 
 
@@ -43,14 +44,13 @@ async def update_outdated_matches(tx: Transaction, matches: Iterable[Proposal], 
     """End the open matches, and open the ended ones. Their patients' alerts are then counted separately, or together."""
     for match in matches:
         if match.state == "open":
-            await proposals.end_match(tx, match.no, Decision(by=SYSTEM, reason=_REASON, now=now, seq=0))
+            await proposals.end_match(tx, match.no, Decision(by=SYSTEM, reason=_REASON, now=now, seq=_NO_MESSAGE_SEQ))
         else:
             await proposals.reopen_ended(tx, match.no, now=now)
         current_ids = await patients.find_patient_ids(tx, [match.patient_id, match.other_id])
         await treatments.mark_for_recount(tx, set(current_ids.values()))
-        await merge_checks.request_check(
-            tx, current_ids.values()
-        )  # This match may have kept another from being merged.
+        # This match may have kept another from being merged.
+        await merge_checks.request_check(tx, current_ids.values())
 
 
 async def find_changed_matches(tx: Transaction, span: Span, new_people: Collection[KeyAndZip]) -> Sequence[Proposal]:
@@ -72,17 +72,30 @@ async def _load_matches(tx: Transaction, people: Collection[KeyAndZip], state: p
 
 async def is_supported(tx: Transaction, match: Proposal) -> bool:
     """Return whether these are still two patients with records, and there is still a reason to take them for one person."""
-    current_ids = set((await patients.find_patient_ids(tx, [match.patient_id, match.other_id])).values())
-    records_by_patient: dict[str, list[ParsedRecord]] = defaultdict(list)
-    for patient in await load_patients(tx, {patient_id[:KEY_DIGITS] for patient_id in current_ids}):
-        if patient.decided_id in current_ids and not patient.is_animal:
-            records_by_patient[patient.decided_id] += patient.entries
+    records_by_patient = await _load_records_by_patient(tx, match)
     if len(records_by_patient) < 2:
         return False
     records, other_records = records_by_patient.values()
     is_chosen = any(fact.startswith(CHOSEN_BY_USER) for fact in match.evidence)
     if is_chosen or _list_prescriptions(records) & _list_prescriptions(other_records):
         return True
+    return await _are_probably_same(tx, records, other_records)
+
+
+async def _load_records_by_patient(tx: Transaction, match: Proposal) -> dict[str, list[ParsedRecord]]:
+    """Return the records of a match's patients by current ID. The records of namesakes who share an ID stay together."""
+    current_ids = set((await patients.find_patient_ids(tx, [match.patient_id, match.other_id])).values())
+    records_by_patient: dict[str, list[ParsedRecord]] = defaultdict(list)
+    for patient in await load_patients(tx, extract_keys(current_ids)):
+        if patient.decided_id in current_ids and not patient.is_animal:
+            records_by_patient[patient.decided_id] += patient.entries
+    return records_by_patient
+
+
+async def _are_probably_same(
+    tx: Transaction, records: Iterable[ParsedRecord], other_records: Iterable[ParsedRecord]
+) -> bool:
+    """Return whether the matching model would propose the match today."""
     people, others = _group_variants(records), _group_variants(other_records)
     counts = ValueFrequencies()
     await load_value_frequencies(tx, (variant for variants in (*people, *others) for variant in variants), counts)

@@ -8,7 +8,7 @@ from typing import Final
 
 from handlers.patients.model import ComparisonResult, Likeness
 from handlers.patients.names import parse_generation, repair_encoding
-from handlers.patients.namesakes import read_animal_name, select_distinct_records
+from handlers.patients.namesakes import ParsedRecord, read_animal_name, select_distinct_records
 from handlers.patients.persons import LoadedPatient
 from messages.history_report import ListedPerson
 from store.patients.identities import Identity
@@ -58,26 +58,28 @@ class Match:
 
 def build_match(patient: LoadedPatient, identity: Identity, score: float, *, is_exact: bool) -> Match:
     """Return the patient as a match, under the spelling ``identity``."""
-    # The entries are the patient's records, oldest first. Their ``traits`` have the words of the middle name and the suffix as a
-    # number (``generation``), and ``original`` reads a submitted field.
     newest = patient.entries[-1]
-    # A suffix such as Jr. may be the only difference between two people in a list, so add it to the name.
-    if newest.traits.generation and not parse_generation(identity.last_name):
-        suffix = newest.original(_NAME_SUFFIX).upper()
-        identity = identity._replace(last_name=f"{identity.last_name} {suffix}".strip())
-    # This keeps one record for each distinct set of patient details, as they were submitted.
-    distinct_entries = select_distinct_records(reversed(patient.entries))
-    with_longest_middle = max(distinct_entries, key=lambda entry: len("".join(entry.traits.middle)))
-    middle_name = ""
-    if with_longest_middle.traits.middle:
-        # ``repair_encoding`` corrects text that was stored in the wrong character set.
-        middle_name = repair_encoding(with_longest_middle.original(_MIDDLE_NAME)).upper()
     return Match(
         patient_id=patient.patient_id,
-        identity=identity,
+        identity=_add_suffix(identity, newest),
         points=score,
         is_exact=is_exact,
         town=repair_encoding(newest.original(_CITY)),
-        middle_name=middle_name,
+        middle_name=_choose_middle_name(patient),
         animal_name=read_animal_name(newest.row["species"], newest.original),
     )
+
+
+def _add_suffix(identity: Identity, record: ParsedRecord) -> Identity:
+    """Add a record's suffix, such as Jr., to the last name. It may be the only difference between two people in a list."""
+    if not record.traits.generation or parse_generation(identity.last_name):
+        return identity
+    suffix = record.original(_NAME_SUFFIX).upper()
+    return identity._replace(last_name=f"{identity.last_name} {suffix}".strip())
+
+
+def _choose_middle_name(patient: LoadedPatient) -> str:
+    """Return the longest middle name in a patient's records, because many have only an initial. It may be empty."""
+    newest_first = select_distinct_records(reversed(patient.entries))
+    record = max(newest_first, key=lambda entry: len("".join(entry.traits.middle)))
+    return repair_encoding(record.original(_MIDDLE_NAME)).upper() if record.traits.middle else ""

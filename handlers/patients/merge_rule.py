@@ -61,6 +61,7 @@ class MergeEvidence:
 
     def treat_as_rare(self, hashes: Collection[str]) -> None:
         """Let these addresses and phone numbers count, however many patients have them by now."""
+        # A value that no patient key has gets the highest weight.
         self.counts.keys_with |= {home: 0 for hashed, home in self.list_homes().items() if hashed in hashes}
 
     def list_variants(self, keys: Iterable[str]) -> list[NameVariant]:
@@ -91,9 +92,12 @@ class MergeEvidence:
     def _have_one_last_name(self, key: str, other_key: str) -> bool:
         """Return whether both last names are at most one letter from one spelling in the records, which may be their own."""
         return any(
-            all(any(map(_is_within_one_letter, self._compare_keys(middle_key, own))) for own in (key, other_key))
-            for middle_key in self.variants_by_key
+            self._has_near_spelling(key, reference_key) and self._has_near_spelling(other_key, reference_key)
+            for reference_key in self.variants_by_key
         )
+
+    def _has_near_spelling(self, key: str, reference_key: str) -> bool:
+        return any(map(_is_within_one_letter, self._compare_keys(reference_key, key)))
 
     def _has_namesakes(self, key: str) -> bool:
         pairs = combinations(self.list_variants([key]), 2)
@@ -131,22 +135,21 @@ def _may_be_pet(entry: ParsedRecord) -> bool:
 
 def _suggests_relatives(verdict: ComparisonResult) -> bool:
     """Return whether two records differ as those of twins or cousins with one first name do, however slightly."""
-    _last, _first, birth, _sex, middle, _suffix, _number = verdict.levels
+    levels = verdict.field_levels
     variant, other = verdict.forms
-    has_other_details = middle in ("slip", "other") or variant.generation != other.generation
-    return birth != "equal" or has_other_details or "identity number" in verdict.differs
+    has_other_details = levels.middle_name in ("slip", "other") or variant.generation != other.generation
+    return levels.birth_date != "equal" or has_other_details or "identity number" in verdict.differs
 
 
 def _is_confirmed(verdict: ComparisonResult) -> bool:
     """Return whether two records are "same", and also share an adult's identity number or a household."""
-    *_, number = verdict.levels
-    has_shared_detail = number == "equal" or verdict.home_bits >= _HOUSEHOLD_BITS
+    has_shared_detail = verdict.field_levels.identity_number == "equal" or verdict.home_bits >= _HOUSEHOLD_BITS
     return verdict.likeness == "same" and has_shared_detail
 
 
 def _is_within_one_letter(verdict: ComparisonResult) -> bool:
     """Return whether the last names are equal, or differ by one letter and in no digit."""
-    last, *_ = verdict.levels
+    level = verdict.field_levels.last_name  # A "slip" is one typing error, which may also be two swapped letters.
     name, other = ("".join(variant.last) for variant in verdict.forms)
     has_same_digits = [*filter(str.isdigit, name)] == [*filter(str.isdigit, other)]
-    return last == "equal" or (last == "slip" and has_same_digits and levenshtein_distance(name, other) == 1)
+    return level == "equal" or (level == "slip" and has_same_digits and levenshtein_distance(name, other) == 1)

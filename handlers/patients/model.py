@@ -196,6 +196,18 @@ class ValueFrequencies:
         return _UNIQUE_HOME_BITS - log2(max(key_count, _FAMILY_SIZE))
 
 
+class FieldLevels(NamedTuple):
+    """How well each field of two records agrees, in the words of ``comparison_levels.py``."""
+
+    last_name: str
+    first_name: str
+    birth_date: str
+    sex: str
+    middle_name: str
+    suffix: str
+    identity_number: str
+
+
 class ComparisonResult(NamedTuple):
     """The result of comparing two name variants."""
 
@@ -209,6 +221,11 @@ class ComparisonResult(NamedTuple):
     """How much of ``stranger`` comes from the street, ZIP code and phone number."""
     forms: tuple[NameVariant, NameVariant]
     """The two variants, in the order in which they were passed."""
+
+    @property
+    def field_levels(self) -> FieldLevels:
+        """Return ``levels`` by name. That field is a plain tuple, because one is built for every candidate of a search."""
+        return FieldLevels(*self.levels)
 
     @property
     def bits(self) -> float:

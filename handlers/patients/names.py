@@ -33,9 +33,15 @@ _SOUND_LETTERS: Final = 6
 _GARBLED: Final = re.compile(r"[\x80-\x9f]|[\xc2-\xc5\xc8\xe1][\xa0-\xbf]")
 """What Windows-1252 and UTF-8 look like if they were read as Latin-1."""
 _ELIDED: Final = re.compile(
-    rf"(?<![^\s-])([odlnm])['’‘ʼ`´]?[\s-]+(?!(?:{'|'.join(sorted(SUFFIXES))})\b)(?=(\w)\w)", re.IGNORECASE
+    rf"""
+    (?<![^\s-]) (?P<prefix>[odlnm]) ['’‘ʼ`´]?  # A word of one letter, without a period,
+    [\s-]+                                     # is followed by a gap
+    (?!(?:{"|".join(sorted(SUFFIXES))})\b)     # and by a word that is no suffix
+    (?=(?P<next_letter>\w)\w)                  # and has at least two letters.
+    """,
+    re.IGNORECASE | re.VERBOSE,
 )
-"""A single letter without a period, and the first letter of the word behind it, which is no suffix."""
+"""A single letter that may belong to the next word, as in O BRIEN."""
 _ELIDED_BEFORE: Final = {"l": "aeiouyh", "n": "dgjktz", "m": "bp"}
 """L'Heureux, N'Diaye, M'Baye. Before another letter, these are initials. O and D stand before any letter."""
 
@@ -54,9 +60,9 @@ def surname(text: str) -> str:
 
 def _joined(match: re.Match[str]) -> str:
     """Return the single letter without the gap after it if it belongs to the next word. An initial stays as it is."""
-    prefix, next_letter = match[1], match[2]
+    prefix, next_letter = match["prefix"], match["next_letter"]
     allowed_letters = _ELIDED_BEFORE.get(prefix.lower())
-    is_prefix = allowed_letters is None or "".join(_words(next_letter))[:1] in allowed_letters
+    is_prefix = allowed_letters is None or "".join(_split_words(next_letter))[:1] in allowed_letters
     return prefix if is_prefix else match[0]
 
 
@@ -70,19 +76,29 @@ def name_words(text: str) -> tuple[str, ...]:
 @lru_cache(maxsize=16_384)  # the same names again and again
 def main_words(text: str) -> tuple[str, ...]:
     """Return the words of a name like ``name_words``, but repair nothing."""
-    words = _words(text)
+    words = _split_words(text)
+    if not words:  # The text has only punctuation.
+        return (" ".join(text.split()).casefold(),)
+    # A name that consists of suffixes, or of initials, keeps them.
     without_suffixes = [word for word in words if word not in SUFFIXES] or words
-    full_words = [
-        word for index, word in enumerate(without_suffixes) if len(word) > 1 or (index == 0 and word in _PARTICLES)
-    ]
-    if len(full_words) > 1 and full_words[0] in _PARTICLES:
-        full_words[:2] = ["".join(full_words[:2])]
-    return tuple(full_words or without_suffixes) or (" ".join(text.split()).casefold(),)
+    return tuple(_join_particle(_drop_initials(without_suffixes)) or without_suffixes)
+
+
+def _drop_initials(words: list[str]) -> list[str]:
+    """Return the words without those of one letter, except for a leading particle."""
+    return [word for index, word in enumerate(words) if len(word) > 1 or (index == 0 and word in _PARTICLES)]
+
+
+def _join_particle(words: list[str]) -> list[str]:
+    """Return the words with a leading particle joined to the next one, so that O Brien equals O'Brien."""
+    if len(words) > 1 and words[0] in _PARTICLES:
+        return [words[0] + words[1], *words[2:]]
+    return words
 
 
 def all_words(text: str) -> tuple[str, ...]:
     """Return the words of a name without case and accents. Initials and suffixes stay."""
-    return tuple(_words(repair_encoding(text)))
+    return tuple(_split_words(repair_encoding(text)))
 
 
 def letters_of(text: str) -> str:
@@ -93,7 +109,7 @@ def letters_of(text: str) -> str:
 @lru_cache(maxsize=1024)
 def parse_generation(name: str) -> int:
     """Return what the suffix behind a name says: 1 for Sr., 2 for Jr., and so on; 0 without one."""
-    return max((_GENERATIONS.get(word, 0) for word in _words(name)[1:]), default=0)
+    return max((_GENERATIONS.get(word, 0) for word in _split_words(name)[1:]), default=0)
 
 
 def encode_name_sounds(last_name: str, first_name: str) -> str:
@@ -108,7 +124,8 @@ def encode_sound(name: str) -> str:
     return nysiis(name_words(name)[0])[:_SOUND_LETTERS]
 
 
-def _words(text: str) -> list[str]:
+def _split_words(text: str) -> list[str]:
+    """Split a text into words without case, accents and apostrophes. This does not repair its encoding."""
     plain = unicodedata.normalize("NFKD", text.casefold().translate(_APOSTROPHES)).translate(_LETTERS)
     bare = "".join(letter for letter in plain if not unicodedata.combining(letter))
     return "".join(letter if letter.isalnum() else " " for letter in bare).split()

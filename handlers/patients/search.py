@@ -22,14 +22,15 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Final
+from typing import Final, NamedTuple
 
+from handlers.patients._animal_search import load_animal_candidates, match_animal
 from handlers.patients.candidates import Candidates, best_first, collect_identities
 from handlers.patients.comparison_levels import middle_names_conflict
 from handlers.patients.hints import Hints
 from handlers.patients.keys import KEY_DIGITS, hash_id_suffix, short_zip
 from handlers.patients.matches import Match, build_match
-from handlers.patients.matching import POINTS_MIN, Names, PatientQuery, is_exact_match, score_animal
+from handlers.patients.matching import Names, PatientQuery, is_exact_match
 from handlers.patients.model import LISTED_BITS, ComparisonResult, NameVariant, compare
 from handlers.patients.name_variants import build_index_variant, build_name_variant
 from handlers.patients.names import parse_generation
@@ -48,7 +49,16 @@ _MIDDLE_NAME_BITS: Final = 5
 """The most that a middle name in the query can add to a candidate's score. The index has no middle names."""
 
 _ScoredIdentity = tuple[bool, float, Identity]
-"""Whether an index entry matches the query exactly, its score, and the entry."""
+"""Whether an index entry matches the query exactly, its score, and the entry. A plain tuple is faster, and there are hundreds."""
+
+
+class _RankedVariant(NamedTuple):
+    """How well a name variant fits the query. The best one sorts last, and the variant itself breaks every tie."""
+
+    is_exact: bool
+    score: float
+    variant: NameVariant
+    verdict: ComparisonResult
 
 
 @dataclass(slots=True)
@@ -134,25 +144,23 @@ class Search:
 
         matches = []
         for patient, variants in people:
-            exact, verdict, identity = self._choose_best_variant(query, query_variant, variants)
-            score = verdict.stranger
-            if exact or score >= LISTED_BITS:
+            best = self._choose_best_variant(query, query_variant, variants)
+            if best.is_exact or best.score >= LISTED_BITS:
                 has_zip = not query.zip or any(query.zip == variant.zip for variant in variants)
-                exact = exact and has_zip and _is_unambiguous_match(query_variant.middle, patient)
-                match = build_match(patient, identity, score, is_exact=exact)
-                matches.append(replace(match, verdict=verdict))
+                is_exact = best.is_exact and has_zip and _is_unambiguous_match(query_variant.middle, patient)
+                match = build_match(patient, variants[best.variant], best.score, is_exact=is_exact)
+                matches.append(replace(match, verdict=best.verdict))
         return matches
 
     def _choose_best_variant(
         self, query: PatientQuery, query_variant: NameVariant, variants: Mapping[NameVariant, Identity]
-    ) -> tuple[bool, ComparisonResult, Identity]:
-        """Return whether a patient's best name variant is exact, its comparison result, and its index entry."""
+    ) -> _RankedVariant:
+        """Return the one of a patient's name variants that fits the query best."""
         ranked = []
         for variant, identity in variants.items():
             verdict = compare(query_variant, variant, self._candidates.counts)
-            ranked.append((is_exact_match(query, identity), verdict.stranger, variant, verdict))
-        exact, _score, variant, verdict = max(ranked)  # The variants are distinct, so they break every tie.
-        return exact, verdict, variants[variant]
+            ranked.append(_RankedVariant(is_exact_match(query, identity), verdict.stranger, variant, verdict))
+        return max(ranked)
 
     async def _find_merge_targets(self, scored: Sequence[_ScoredIdentity], matches: Sequence[Match]) -> list[Match]:
         """Return the patients who were merged with an exact index entry that no longer has any fills of its own."""
@@ -176,24 +184,11 @@ class Search:
         return targets
 
     async def animals(self, owner: Criteria, animal: Animal) -> list[Match]:
-        """Return the animals that match. Sex and ZIP code exclude none.
-
-        A record may have the first name and birth date of either the owner or the animal, so every combination is tried.
-        """
-        birth_dates = sorted({day.isoformat() for day in (owner.date_of_birth, animal.date_of_birth) if day})
-        first_names = [name for name in (owner.first_name, animal.name) if name]
-        queries = []
-        identities: set[Identity] = set()
-        for first_name in first_names:
-            for born_on in birth_dates:
-                queries.append(PatientQuery(Names.written(owner.last_name, first_name), born_on))
-                identities |= await self._candidates.find(owner.last_name, first_name, born_on, animals=True)
-
-        await self._candidates.load_matching_animals(identities, queries)
-
+        """Return the animals that match. Sex and ZIP code exclude none."""
+        queries = await load_animal_candidates(self._candidates, owner, animal)
         matches = []
         for patient in self.known.values():
-            if patient.is_animal and (match := _match_animal(patient, queries, animal)):
+            if patient.is_animal and (match := match_animal(patient, queries, animal)):
                 matches.append(match)
         return _sort_matches(matches)
 
@@ -243,7 +238,6 @@ class Search:
         if not (_is_person_with_own_key(first) and _is_person_with_own_key(second)):
             return False
         counts = self._candidates.counts
-        # ``forms`` are a patient's name variants.
         verdicts = [compare(variant, other, counts) for variant in first.forms for other in second.forms]
         return _show_same_person(verdicts)
 
@@ -263,22 +257,6 @@ def _build_query_variant(criteria: Criteria, query: PatientQuery) -> NameVariant
     return variant._replace(middle=middle, generation=parse_generation(criteria.last_name))
 
 
-def _match_animal(patient: LoadedPatient, queries: Sequence[PatientQuery], requested: Animal) -> Match | None:
-    """Return an animal's best match with any of the queries, or None if it is too dissimilar to list."""
-    animal_name = patient.entries[0].traits.animal
-    scored = []
-    for identity in collect_identities(patient.entries):
-        with_animal_name = identity._replace(first_name=animal_name or identity.first_name)
-        for spelling in (identity, with_animal_name):
-            scored += [(is_exact_match(query, spelling), score_animal(query, spelling), identity) for query in queries]
-    exact, score, identity = max(scored)
-    if not exact and score < POINTS_MIN:
-        return None
-    recorded_name = animal_name or identity.first_name
-    has_requested_name = not requested.name or middle_words(requested.name) == middle_words(recorded_name)
-    return build_match(patient, identity, score, is_exact=exact and has_requested_name)
-
-
 def _sort_matches(matches: Iterable[Match]) -> list[Match]:
     """Return the exact matches first, and then the others by descending score."""
     return sorted(
@@ -289,7 +267,6 @@ def _sort_matches(matches: Iterable[Match]) -> list[Match]:
 def _collect_searchable_variants(entries: Iterable[ParsedRecord]) -> Mapping[NameVariant, Identity]:
     """Return each record's name variant and index entry, without street and phone, which a query does not have."""
     distinct = {}
-    # ``select_distinct_records`` keeps one record for each distinct set of patient details, as they were submitted.
     for entry in select_distinct_records(entries):
         last_name, first_name, born_on, gender, zip_code, _species = read_fill_patient(entry.row)
         distinct[last_name, first_name, born_on, gender, zip_code, entry.traits] = entry

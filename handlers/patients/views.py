@@ -30,35 +30,48 @@ _NO_RECORDS: Final = ("", "")
 
 
 async def record_view(tx: Transaction, view: View, patient_ids: Iterable[str], *, now: datetime, seq: int) -> None:
-    """Record that the viewer saw each of these patients. Each entry has one patient, so that it reveals no other."""
+    """Record that the viewer saw each of these patients. Each entry has one patient, so that it reveals no other.
+
+    Reports, candidates and queries have tables of their own, and all other kinds of view share one. There, a view with
+    ``criteria`` is of a typed name, and is stored under no patient.
+    """
     distinct_ids = list(dict.fromkeys(patient_ids))
     if view.kind == "report":
-        release = Release(
-            request_id=view.request_id,
-            account_id=view.viewer_id,
-            role=view.role,
-            on_behalf_of=view.on_behalf_of,
-            case_number=view.case_number,
-            reason=view.reason,
-        )
-        await releases.insert(tx, release, distinct_ids, now=now, seq=seq)
+        await _record_release(tx, view, distinct_ids, now=now, seq=seq)
     elif view.kind == "candidate":  # The stored request has all other details.
         await searches.log_offers(tx, view.request_id, distinct_ids)
     elif view.kind == "query":
-        for key, suffix in map(split_patient_id, distinct_ids):
-            await reviews.log_query(
-                tx,
-                key,
-                part=suffix,
-                requester_id=view.viewer_id,
-                on_behalf_of=view.on_behalf_of or None,
-                case_number=view.case_number or None,
-                now=now,
-                seq=seq,
-            )
+        await _record_queries(tx, view, distinct_ids, now=now, seq=seq)
+    elif view.criteria:
+        await views.insert(tx, view, [_NO_RECORDS], now=now, seq=seq)
     else:
-        patients = [_NO_RECORDS] if view.criteria else map(split_patient_id, distinct_ids)
-        await views.insert(tx, view, patients, now=now, seq=seq)
+        await views.insert(tx, view, map(split_patient_id, distinct_ids), now=now, seq=seq)
+
+
+async def _record_release(tx: Transaction, view: View, patient_ids: list[str], *, now: datetime, seq: int) -> None:
+    release = Release(
+        request_id=view.request_id,
+        account_id=view.viewer_id,
+        role=view.role,
+        on_behalf_of=view.on_behalf_of,
+        case_number=view.case_number,
+        reason=view.reason,
+    )
+    await releases.insert(tx, release, patient_ids, now=now, seq=seq)
+
+
+async def _record_queries(tx: Transaction, view: View, patient_ids: list[str], *, now: datetime, seq: int) -> None:
+    for key, suffix in map(split_patient_id, patient_ids):
+        await reviews.log_query(
+            tx,
+            key,
+            part=suffix,
+            requester_id=view.viewer_id,
+            on_behalf_of=view.on_behalf_of or None,
+            case_number=view.case_number or None,
+            now=now,
+            seq=seq,
+        )
 
 
 async def record_message_view(
@@ -75,9 +88,9 @@ async def record_listed_persons(context: AnyContext, request: Request, listed: s
     """Record the other persons in a reply. ``listed`` has the request's persons as JSON, and ``numbers`` those in this reply."""
     if not numbers:
         return
-    patient_ids = [
-        patient_id for patient_id, person in json.loads(listed or "[]") if json.loads(person)["no"] in numbers
-    ]
+    # Each entry is a patient ID and that person's description, which is JSON itself.
+    persons = [(patient_id, json.loads(description)) for patient_id, description in json.loads(listed or "[]")]
+    patient_ids = [patient_id for patient_id, person in persons if person["no"] in numbers]
     supervisor_id = request.on_behalf_of if context.message.requester == request.requester_id else ""
     await record_message_view(
         context, "similar", patient_ids, on_behalf_of=supervisor_id, case_number=request.case_number
