@@ -151,7 +151,7 @@ def read_file(body: bytes, now: datetime, policy: Policy, *, is_made_now: bool =
     """
     rules = build_file_rules(policy, now)
     reader = FileReader(body, rules)
-    # A header's time can be ambiguous, for example when the clocks go back. The time of receipt then decides.
+    # A header is ambiguous if it may combine a local date with a time in UTC. The time of receipt then decides.
     made_at = reader.header.made_at(policy.zone, received_at=now) if reader.header and not is_made_now else None
     # A file never counts as created after it was received.
     created_at = format_db_timestamp(min(made_at or now, now))

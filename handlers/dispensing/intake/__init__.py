@@ -9,5 +9,5 @@ warning, and no further guess.
 2. ``_attempts.py`` recognizes a submission that was sent before, and ``repeats.py`` decides what remains to be done for it.
 3. ``_record_runs.py`` stores the records, and ``submitted_days.py`` stores the days that they report.
 4. ``_file_voids.py`` voids a whole transaction, and ``discarded.py`` treats a discarded one as a failed file.
-5. ``contacts.py`` accepts files and zero reports that a pharmacy's contact sends through a portal.
+5. ``contacts.py`` accepts the files that a pharmacy's contact sends through a portal, and ``zero_reports.py`` its zero reports.
 """
