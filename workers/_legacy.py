@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Se
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -30,6 +30,7 @@ from store.operations.flow import SlotCount
 from store.operations.overview import DAY
 from workers.broker.connection import to_envelope
 from workers.broker.delivery_buffer import Delivered
+from workers.cli.bulk_actions import BulkOptions, Selection, _collect_changed, _open_rows, _print_result, apply_to_rows
 from workers.cli.senders.watch import _STATE
 from workers.cli.senders.watched_folder import SETTLED_SECONDS, WatchedFolder
 from workers.command_support.files import prefix_errors_with_path, read_file_bytes
@@ -37,7 +38,9 @@ from workers.consumer.processor import Processor
 from workers.consumer.queue_consumer import QueueConsumer
 from workers.fhir.question import Person
 from workers.infrastructure.process import Watchdog
+from workers.operator_tools.discards import Discarder
 from workers.operator_tools.key_uses import KeyUse, describe_unusable_keys, log
+from workers.operator_tools.operator_actions import Action, ExtraArguments
 from workers.portal.fields import Mistake
 from workers.portal.pasted_names import UNCLEAR_COLUMNS, is_name, read_names
 from workers.recovery._journal_reader import JournalReader
@@ -79,6 +82,35 @@ async def read_entries(
     """Do as ``JournalReader.read_entries``."""
     reader = JournalReader(processor, amqp_url, machine)
     return await reader.read_entries(since, on_message=on_message, on_record=on_record)
+
+
+async def apply_operator_action(
+    action: Action,
+    numbers: Sequence[int],
+    matching: Callable[[Store], Awaitable[Sequence[int]]] | None,
+    *,
+    words: tuple[str, str],
+    has_filters: bool,
+    reason: str,
+    dry_run: bool,
+    json: bool,
+    extra: ExtraArguments = lambda _: {},
+    build_discarder: Callable[[Store], Discarder] | None = None,
+) -> tuple[int, Sequence[int]]:
+    """Do as ``apply_to_rows`` or ``discard_dead_letters``. Return the exit code and the numbers of the changed rows."""
+    participle, skipped_key = words
+    action = replace(action, participle=participle, skipped_key=skipped_key)
+    selection = Selection(numbers=numbers, find_matching=matching, has_filters=has_filters)
+    options = BulkOptions(reason=reason, dry_run=dry_run, json=json)
+    if build_discarder is None:
+        result = await apply_to_rows(action, selection, options, extra)
+        return result.exit_code, result.changed
+    async with _open_rows(selection, options) as rows:
+        discarder = build_discarder(rows.store)
+        outcomes = discarder.perform(rows.numbers, rows.decision)
+        result = rows.build_result(await _collect_changed(action, outcomes, total=len(rows.numbers), quiet=json))
+    _print_result(action, result, options, discarder.audience)
+    return result.exit_code, result.changed
 
 
 def new_files(folder: Path, now: float) -> Iterator[Path]:
