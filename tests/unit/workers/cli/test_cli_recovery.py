@@ -151,7 +151,7 @@ def recovered(site, pmp, monkeypatch):
     monkeypatch.setenv("PMP_SPEAKS_FOR", '{"chain": []}')
     monkeypatch.setenv("PMP_SUBMITTERS", '{"chain": "reports@example.org"}')
     monkeypatch.setattr("workers.recovery._journal_reader.JournalReader.read_batches", no_journal)
-    for module in ("workers.cli.operators.recover", "workers.startup.process"):
+    for module in ("workers.cli.operators.recover", "workers.cli.operators._reprocessing", "workers.startup.process"):
         monkeypatch.setattr(f"{module}.now", lambda: CREATED + timedelta(hours=4))
     code, out, _ = pmp("recover", "--json")
     assert (code, [one["code"] for one in json.loads(out)["findings"]]) == (1, ["no_journal"])
