@@ -85,6 +85,7 @@ class CheckpointTracker:
         """Flag the queue once, so that patient reports can warn that they are incomplete."""
         if not self._is_held:
             await self._intake.processor.store.write(lambda tx: unprocessed.flag_held(tx, self._queue, checked_at))
+            self._checkpoint = None  # A standby's may be weeks old, and must not replace the reader's.
             self._stored_checkpoint = None  # The next checkpoint ends the hold, so it must be stored without delay.
             self._is_held = True
 

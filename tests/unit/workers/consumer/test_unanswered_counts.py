@@ -99,6 +99,23 @@ async def test_a_queue_can_be_empty_again_after_it_was_read(worker, sign_of_a_re
     assert await worker.count_paused(5, 0) == (True, True)
 
 
+async def test_a_standby_does_not_store_the_checkpoint_of_an_earlier_pause_again(worker):
+    async def resume():
+        await worker.operate(paused.resume)
+        worker.consumer.pause(is_paused=False)
+        await worker.consumer._store_checkpoint()
+
+    await worker.operate(paused.pause)
+    assert await worker.count_paused(120, 0) == (True, True)
+    await resume()
+    worker.now = readers_checkpoint = START + timedelta(days=20)
+    await worker.store.write(lambda tx: unprocessed.set_watermark(tx, QUEUE, readers_checkpoint))
+    await worker.operate(paused.pause)
+    await worker.count_paused(5, 41)
+    await resume()
+    assert await worker.store.read(unprocessed.load_watermarks) == {QUEUE: readers_checkpoint}
+
+
 @pytest.mark.parametrize(("consumers", "expected"), [(0, None), (1, START)])
 async def test_a_subscribed_reader_believes_a_zero_only_with_a_consumer(worker, monkeypatch, consumers, expected):
     monkeypatch.setattr(_watermarks, "_COUNT_SECONDS", 0)
