@@ -34,7 +34,7 @@ Read the main modules in this order:
 2. ``credentials.py`` receives statuses, ``precedence.py`` decides which one counts, ``validity.py`` decides whether a credential
    is valid today, and ``holds.py`` judges a license list as a whole.
 3. ``passwords.py``, ``login.py``, ``lockout.py``, ``mfa.py`` and ``sessions.py`` sign a user in.
-4. ``password_changes.py``, ``profile.py`` and ``delegates.py`` change passwords, profiles and delegates' links.
+4. ``password_changes.py``, ``profile.py``, ``address_changes.py`` and ``delegates.py`` handle users' own changes.
 5. ``sweeps.py`` has the scheduled jobs, such as the reminder ``password_expiry``. The steps of ``credential_expiry`` are in
    ``_credential_warnings.py`` and ``_credential_lapses.py``.
 """

@@ -13,7 +13,7 @@ from handlers.accounts.precedence import predict_status
 from handlers.accounts.states import compute_lapse_date
 from handlers.accounts.validity import assess_validity, build_listed_status
 from handlers.context import AnyContext, HandlerContext
-from messages.credential import SANCTIONS, CredentialChanged, CredentialRosterReceived
+from messages.credential import SANCTIONS, CredentialChanged, CredentialRosterReceived, CspHolder, PartlyReadHolder
 from messages.import_ import ImportLicenses
 from store.accounts import accounts, credentials, main_numbers
 from store.accounts.accounts import Account
@@ -47,7 +47,7 @@ async def list_ended_credentials(context: AnyContext) -> list[tuple[Account, Cre
 
 
 async def count_listed_lapses(context: AnyContext) -> int:
-    """Return how many accounts a license list would suspend without a sanction, unless there are so many that it is held."""
+    """Return how many accounts a license list would suspend without a sanction, assuming that the list is not held."""
     lapses = [row for row in _list_rows(context) if _rate_severity(context, row) == _Severity.LAPSE]
     return len(list(_select_ended(context, await _predict_for_holders(context, lapses))))
 
@@ -75,7 +75,7 @@ def _list_rows(context: AnyContext) -> list[CredentialStatus]:
         return [
             build_listed_status(context, row.csp_number, row.status, expires_on=row.expires_on, as_of=message.as_of)
             for row in message.holders
-            if "status" not in getattr(row, "left_out", ())
+            if not _has_unknown_status(row)
         ]
     if isinstance(message, ImportLicenses):
         return [
@@ -85,25 +85,43 @@ def _list_rows(context: AnyContext) -> list[CredentialStatus]:
     return []
 
 
+def _has_unknown_status(row: CspHolder) -> bool:
+    """Return whether a row's status could not be read, so that it says nothing about the holder's access."""
+    return isinstance(row, PartlyReadHolder) and "status" in row.left_out
+
+
 async def predict_changes(context: HandlerContext[CredentialChanged]) -> list[StatusChange]:
     """Return a change for each account that has the message's number, or would get it."""
     message = context.message
-    kind = message.credential
     account = await accounts.get(context.tx, message.account_id) if message.account_id else None
-    number = message.number or (await credentials.get_number(context.tx, account.account_id, kind) if account else None)
-    if number is None:
+    status = await _build_reported_status(context, account)
+    if status is None:
         return []
-    as_of = get_reported_at(context)
-    lapses_on = compute_lapse_date(message.status, message.expires_on, context.policy.local_date(as_of))
-    status = CredentialStatus(kind, number, message.status, lapses_on, as_of)
     changes = await _predict_for_holders(context, [status])
-    if kind == "license" and message.account_id:  # Another board may have issued the same number to someone else.
+    if (
+        status.kind == "license" and message.account_id
+    ):  # Another board may have issued the same number to someone else.
         reach = await find_persons_reach(context, status.key, message.account_id)
         changes = [change for change in changes if change.account.account_id in reach.account_ids]
     if account and await _would_get_number(context, account.account_id, status):
         stored, winner = await predict_status(context, status)
         changes.append(StatusChange(account, before=None, after=winner or stored))
     return changes
+
+
+async def _build_reported_status(
+    context: HandlerContext[CredentialChanged], account: Account | None
+) -> CredentialStatus | None:
+    """Return the message's status, or None if neither the message nor its account has the credential's number."""
+    message = context.message
+    number = message.number or None
+    if number is None and account is not None:
+        number = await credentials.get_number(context.tx, account.account_id, message.credential)
+    if number is None:
+        return None
+    as_of = get_reported_at(context)
+    lapses_on = compute_lapse_date(message.status, message.expires_on, context.policy.local_date(as_of))
+    return CredentialStatus(message.credential, number, message.status, lapses_on, as_of)
 
 
 async def _predict_for_holders(context: AnyContext, statuses: Iterable[CredentialStatus]) -> list[StatusChange]:

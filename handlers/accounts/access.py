@@ -54,8 +54,8 @@ async def suspend_account(context: HandlerContext[AccountSuspended]) -> Done:
         return Done({"state": "deactivated"})
     account, state = await _load_for_decision(context, "suspended")
     await suspensions.begin(context.tx, account.account_id, cause="administrator", until_on=until, now=context.now)
-    reason = await _remove_access(context, account, state)
-    await notify_of_access(context, account, began="administrator", reason=reason)
+    await _remove_access(context, account, state, is_temporary=until is not None)
+    await notify_of_access(context, account, began="administrator", reason=_describe_reason(context.message))
     context.publish("account.suspended", {"account_id": account.account_id, "cause": "administrator"})
     return Done({"state": state})
 
@@ -64,10 +64,12 @@ async def suspend_account(context: HandlerContext[AccountSuspended]) -> Done:
 async def revoke_account(context: HandlerContext[AccountRevoked]) -> Done:
     """Revoke the access of an account (rule 20)."""
     account, state = await _load_for_decision(context, "revoked")
-    reason = await _remove_access(context, account, state)
+    await _remove_access(context, account, state)
     # The address of a deactivated account may be another person's by now (rule 2).
     if account.is_open or not await registrations.address_in_use(context.tx, account.email):
-        context.notify("account.revoked", account.email, {"name": account.name, "reason": reason})
+        context.notify(
+            "account.revoked", account.email, {"name": account.name, "reason": _describe_reason(context.message)}
+        )
     context.publish("account.revoked", {"account_id": account.account_id})
     return Done({"state": state})
 
@@ -76,14 +78,18 @@ async def revoke_account(context: HandlerContext[AccountRevoked]) -> Done:
 async def deactivate_account(context: HandlerContext[AccountDeactivated]) -> Done:
     """Deactivate an account. Its address can be used for a new registration (rules 2, 20)."""
     account, state = await _load_for_decision(context, "deactivated")
-    reason = await _remove_access(context, account, state)
-    context.notify("account.deactivated", account.email, {"name": account.name, "reason": reason})
+    await _remove_access(context, account, state)
+    context.notify(
+        "account.deactivated", account.email, {"name": account.name, "reason": _describe_reason(context.message)}
+    )
     context.publish("account.deactivated", {"account_id": account.account_id})
     return Done({"state": state})
 
 
-async def _remove_access(context: HandlerContext[Closing], account: Account, state: State) -> str:
-    """Store the new state and its reason. Return the reason in words for the user."""
+async def _remove_access(
+    context: HandlerContext[Closing], account: Account, state: State, *, is_temporary: bool = False
+) -> None:
+    """Store the new state and its reason."""
     message = context.message
     await record_account_change(
         context,
@@ -94,14 +100,15 @@ async def _remove_access(context: HandlerContext[Closing], account: Account, sta
         reason=message.reason,
     )
     # The decision also settles whether the user is still eligible (rule 22), unless access will return by itself.
-    is_temporary = getattr(message, "until", None) is not None
     if not is_temporary:
         await suspensions.decide_eligibility(
             context.tx, account.account_id, state="closed", by=message.administrator, now=context.now
         )
     await set_account_state(context, account, state)
-    reason_lines = filter(None, (REASON_TEXTS[message.ground], message.reason))
-    return "\n".join(reason_lines)
+
+
+def _describe_reason(message: Closing) -> str:
+    return "\n".join(filter(None, (REASON_TEXTS[message.ground], message.reason)))
 
 
 @handles(AccountReinstated)
@@ -109,28 +116,7 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
     """Make an account active again. It stays suspended if it lacks a credential (rules 20, 21)."""
     message = context.message
     account, state = await _load_for_decision(context, "reinstated")
-    if context.programme.roles.find(account.role) is None:
-        text = f'This account\'s role, "{account.role}", no longer exists. Ask your system administrator to restore it.'
-        raise Refuse("not_possible", text, field="account_id")
-    is_suspended = account.state == "suspended"
-    causes = await suspensions.list_causes(context.tx, account.account_id)
-    if is_suspended and {"administrator", *list_unneeded_causes(context, account)}.isdisjoint(causes):
-        raise Refuse(
-            "credential_lapsed",
-            "This account was not suspended by an administrator. "
-            "It will remain suspended until its credential is renewed (rule 21).",
-            field="account_id",
-        )
-    if not is_suspended and await registrations.address_in_use(context.tx, account.email):
-        raise Refuse(
-            "address_in_use",
-            "This account's email address is already used by a pending registration or an active account (rule 2).",
-            field="account_id",
-        )
-    if not is_suspended:
-        # This refuses the message if an open account has taken one of this account's NPI or DEA numbers.
-        await check_may_reopen(context.tx, account.account_id)
-    # Only the suspension whose cause is "administrator" ends here.
+    await _check_may_reinstate(context, account)
     await suspensions.end(context.tx, account.account_id, cause="administrator", now=context.now)
     await record_account_change(
         context,
@@ -148,8 +134,37 @@ async def reinstate_account(context: HandlerContext[AccountReinstated]) -> Done:
         )
         await notify_of_access(context, account, ended="administrator", reason="\n".join(update_lines))
     else:
-        await reinstate(context, account, message.reason)  # activates the account and emails its user
+        await reinstate(context, account, message.reason)
     return Done({"state": state})
+
+
+async def _check_may_reinstate(context: Context, account: Account) -> None:
+    if context.programme.roles.find(account.role) is None:
+        text = f'This account\'s role, "{account.role}", no longer exists. Ask your system administrator to restore it.'
+        raise Refuse("not_possible", text, field="account_id")
+    causes = await suspensions.list_causes(context.tx, account.account_id)
+    if account.state != "suspended":
+        await _check_identity_still_free(context, account)
+        return
+    causes_to_end = {"administrator", *list_unneeded_causes(context, account)}
+    if causes_to_end.isdisjoint(causes):
+        raise Refuse(
+            "credential_lapsed",
+            "This account was not suspended by an administrator. "
+            "It will remain suspended until its credential is renewed (rule 21).",
+            field="account_id",
+        )
+
+
+async def _check_identity_still_free(context: Context, account: Account) -> None:
+    """Refuse to reopen a closed account whose email address, NPI or DEA number someone else has by now."""
+    if await registrations.address_in_use(context.tx, account.email):
+        raise Refuse(
+            "address_in_use",
+            "This account's email address is already used by a pending registration or an active account (rule 2).",
+            field="account_id",
+        )
+    await check_may_reopen(context.tx, account.account_id)
 
 
 async def _sync_credential_suspensions(context: Context, account: Account) -> bool:

@@ -2,10 +2,14 @@
 
 An account can be suspended for several causes at once, and its password can be missing or expired. One event therefore does
 not say whether the user has access, so these emails are built from the state that the event leaves.
+
+For example, a physician's license and DEA registration have both lapsed. When she renews the license, she is not told that her
+account is reinstated. She gets an *update*: the email about the DEA registration, which also says that we received the renewal.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date
 from typing import Final, cast
@@ -37,6 +41,16 @@ class _Obstacle:
     until_on: date | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class _Event:
+    """The beginning or end of one suspension of an account."""
+
+    account: Account
+    ended: Cause | None
+    """The cause that has ended, which makes the email an update. It is None if a suspension began."""
+    reason: str | None
+
+
 async def notify_of_access(
     context: Context, account: Account, *, began: Cause | None = None, ended: Cause | None = None, reason: str | None
 ) -> None:
@@ -51,22 +65,14 @@ async def notify_of_access(
     obstacles = await _list_obstacles(context, account, end_dates)
     if not obstacles:  # The remaining causes are about to end too, and the last of them sends the email.
         return
-    main, *others = sorted(obstacles, key=lambda obstacle: obstacle.cause != began)
-    variables: dict[str, JsonValue] = {"name": account.name}
-    if others:
-        variables["other_causes"] = [_describe(obstacle) for obstacle in others]
-    update_key = ""
-    if ended is not None:
-        variables["update"] = reason
-        update_key = f"{account.account_id}:{ended}:{STILL_SUSPENDED}:{context.occasion}"
-    if main.credential is not None:
-        _notify_lapsed(context, main.credential, account.email, variables, update_key)
-        return
-    variables["reason"] = REASON_TEXTS["other"] if ended else reason
-    ends_on = main.until_on.isoformat() if main.until_on else None
-    # The template promises access on the day ``until``, which holds only if nothing else is in the way.
-    variables |= {"until": None, "ends_on": ends_on} if others else {"until": ends_on}
-    context.notify("account.suspended", account.email, variables, occasion=update_key)
+    # The email is about the cause that has just begun, or else about the first one. It only mentions the others.
+    main = next((obstacle for obstacle in obstacles if obstacle.cause == began), obstacles[0])
+    others = [obstacle for obstacle in obstacles if obstacle is not main]
+    event = _Event(account, ended, reason)
+    if main.credential is None:
+        _notify_suspended_by_administrator(context, event, main.until_on, others)
+    else:
+        _notify_lapsed(context, event, main.credential, others)
 
 
 async def _list_obstacles(context: Context, account: Account, end_dates: dict[Cause, date | None]) -> list[_Obstacle]:
@@ -89,6 +95,44 @@ async def _list_obstacles(context: Context, account: Account, end_dates: dict[Ca
     return obstacles
 
 
+def _notify_suspended_by_administrator(
+    context: Context, event: _Event, until_on: date | None, others: Sequence[_Obstacle]
+) -> None:
+    variables = _build_common_variables(event, others)
+    # The reason of an update says why another suspension ended, so it cannot explain this one.
+    variables["reason"] = REASON_TEXTS["other"] if event.ended else event.reason
+    ends_on = until_on.isoformat() if until_on else None
+    if others:  # The template promises access on the day ``until``, which holds only if nothing else is in the way.
+        variables.update(until=None, ends_on=ends_on)
+    else:
+        variables.update(until=ends_on)
+    context.notify("account.suspended", event.account.email, variables, occasion=_build_update_key(context, event))
+
+
+def _notify_lapsed(context: Context, event: _Event, credential: HeldCredential, others: Sequence[_Obstacle]) -> None:
+    variables: dict[str, JsonValue] = {
+        **_build_common_variables(event, others),
+        "credential": CREDENTIAL_NAMES[credential.kind],
+        "renewal_page": f"renew_{credential.kind}",
+        # A renewal that is on hold has a date in the future.
+        "lapsed_on": min(credential.lapses_on, context.today).isoformat(),
+        "listed_on": describe_license_list(credential).get("listed_on"),
+        "sanction": credential.status if credential.status in SANCTIONS else None,
+    }
+    context.notify(
+        "credential.lapsed", event.account.email, variables, occasion=_build_lapse_key(context, event, credential)
+    )
+
+
+def _build_common_variables(event: _Event, others: Sequence[_Obstacle]) -> dict[str, JsonValue]:
+    variables: dict[str, JsonValue] = {"name": event.account.name}
+    if others:
+        variables["other_causes"] = [_describe(obstacle) for obstacle in others]
+    if event.ended:
+        variables["update"] = event.reason
+    return variables
+
+
 def _describe(obstacle: _Obstacle) -> str:
     if obstacle.credential is None:
         until = f" until {format_long_date(obstacle.until_on)}" if obstacle.until_on else ""
@@ -99,26 +143,17 @@ def _describe(obstacle: _Obstacle) -> str:
     return f"Your {name} is no longer active. Please renew it."
 
 
-def _notify_lapsed(
-    context: Context, credential: HeldCredential, address: str, variables: dict[str, JsonValue], update_key: str
-) -> None:
-    occasion = f"{credential.account_id}:{credential.kind}:{context.occasion}"
-    if update_key:
-        occasion = update_key
-    context.notify(
-        "credential.lapsed",
-        address,
-        {
-            **variables,
-            "credential": CREDENTIAL_NAMES[credential.kind],
-            "renewal_page": f"renew_{credential.kind}",
-            # A renewal that is on hold has a date in the future.
-            "lapsed_on": min(credential.lapses_on, context.today).isoformat(),
-            "listed_on": describe_license_list(credential).get("listed_on"),
-            "sanction": credential.status if credential.status in SANCTIONS else None,
-        },
-        occasion=occasion,
-    )
+def _build_update_key(context: Context, event: _Event) -> str:
+    """Return the deduplication key of an update. For another email, return the empty key, which selects the default."""
+    if event.ended is None:
+        return ""
+    return f"{event.account.account_id}:{event.ended}:{STILL_SUSPENDED}:{context.occasion}"
+
+
+def _build_lapse_key(context: Context, event: _Event, credential: HeldCredential) -> str:
+    if update_key := _build_update_key(context, event):
+        return update_key
+    return f"{credential.account_id}:{credential.kind}:{context.occasion}"
 
 
 def _notify_reinstated(context: Context, account: Account, reason: str | None) -> None:

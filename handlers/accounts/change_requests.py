@@ -17,13 +17,15 @@ _OPEN_NUMBERS_MAX: Final = 10
 
 def describe_request(request: ChangeRequest) -> str:
     """Return what a request is about, as the account's history and emails name it."""
-    if request.what == "role":
-        return f"Role: {role_title(request.value)}"
-    if request.what == "numbers":
-        return request.value
-    if request.what == "dea_number":
-        return f"Additional DEA number: {request.value}"
-    return f"Email address: {request.value}"
+    match request.what:
+        case "role":
+            return f"Role: {role_title(request.value)}"
+        case "dea_number":
+            return f"Additional DEA number: {request.value}"
+        case "address":
+            return f"Email address: {request.value}"
+        case "numbers":  # The value of an administrator's correction already describes each changed number.
+            return request.value
 
 
 async def store_pending_request(context: Context, account: Account, request: ChangeRequest) -> None:
@@ -32,11 +34,10 @@ async def store_pending_request(context: Context, account: Account, request: Cha
     change_id = request.change_id
     if await change_requests.get(tx, change_id) or await reset_links.get_address_change(tx, change_id):
         raise Refuse("change_exists", "A change request with this ID already exists.", field="change_id")
-    same_type = [
-        other for other in await change_requests.list_open(tx, account.account_id) if other.what == request.what
-    ]
-    replaced = [other for other in same_type if request.what != "dea_number" or other.value == request.value]
-    if len(same_type) - len(replaced) >= _OPEN_NUMBERS_MAX:
+    open_requests = await change_requests.list_open(tx, account.account_id)
+    replaced = [other for other in open_requests if _is_same_matter(request, other)]
+    remaining_numbers = [other for other in open_requests if other.what == "dea_number" and other not in replaced]
+    if request.what == "dea_number" and len(remaining_numbers) >= _OPEN_NUMBERS_MAX:
         raise Refuse(
             "too_many_requests",
             f"No more than {_OPEN_NUMBERS_MAX} DEA number requests can be pending at the same time.",
@@ -45,6 +46,13 @@ async def store_pending_request(context: Context, account: Account, request: Cha
     for other in replaced:
         await end_request(context, account, other, "replaced")
     await change_requests.insert(tx, request)
+
+
+def _is_same_matter(request: ChangeRequest, other: ChangeRequest) -> bool:
+    """Return whether two requests compete. An account has one role and one address, but can have several DEA numbers."""
+    if request.what == other.what == "dea_number":
+        return request.value == other.value
+    return request.what == other.what
 
 
 async def end_request(context: Context, account: Account, request: ChangeRequest, state: Ended) -> None:

@@ -3,11 +3,15 @@
 A link is a delegate's permission to look up patients on behalf of a supervisor. It starts in the state ``asked``, and
 the supervisor approves or refuses it. A supervisor's roster is the list of their approved delegates. Messages identify
 both people by email address. In a delegate's request for patient data, ``on_behalf_of`` names the supervisor.
+
+A decision or the end of a link can also change an applicant's registration. So the handlers of those two messages are in
+``handlers.registration.supervisors``, and call ``decide_link`` and ``end_link``.
 """
 
 from __future__ import annotations
 
-from typing import Literal
+from collections.abc import Iterable, Sequence
+from typing import Final, Literal
 
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
@@ -19,6 +23,8 @@ from messages.message import normalize_address
 from store.accounts import accounts, delegates, roster_reminders
 from store.accounts.accounts import OPEN_STATES, Account
 from store.accounts.delegates import OpenLink
+
+_CLOSED_STATES: Final = ("revoked", "deactivated")
 
 
 async def load_supervisors(context: AnyContext, addresses: tuple[str, ...]) -> list[Account]:
@@ -85,26 +91,34 @@ async def request_link(context: HandlerContext[DelegateLinked]) -> Done:
     message = context.message
     delegate, supervisor = await _load_link_accounts(context, message.delegate, message.supervisor)
     ids = delegate.account_id, supervisor.account_id
-    # This returns False if the link has already been requested or approved.
     is_new = await delegates.request_link(context.tx, *ids, now=context.now)
-    # ``by`` says which of the two people sent the request.
     if message.by == "supervisor":
-        if not await delegates.decide(context.tx, *ids, "approved", now=context.received_at):
-            raise Refuse("already_linked", "This delegate relationship has already been approved.", field="delegate")
-        notify_delegate(context, delegate, supervisor, decision="approved", reason=None)
+        await _approve_at_once(context, delegate, supervisor)
     elif is_new:
-        context.notify(
-            "delegate.link_asked",
-            supervisor.email,
-            {"name": supervisor.name, "delegate_name": delegate.name},
-            occasion=context.envelope.message_id,
-        )
+        _ask_supervisor(context, delegate, supervisor)
     else:
         raise Refuse(
             "already_linked", "This delegate relationship has already been requested or approved.", field="supervisor"
         )
     _publish_link_event(context, "delegate.linked", *ids, state="approved" if message.by == "supervisor" else "asked")
     return DONE
+
+
+async def _approve_at_once(context: AnyContext, delegate: Account, supervisor: Account) -> None:
+    if not await delegates.decide(
+        context.tx, delegate.account_id, supervisor.account_id, "approved", now=context.received_at
+    ):
+        raise Refuse("already_linked", "This delegate relationship has already been approved.", field="delegate")
+    notify_delegate(context, delegate, supervisor, decision="approved", reason=None)
+
+
+def _ask_supervisor(context: AnyContext, delegate: Account, supervisor: Account) -> None:
+    context.notify(
+        "delegate.link_asked",
+        supervisor.email,
+        {"name": supervisor.name, "delegate_name": delegate.name},
+        occasion=context.envelope.message_id,
+    )
 
 
 async def decide_link(context: HandlerContext[DelegateDecided]) -> Done:
@@ -207,19 +221,24 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
     supervisor = await check_supervisor(context, message.supervisor, field="supervisor")
     links = await delegates.list_open_links(context.tx, supervisor.account_id)
     roster = [link for link in links if link.state == "approved"]
-    allowed_addresses = {normalize_address(link.delegate_email) for link in roster}
-    required_addresses = {
-        normalize_address(link.delegate_email) for link in roster if link.delegate_state in OPEN_STATES
-    }
     confirmed_addresses = [normalize_address(address) for address in message.delegates]
+    _refuse_if_roster_differs(roster, confirmed_addresses)
+    await _end_omitted_closed_links(context, roster, confirmed_addresses)
+    await delegates.confirm(context.tx, supervisor.account_id, now=context.now)
+    await roster_reminders.delete(context.tx, supervisor.account_id)
+    delegate_count = len(set(confirmed_addresses))
+    context.publish("delegate.confirmed", {"supervisor_id": supervisor.account_id, "delegates": delegate_count})
+    return DONE
 
-    errors = []
-    for index, address in enumerate(confirmed_addresses):
-        if address not in allowed_addresses:
-            errors.append(
-                FieldFault(field=f"delegates.{index}", code="not_on_roster", text="is not on the delegate list")
-            )
-    if required_addresses - set(confirmed_addresses):
+
+def _refuse_if_roster_differs(roster: Sequence[OpenLink], confirmed_addresses: Sequence[str]) -> None:
+    roster_addresses = {normalize_address(link.delegate_email) for link in roster}
+    errors = [
+        FieldFault(field=f"delegates.{index}", code="not_on_roster", text="is not on the delegate list")
+        for index, address in enumerate(confirmed_addresses)
+        if address not in roster_addresses
+    ]
+    if not _select_open_addresses(roster).issubset(confirmed_addresses):
         errors.append(
             FieldFault(field="delegates", code="incomplete", text="omits a delegate who is on the current list")
         )
@@ -227,18 +246,20 @@ async def confirm_roster(context: HandlerContext[DelegateConfirmed]) -> Done:
         text = "Your delegate list has changed. Please review it again and then confirm it (rule 23)."
         raise Refuse("roster_differs", text, field=errors[0].field, faults=tuple(errors))
 
+
+async def _end_omitted_closed_links(
+    context: AnyContext, roster: Sequence[OpenLink], confirmed_addresses: Iterable[str]
+) -> None:
     # If an open account has the address of a closed one by now, the confirmation is about the open one.
-    confirmed_closed_addresses = set(confirmed_addresses) - required_addresses
+    kept_addresses = set(confirmed_addresses) - _select_open_addresses(roster)
     for link in roster:
-        is_closed = link.delegate_state in ("revoked", "deactivated")
-        if is_closed and normalize_address(link.delegate_email) not in confirmed_closed_addresses:
+        if link.delegate_state in _CLOSED_STATES and normalize_address(link.delegate_email) not in kept_addresses:
             await delegates.end(context.tx, link.delegate_id, link.supervisor_id, now=context.now, reason=None)
             _publish_link_event(context, "delegate.unlinked", link.delegate_id, link.supervisor_id, state="ended")
-    await delegates.confirm(context.tx, supervisor.account_id, now=context.now)
-    await roster_reminders.delete(context.tx, supervisor.account_id)
-    delegate_count = len(set(confirmed_addresses))
-    context.publish("delegate.confirmed", {"supervisor_id": supervisor.account_id, "delegates": delegate_count})
-    return DONE
+
+
+def _select_open_addresses(roster: Iterable[OpenLink]) -> set[str]:
+    return {normalize_address(link.delegate_email) for link in roster if link.delegate_state in OPEN_STATES}
 
 
 async def _load_link_accounts(

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable
-from datetime import date, datetime, timedelta
+from collections.abc import AsyncIterator
+from datetime import date, datetime
 from typing import Final
 
 from handlers.accounts._held_statuses import count_listed_lapses, list_ended_credentials, predict_changes
@@ -22,8 +22,6 @@ from store.contract import format_db_timestamp
 from store.dispensing import dispensers
 from store.messaging import held_messages
 from store.messaging.held_messages import HeldMessage
-from store.operations import flow, paused, queue_samples
-from store.operations.clocks import is_from_future
 
 DECISION_NAMES: Final = {
     AccountSuspended.kind: "a suspension",
@@ -32,10 +30,8 @@ DECISION_NAMES: Final = {
 }
 LIST_KINDS: Final = (CredentialRosterReceived.kind, ImportLicenses.kind)
 _KINDS: Final = frozenset({*DECISION_NAMES, CredentialChanged.kind, *LIST_KINDS})
-_FAMILIES: Final = ("account", "credential", "import")
-_QUEUES: Final = tuple(f"pmp.{family}" for family in _FAMILIES)
-_STARTUP: Final = timedelta(minutes=2)
-"""After a stop of the whole site, the first heartbeat can come this long before the first samples."""
+FAMILIES: Final = ("account", "credential", "import")
+"""The families of the messages that can end an account's access."""
 _CREDENTIALS: Final = {"csp": "CSP registration", "dea": "DEA registration", "license": "license"}
 _REMAINING_ACCESS: Final = {
     "active": "still has access",
@@ -46,70 +42,41 @@ _REMAINING_ACCESS: Final = {
 
 async def list_candidates(context: Context) -> list[HeldMessage]:
     """Return the held messages whose type can end an account's access, oldest first."""
-    held = [message for family in _FAMILIES for message in await held_messages.list_of_family(context.tx, family)]
+    held = [message for family in FAMILIES for message in await held_messages.list_of_family(context.tx, family)]
     return sorted((message for message in held if message.kind in _KINDS), key=lambda message: message.seq)
 
 
 async def list_tasks(context: DigestContext) -> list[DigestEntry]:
     """Return one urgent task for each active account whose access a held message would end."""
     tasks: dict[str, DigestEntry] = {}
-    for held in await list_candidates(context):
-        envelope = await held_messages.load_envelope(context.tx, held.seq)
-        message = envelope and read_held_message(envelope, context.programme.vault)
-        if envelope is None or message is None:
-            continue
-        message_context = context.for_message(message, envelope, seq=held.seq, received_at=held.received_at)
+    async for message_context in _iter_readable_candidates(context):
         async for account, decision in _iter_withdrawals(message_context):
             account_id = account.account_id
             if account.state == "active" and account_id not in tasks and await is_authorized(message_context):
-                tasks[account_id] = DigestEntry(
-                    f"still has access, because {decision} (received {context.ago(held.received_at)}) could not be processed",
-                    account_id,
-                    separator=":",
-                    newest=format_db_timestamp(held.received_at),
-                    since=context.policy.local_date(held.received_at),
-                    is_urgent=True,
-                )
+                tasks[account_id] = _build_task(context, account_id, decision, message_context.received_at)
     return list(tasks.values())
 
 
-async def list_queue_tasks(context: DigestContext) -> list[DigestEntry]:
-    """Return an urgent task for each delayed queue that may hold such a message. We cannot see which ones it holds."""
-    samples = await queue_samples.load(context.tx)
-    paused_components = {pause.part for pause in await paused.pauses(context.tx)}
-    now = await _find_present_time(context, samples.values())
-    return [
-        DigestEntry(
-            f"The queue {queue} {delay}, so a suspension or revocation may be waiting",
-            item=queue,
-            since=context.policy.local_date(sample.watermark),
-            is_urgent=True,
-        )
-        for queue, sample in samples.items()
-        if queue in _QUEUES and (delay := _describe_delay(sample, now, is_paused=queue in paused_components))
-    ]
+async def _iter_readable_candidates(context: Context) -> AsyncIterator[AnyContext]:
+    """Yield a handler's context for each candidate that can be decrypted and parsed."""
+    for held in await list_candidates(context):
+        envelope = await held_messages.load_envelope(context.tx, held.seq)
+        if envelope is None:
+            continue
+        message = read_held_message(envelope, context.programme.vault)
+        if message is not None:
+            yield context.for_message(message, envelope, seq=held.seq, received_at=held.received_at)
 
 
-async def _find_present_time(context: DigestContext, samples: Iterable[queue_samples.QueueSample]) -> datetime:
-    """Return the time of the newest sample or heartbeat. A daily job's own time is midnight, and a preview's is in the future."""
-    sampled_at = max((sample.sampled_at for sample in samples), default=context.now)
-    latest_possible = context.now if context.includes_today else context.now + timedelta(days=1)
-    heartbeats = [
-        process.seen_at
-        for process in await flow.list_processes(context.tx, since=sampled_at)
-        if process.seen_at - process.started_at > _STARTUP and not is_from_future(process.seen_at, latest_possible)
-    ]
-    return max([sampled_at, *heartbeats])
-
-
-def _describe_delay(sample: queue_samples.QueueSample, now: datetime, *, is_paused: bool) -> str | None:
-    lateness = sample.find_lateness(now)
-    if lateness == "unread":
-        return "is not being read"
-    messages = format_count(sample.message_count, "message")
-    if is_paused and sample.message_count:
-        return f"is paused with {messages}"
-    return f"is far behind with {messages}" if lateness == "slow" else None
+def _build_task(context: DigestContext, account_id: str, decision: str, received_at: datetime) -> DigestEntry:
+    return DigestEntry(
+        f"still has access, because {decision} (received {context.ago(received_at)}) could not be processed",
+        account_id,
+        separator=":",
+        newest=format_db_timestamp(received_at),
+        since=context.policy.local_date(received_at),
+        is_urgent=True,
+    )
 
 
 async def list_discard_tasks(context: AnyContext) -> list[str]:
@@ -151,12 +118,18 @@ async def _iter_withdrawals(context: AnyContext) -> AsyncIterator[tuple[Account,
 async def _would_restrict(context: AnyContext, account: Account) -> bool:
     """Return whether an administrator's decision would take more access away than the account has lost already."""
     message = context.message
-    if isinstance(message, AccountSuspended):
-        end_dates = await access_emails.load_end_dates(context.tx, account.account_id)
-        suspended_until = end_dates.get("administrator", context.today) or date.max
-        if (message.until or date.max) <= max(suspended_until, context.today):
-            return False
+    if isinstance(message, AccountSuspended) and not await _extends_suspension(context, account, message.until):
+        return False
     if account.state == "deactivated" and not isinstance(message, AccountDeactivated):
         is_contact = bool(await dispensers.load_by_contact(context.tx, account.email))
         return is_contact and not await is_barred(context, account.email)
     return account.is_open
+
+
+async def _extends_suspension(context: Context, account: Account, until: date | None) -> bool:
+    """Return whether a suspension would last beyond both today and an administrator's present one. None is indefinite."""
+    end_dates = await access_emails.load_end_dates(context.tx, account.account_id)
+    covered_until = context.today
+    if "administrator" in end_dates:
+        covered_until = max(covered_until, end_dates["administrator"] or date.max)
+    return (until or date.max) > covered_until

@@ -8,7 +8,7 @@ confirms them. Otherwise they take effect. A new sanction and a renewal never wa
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from datetime import date, datetime
 from typing import Final, Literal
 
@@ -26,7 +26,9 @@ from store.accounts.license_holds import Hold, PendingRows
 Apply = Callable[[Context, Iterable[HeldCredential]], Awaitable[object]]
 """Suspends or reinstates the accounts that have these credentials."""
 Effect = Literal["suspended", "reinstated", "unconfirmed", "pending"]
-_CAUSE: Final = CREDENTIAL_CAUSES["csp"]
+_KIND: Final = "csp"
+"""A license list covers only state controlled substance (CSP) registrations."""
+_CAUSE: Final = CREDENTIAL_CAUSES[_KIND]
 
 
 async def apply_list(
@@ -39,21 +41,27 @@ async def apply_list(
     """Apply the rows that one message has stored, or make them pending. Return each effect on an account, with the row's key."""
     listed = await _list_required(context)
     ended_sanctions = await _record_ended_sanctions(context, reports, listed)
-    expiring = {one for one in listed if is_listed_expiration(context, one) and not await _is_suspended(context, one)}
-    waiting = expiring | ended_sanctions.keys()
-    may_decide_now = not has_more and len(ended_sanctions) < HELD_ACCOUNTS_MIN
-    if waiting and may_decide_now and await _is_plausible_anyway(context, len(listed), len(expiring)):
-        waiting = set()
-    effects = []
+    waiting = await _select_waiting(context, listed, ended_sanctions, has_more=has_more)
+    effects: list[tuple[str, Effect]] = []
     for credential in listed:
-        effect: Effect | None = "pending"
         if credential in waiting:
             await put_on_hold(context, credential, "pending", ended_sanction=ended_sanctions.get(credential, ""))
-        else:
-            effect = await _apply_now(context, credential, apply)
-        if effect:
+            effects.append((await _get_key(context, credential), "pending"))
+        elif effect := await _apply_now(context, credential, apply):
             effects.append((await _get_key(context, credential), effect))
     return effects
+
+
+async def _select_waiting(
+    context: Context, listed: Sequence[HeldCredential], unsanctioned: Collection[HeldCredential], *, has_more: bool
+) -> set[HeldCredential]:
+    """Return the registrations whose rows must wait for the whole list. ``unsanctioned`` are those whose sanction would end."""
+    expiring = {one for one in listed if is_listed_expiration(context, one) and not await _is_suspended(context, one)}
+    doubtful = expiring.union(unsanctioned)
+    may_decide_now = not has_more and len(unsanctioned) < HELD_ACCOUNTS_MIN
+    if doubtful and may_decide_now and await _is_plausible_in_worst_case(context, len(listed), len(expiring)):
+        return set()
+    return doubtful
 
 
 async def _list_required(context: AnyContext) -> list[HeldCredential]:
@@ -80,8 +88,8 @@ async def _is_suspended(context: Context, credential: HeldCredential) -> bool:
 
 
 async def _get_key(context: Context, credential: HeldCredential) -> str:
-    number = await credentials.get_number(context.tx, credential.account_id, "csp")
-    return credentials.match_key("csp", number or "")
+    number = await credentials.get_number(context.tx, credential.account_id, _KIND)
+    return credentials.match_key(_KIND, number or "")
 
 
 async def _record_ended_sanctions(
@@ -93,8 +101,10 @@ async def _record_ended_sanctions(
         for report in reports
         if report.is_accepted and report.previous and report.previous.status in SANCTIONS
     }
+    if not sanction_by_key:
+        return {}
     ended_sanctions = {}
-    for credential in listed if sanction_by_key else ():
+    for credential in listed:
         key = await _get_key(context, credential)
         if key in sanction_by_key and credential.status not in SANCTIONS:
             await license_holds.record_ended_sanction(context.tx, key, sanction_by_key[key], context.now)
@@ -102,24 +112,25 @@ async def _record_ended_sanctions(
     return ended_sanctions
 
 
-async def _is_plausible_anyway(context: Context, listed_count: int, expiring_count: int) -> bool:
+async def _is_plausible_in_worst_case(context: Context, listed_count: int, expiring_count: int) -> bool:
     """Return whether a message's list would be plausible even if its other messages suspended all other prescribers."""
     if await license_holds.count_pending_ends(context.tx):  # This message's sanctions may add up with those.
         return False
-    total = await count_prescribers(context)
-    return not is_implausible(expiring_count + max(total - listed_count, 0), total)
+    prescriber_count = await count_prescribers(context)
+    unlisted_count = max(prescriber_count - listed_count, 0)
+    return not is_implausible(expiring_count + unlisted_count, prescriber_count)
 
 
 async def count_prescribers(context: Context, *, reported_since: date | None = None) -> int:
     """Count the active accounts that need a CSP registration."""
-    return await license_lists.count_active(context.tx, context.programme.roles.needing("csp"), reported_since)
+    return await license_lists.count_active(context.tx, context.programme.roles.needing(_KIND), reported_since)
 
 
 async def _apply_now(context: Context, credential: HeldCredential, apply: Apply) -> Effect | None:
     account = await lock_account(context, credential.account_id)
     role = context.programme.roles.named(account.role)
     causes = await suspensions.list_causes(context.tx, account.account_id)
-    is_blocking = "csp" in find_blocking_credentials(role, [credential], causes, context.today, context.policy)
+    is_blocking = _KIND in find_blocking_credentials(role, [credential], causes, context.today, context.policy)
     if is_blocking != (_CAUSE in causes):
         await apply(context, [credential])
         return "suspended" if is_blocking else "reinstated"
@@ -144,7 +155,8 @@ async def must_hold(context: Context, pending: PendingRows) -> bool:
     counts = await license_holds.count_accounts(context.tx, listed_since=pending.listed_on)
     earlier_count = (await license_holds.count_accounts(context.tx)).total() - counts.total()
     prescriber_count = await count_prescribers(context, reported_since=pending.listed_on)
-    return is_implausible(counts.total() - ended_count, prescriber_count, held_count=earlier_count)
+    suspension_count = counts.total() - ended_count
+    return is_implausible(suspension_count, prescriber_count, held_count=earlier_count)
 
 
 async def release(
@@ -161,6 +173,6 @@ async def release(
     effects = []
     for account_id in await license_holds.list_open_accounts(context.tx, key):
         for credential in await credentials.list_for_account(context.tx, account_id):
-            if credential.kind == "csp" and await is_required(context, credential):
+            if credential.kind == _KIND and await is_required(context, credential):
                 effects.append(await _apply_now(context, credential, apply))
     return effects.count("suspended")

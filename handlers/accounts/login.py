@@ -1,4 +1,4 @@
-"""Handle logins and the terms of use that a user must accept (rules 26, 34–37).
+"""Handle logins, and the MFA codes that complete them (rules 34–37, 122).
 
 A login is accepted, or refused as ``wrong``, ``locked``, ``expired`` or ``not_active``. Only someone who knows the
 password gets the last two replies or is asked for an MFA code. Unknown email addresses are counted and locked like
@@ -16,6 +16,7 @@ from datetime import timedelta
 
 from pydantic import JsonValue
 
+from handlers.accounts._terms import announce_new_terms
 from handlers.accounts.current_password import PasswordState, compare_unless_locked
 from handlers.accounts.lockout import check_not_locked, count_login_failure, lockout_refusal
 from handlers.accounts.mfa import consume_mfa_code, decrypt_code
@@ -28,20 +29,16 @@ from handlers.accounts.sessions import (
     load_active_session,
     start_session,
 )
-from handlers.accounts.signed_in import find_unaccepted_terms
 from handlers.context import AnyContext, HandlerContext, PrepareContext
-from handlers.outcomes import DONE, Defer, Done, Refuse
+from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
-from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.account import (
     AccountLoginAttempted,
     AccountLoginFailed,
     AccountLoginSucceeded,
-    AccountTermsAccepted,
-    AccountTermsPublished,
 )
 from messages.session import LoginResult, SessionCodeEntered
-from store.accounts import accounts, addresses, applicants, factors, last_uses, logins, sessions, terms
+from store.accounts import accounts, addresses, applicants, factors, last_uses, logins, sessions
 from store.accounts.accounts import Account
 from store.accounts.sessions import Session
 from store.contract import Conflict, Transaction
@@ -102,7 +99,7 @@ async def check_repeated_login(context: AnyContext, first_result: Mapping[str, J
     No failure is counted, because the credentials were correct when the message was first sent.
 
     ``first_result`` is the reply to the original message. ``context.prepared`` holds the refusal if the ``prepare`` function
-    raised one. A "factor" is an account's MFA enrollment.
+    raised one.
     """
     message = context.message
     prepared = context.prepared
@@ -115,14 +112,19 @@ async def check_repeated_login(context: AnyContext, first_result: Mapping[str, J
         raise _WRONG_LOGIN
     account_id = first_result.get("account_id")
     if account_id is not None:  # an applicant has none
-        account = await accounts.find_by_address(context.tx, message.address)
-        if account is None or account.account_id != account_id:
-            raise _WRONG_LOGIN
-        _check_usable(context, account)
-        if message.code is None and await factors.get(context.tx, account.account_id) is not None:
-            raise _CODE_REQUIRED
-    if getattr(message, "session", None) is not None:
+        await _check_account_still_admitted(context, account_id)
+    if isinstance(message, AccountLoginAttempted) and message.session is not None:
         await check_session_still_active(context, first_result)
+
+
+async def _check_account_still_admitted(context: AnyContext, account_id: JsonValue) -> None:
+    """Refuse a duplicate if its account has since lost the address, become unusable, or enrolled in MFA."""
+    account = await accounts.find_by_address(context.tx, context.message.address)
+    if account is None or account.account_id != account_id:
+        raise _WRONG_LOGIN
+    _check_usable(context, account)
+    if context.message.code is None and await factors.get(context.tx, account.account_id) is not None:
+        raise _CODE_REQUIRED
 
 
 @handles(AccountLoginAttempted, prepare=prepare_login, read_first=read_login_state, check_repeat=check_repeated_login)
@@ -145,12 +147,17 @@ async def log_in(context: HandlerContext[AccountLoginAttempted, LoginCredentials
         raise await count_login_failure(context, message.address, owner_to_notify, _WRONG_LOGIN)
     if isinstance(owner, Account):
         return await _check_account_and_code(context, owner, context.prepared.code, message.session)
+    return await _log_in_applicant(context, owner)
 
-    # The owner is an applicant, and applicants are found only when the message has a session.
-    assert message.session is not None
-    await logins.clear(context.tx, message.address)  # clears the failed attempts
+
+async def _log_in_applicant(
+    context: HandlerContext[AccountLoginAttempted, LoginCredentials], applicant: Registration
+) -> Done:
+    message = context.message
+    assert message.session is not None, "applicants are found only for a message with a session"
+    await logins.clear(context.tx, message.address)
     session = await start_session(
-        context, message.session, holder="applicant", holder_id=owner.registration_id, address=owner.email
+        context, message.session, holder="applicant", holder_id=applicant.registration_id, address=applicant.email
     )
     return Done({"user": (await describe_new_session_user(context, session)).as_json()})
 
@@ -265,59 +272,7 @@ async def _complete_login(context: AnyContext, account: Account, session: Sessio
         password_expires_on=expires_on,
         days_left=days_left,
         remind=must_remind,
-        terms_to_accept=await _announce_new_terms(context, account),
+        terms_to_accept=await announce_new_terms(context, account),
         user=session and await describe_new_session_user(context, session),
     )
     return Done(result.model_dump(mode="json", exclude=None if session else {"user"}))
-
-
-async def _announce_new_terms(context: AnyContext, account: Account) -> str | None:
-    """Return the version of the terms that the user must accept, or None. Send one email for each version (rule 26)."""
-    current_terms = await find_unaccepted_terms(context, account)
-    if current_terms is None:
-        return None
-    if not await terms.has_accepted_any(context.tx, account.account_id):  # For an imported user, nothing was updated.
-        return current_terms.version
-    context.notify(
-        "account.terms_updated",
-        account.email,
-        {
-            "name": account.name,
-            "version": current_terms.version,
-            "effective_on": current_terms.effective_on.isoformat(),
-        },
-        occasion=f"{account.account_id}:{current_terms.version}",
-    )
-    return current_terms.version
-
-
-@handles(AccountTermsPublished)
-async def publish_terms(context: HandlerContext[AccountTermsPublished]) -> Done:
-    """Store new terms of use. Users get an email at the first login after they take effect (rule 26)."""
-    message = context.message
-    published_at = (
-        context.received_at
-    )  # Of two versions with one effective date, a replay must not make this the later.
-    if not await terms.publish(
-        context.tx, message.version, message.effective_on, by=message.administrator, now=published_at, text=message.text
-    ):
-        raise Refuse("version_exists", "This version of the terms of use has already been published.", field="version")
-    context.publish("account.terms_published", {"version": message.version})
-    return Done(brings=(f"terms:{message.version}",))  # wakes the acceptances that arrived first
-
-
-@handles(AccountTermsAccepted)
-async def accept_terms(context: HandlerContext[AccountTermsAccepted]) -> Done:
-    """Store when a user accepted a version of the terms. Only the first time counts (rule 26)."""
-    message = context.message
-    if await accounts.get(context.tx, message.account_id) is None:
-        raise ACCOUNT_UNKNOWN
-    if await terms.get(context.tx, message.version) is None:
-        raise Defer(
-            "terms_unknown",
-            "This version of the terms of use has not been published.",
-            waits_for=f"terms:{message.version}",
-        )
-    accepted_at = min(message.accepted_at, context.received_at)
-    await terms.accept(context.tx, message.account_id, message.version, accepted_at=accepted_at, now=context.now)
-    return DONE

@@ -78,18 +78,19 @@ async def add_dea_number(tx: Transaction, account_id: str, number: str, *, field
     registration = await registrations.get(tx, account_id)
     if account is None or registration is None:
         raise ACCOUNT_UNKNOWN
-    form = registration.applicant  # the approved registration form
+    approved_form = registration.applicant
     main_number = await credentials.get_number(tx, account_id, kind="dea")
-    if normalize_identifier(number) in (main_number, normalize_identifier(form.institution_dea_number or "")):
+    institution_number = normalize_identifier(approved_form.institution_dea_number or "")
+    if normalize_identifier(number) in (main_number, institution_number):
         return
     if account.is_open:
         await check_numbers_unused(tx, account_id, [number], field=field)
     if main_number is None:
         await credentials.set_number(tx, account_id, "dea", number)
     else:
-        # Earlier reviews of patient reports are recorded under the number on the form. They count for the new number too.
-        # ``counts_as`` is the main number, under which the records of all of the account's numbers are counted.
-        await additional_dea_numbers.add(tx, account_id, number, counts_as=form.dea_number or main_number)
+        # Earlier reviews are recorded under the number on the form, even if another one has become the main number since.
+        review_number = approved_form.dea_number or main_number
+        await additional_dea_numbers.add(tx, account_id, number, counts_as=review_number)
     await flag_patients_for_recount(tx, account_id)
 
 

@@ -17,7 +17,7 @@ from messages.account import AccountRenewalRecorded
 from messages.credential import SANCTIONS
 from messages.values.date_display import format_date
 from store.accounts import credentials
-from store.accounts.credentials import UNDATED
+from store.accounts.credentials import UNDATED, CredentialStatus
 from store.contract import Conflict
 
 _TERM_MAX_YEARS: Final = 5
@@ -31,18 +31,8 @@ async def record_renewal(context: HandlerContext[AccountRenewalRecorded]) -> Don
     account = await lock_account(context, message.account_id)
     if not account.is_open:
         raise Refuse("not_possible", f"This account is {account.state} (rule 20).", field="account_id")
-    if not context.today <= message.expires_on <= context.today + timedelta(days=366 * _TERM_MAX_YEARS):
-        text = f"The new expiration date must be between today and {_TERM_MAX_YEARS} years from now."
-        raise Refuse("not_valid", text, field="expires_on")
-    number = await _find_renewable_number(context)
-    previous = await credentials.csp_status(context.tx, number)
-    lapses_on = compute_day_after(message.expires_on)
-    if not await credentials.record_renewal(
-        context.tx, number, lapses_on=lapses_on, today=context.received_on, seq=context.seq
-    ):
-        raise Conflict("The licensing system has just reported a sanction.")
-    if previous is not None and is_lapse(previous):  # The reason for the lapse may be a sanction that arrives late.
-        await credentials.store_details(context.tx, [replace(previous, active_as_of=UNDATED)], context.seq)
+    _check_expiration_date(message.expires_on, context.today)
+    await _store_renewal(context, await _find_renewable_number(context))
 
     cause = CREDENTIAL_CAUSES["csp"]
     await record_account_change(
@@ -56,7 +46,31 @@ async def record_renewal(context: HandlerContext[AccountRenewalRecorded]) -> Don
     reason = "We recorded the renewal of your state controlled substance registration."
     await end_suspension(context, account, cause, reason, actor=message.administrator)
     context.publish("credential.changed", {"credential": "csp", "account_id": account.account_id})
-    return Done({"state": (await lock_account(context, account.account_id)).state})
+    updated_account = await lock_account(context, account.account_id)
+    return Done({"state": updated_account.state})
+
+
+def _check_expiration_date(expires_on: date, today: date) -> None:
+    if not today <= expires_on <= today + timedelta(days=366 * _TERM_MAX_YEARS):
+        text = f"The new expiration date must be between today and {_TERM_MAX_YEARS} years from now."
+        raise Refuse("not_valid", text, field="expires_on")
+
+
+async def _store_renewal(context: HandlerContext[AccountRenewalRecorded], number: str) -> None:
+    previous = await credentials.csp_status(context.tx, number)
+    lapses_on = compute_day_after(context.message.expires_on)
+    is_stored = await credentials.record_renewal(
+        context.tx, number, lapses_on=lapses_on, today=context.received_on, seq=context.seq
+    )
+    if not is_stored:
+        raise Conflict("The licensing system has just reported a sanction.")
+    if previous is not None and is_lapse(previous):
+        await _mark_lapse_as_replaced(context, previous)
+
+
+async def _mark_lapse_as_replaced(context: HandlerContext[AccountRenewalRecorded], lapse: CredentialStatus) -> None:
+    """Remember that the renewal has replaced a lapse, because its reason may be a sanction whose report arrives late."""
+    await credentials.store_details(context.tx, [replace(lapse, active_as_of=UNDATED)], context.seq)
 
 
 async def _find_renewable_number(context: HandlerContext[AccountRenewalRecorded]) -> str:
@@ -73,10 +87,13 @@ async def _find_renewable_number(context: HandlerContext[AccountRenewalRecorded]
     if stored.status in SANCTIONS:
         text = f"This registration is {stored.status}, so only the licensing office can restore it (rule 21)."
         raise Refuse("credential_revoked", text, field="account_id")
-    # A list replaces a recorded renewal only if it is from a later day.
-    is_replacement = stored.source != "list" or (stored.listed_on or date.min) > context.received_on
     stored_seq = stored_by_key[key].seq
-    if stored_seq > context.seq and is_replacement:
+    if stored_seq > context.seq and _replaces_renewal(stored, recorded_on=context.received_on):
         text = "A more recent status is already on file for this registration."
         raise Refuse("superseded", text, field="expires_on", superseded_by=stored_seq)
     return stored.number
+
+
+def _replaces_renewal(later: CredentialStatus, *, recorded_on: date) -> bool:
+    """Return whether a status that arrived after a recorded renewal replaces it. A list must also be from a later day."""
+    return later.source != "list" or (later.listed_on or date.min) > recorded_on

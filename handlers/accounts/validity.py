@@ -35,10 +35,14 @@ def _assess(credential: HeldCredential | CredentialStatus, today: date, policy: 
         return "unconfirmed"
     if credential.lapses_on > today or credential.status == IN_RENEWAL:
         return "valid"
-    if credential.status != "active" or credential.source == "message" or policy.renewals_by_message:
-        return "lapsed"
-    is_listed_after_expiration = credential.listed_on is not None and credential.listed_on >= credential.lapses_on
-    return "lapsed" if is_listed_after_expiration else "unconfirmed"
+    return "unconfirmed" if _may_have_been_renewed(credential, policy) else "lapsed"
+
+
+def _may_have_been_renewed(expired: HeldCredential | CredentialStatus, policy: Policy) -> bool:
+    """Return whether a credential that is past its expiration date may have been renewed without our knowledge."""
+    would_hear_of_renewal = expired.source == "message" or policy.renewals_by_message
+    is_listed_after_expiration = expired.listed_on is not None and expired.listed_on >= expired.lapses_on
+    return expired.status == "active" and not would_hear_of_renewal and not is_listed_after_expiration
 
 
 def find_blocking_credentials(
@@ -68,23 +72,24 @@ def build_listed_status(
     # A list that is retried or replayed must not become newer than what was reported in the meantime.
     received_at = context.received_at if isinstance(context, HandlerContext) else context.now
     received_on = context.policy.local_date(received_at)
-    if as_of is None or not UNDATED < as_of < context.policy.day_begins(received_on + _DAY):
-        as_of = UNDATED
-    listed_on = None if as_of == UNDATED else context.policy.local_date(as_of)
-    if expires_on is not None and status in ACTIVE_STATUSES:
-        lapses_on = compute_day_after(expires_on)
-    elif status in ACTIVE_STATUSES:
-        lapses_on = date.max
+    if as_of is not None and UNDATED < as_of < context.policy.day_begins(received_on + _DAY):
+        listed_on, as_of = context.policy.local_date(as_of), min(as_of, received_at)
     else:
-        lapses_on = compute_lapse_date(status, expires_on, reported_on=listed_on or received_on)
-    listed = CredentialStatus(
-        "csp", number, status, lapses_on, min(as_of, received_at), source="list", listed_on=listed_on
-    )
+        listed_on, as_of = None, UNDATED
+    lapses_on = _compute_listed_lapse_date(status, expires_on, reported_on=listed_on or received_on)
+    listed = CredentialStatus("csp", number, status, lapses_on, as_of, source="list", listed_on=listed_on)
     return add_expiration(listed, expires_on and compute_day_after(expires_on))
 
 
+def _compute_listed_lapse_date(status: str, last_valid_on: date | None, *, reported_on: date) -> date:
+    """Return the first invalid day of a registration in a license list."""
+    if status not in ACTIVE_STATUSES:
+        return compute_lapse_date(status, last_valid_on, reported_on=reported_on)
+    return date.max if last_valid_on is None else compute_day_after(last_valid_on)
+
+
 def add_expiration(status: CredentialStatus, expiration: date | None) -> CredentialStatus:
-    """Return a status that has this expiration, unless it has one already."""
+    """Return the status with ``expiration`` as the first day after its term, unless its term is already known."""
     return status if status.expiration else replace(status, term_ends_on=expiration)
 
 

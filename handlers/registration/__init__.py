@@ -32,6 +32,6 @@ Read the main modules in this order:
 2. ``applicant.py`` has the applicant's messages, ``approval.py`` has the decisions, and ``notices.py`` has the emails.
 3. ``form.py`` validates a form, and ``prerequisites.py`` stores agency lists, trainings and authorizations.
 4. ``waits.py`` decides what is due today, and ``sweeps.py`` has the daily jobs.
-5. ``change_requests.py``, ``change_decisions.py`` and ``corrections.py`` change an approved account.
+5. ``_user_requests.py``, ``change_requests.py``, ``change_decisions.py`` and ``corrections.py`` change an approved account.
 6. ``earlier_applications.py`` and ``access_conflicts.py`` find a person's other accounts, and the bans that concern them.
 """

@@ -64,20 +64,24 @@ async def validate_form_values(
     ``date_of_birth``, which is not checked here.
     """
     role = context.programme.roles.named(registration.role)
-    # A role's ``fields`` are its required ones. Only those that are being removed are checked.
-    role = role.model_copy(update={"fields": tuple(name for name in role.fields if name in removed)})
-    # The stored birth date is cleared too, so that it cannot fail a check of other values.
-    form = copy_with_only_values(registration, {**values, "date_of_birth": None}).applicant
+    # Only part of the form is validated, so a required field counts as missing only if it is being removed.
+    partial_role = role.model_copy(update={"fields": tuple(name for name in role.fields if name in removed)})
+    fields = registration.applicant.model_dump(include={"first_name", "last_name"})
+    fields.update(values, date_of_birth=None)
+    partial_form = Applicant.model_construct(**fields)
     try:
-        # ``own_id`` keeps the account's own numbers from counting as already in use.
-        form = await validate_form(context, form, role, own_id=registration.registration_id)
+        form = await validate_form(context, partial_form, partial_role, own_id=registration.registration_id)
     except Refuse as refusal:
-        errors = tuple(
-            FieldFault(field=error.field.removeprefix("applicant."), code=error.code, text=error.text)
-            for error in refusal.faults
-        )
-        raise replace(refusal, field=errors[0].field, faults=errors) from None
+        raise _remove_field_prefix(refusal) from None
     return {name: getattr(form, name) for name in values}
+
+
+def _remove_field_prefix(refusal: Refuse) -> Refuse:
+    errors = tuple(
+        FieldFault(field=error.field.removeprefix("applicant."), code=error.code, text=error.text)
+        for error in refusal.faults
+    )
+    return replace(refusal, field=errors[0].field, faults=errors)
 
 
 def describe_differences(old: Mapping[str, object], new: Mapping[str, object]) -> list[str]:
@@ -99,12 +103,16 @@ async def recheck_credentials(context: Context, account_id: str, changed: Collec
     The number of a ``changed`` credential does not inherit the suspension for its predecessor. ``by`` is the administrator
     who made the change.
     """
-    role = context.programme.roles.named((await lock_account(context, account_id)).role)
+    account = await lock_account(context, account_id)
+    role = context.programme.roles.named(account.role)
     await inherit_license_status(context, account_id)
-    held = await credentials.list_for_account(context.tx, account_id)
-    await update_credential_suspensions(context, [one for one in held if one.kind in role.credentials])
-    causes = set(await suspensions.list_causes(context.tx, account_id)) - {CREDENTIAL_CAUSES[kind] for kind in changed}
-    blocking_kinds = find_blocking_credentials(role, held, causes, context.today, context.policy)
+    held_credentials = await credentials.list_for_account(context.tx, account_id)
+    required_credentials = [credential for credential in held_credentials if credential.kind in role.credentials]
+    await update_credential_suspensions(context, required_credentials)
+
+    causes = await suspensions.list_causes(context.tx, account_id)
+    lasting_causes = set(causes) - {CREDENTIAL_CAUSES[kind] for kind in changed}
+    blocking_kinds = find_blocking_credentials(role, held_credentials, lasting_causes, context.today, context.policy)
     for kind in sorted(CREDENTIAL_CAUSES.keys() - blocking_kinds):
         account = await lock_account(context, account_id)  # Its state may have changed above.
         await end_unneeded_suspension(context, account, kind, actor=by)

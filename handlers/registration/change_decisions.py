@@ -10,13 +10,13 @@ from __future__ import annotations
 
 from typing import Literal
 
-from handlers.accounts.change_requests import describe_request, end_request
-from handlers.accounts.main_numbers import check_no_later_sanction
-from handlers.accounts.profile import (
+from handlers.accounts.address_changes import (
     build_confirmation_link,
     change_account_address,
     check_address_set_by_administrator,
 )
+from handlers.accounts.change_requests import describe_request, end_request
+from handlers.accounts.main_numbers import check_no_later_sanction
 from handlers.accounts.suspensions import record_account_change
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse

@@ -1,25 +1,22 @@
-"""Handle a user's request for a new role or an additional DEA number (rule 125).
+"""Find what an open change request needs before its approval, and email the user what is missing (rule 125).
 
-Such a change request needs an administrator's approval, and goes through the same checks as a new registration.
+A request for a new role has the requirements of a new registration, and expires like one if it stays incomplete.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import date, datetime
 from typing import Final
 
 from pydantic import JsonValue
 
-from handlers.accounts.change_requests import describe_request, store_pending_request
-from handlers.accounts.delegates import list_awaited_supervisors, load_supervisors
-from handlers.accounts.suspensions import record_account_change
-from handlers.accounts.withdrawn_requests import withdraw_request
-from handlers.context import AnyContext, Context, HandlerContext
-from handlers.outcomes import DONE, Done, Refuse
-from handlers.registration.amending import copy_with_only_values, load_approved_registration, validate_form_values
-from handlers.registration.applicant import check_named_supervisors, require_role
-from handlers.registration.form import validate_form
+from handlers.accounts.change_requests import describe_request
+from handlers.accounts.delegates import list_awaited_supervisors
+from handlers.context import AnyContext, Context
+from handlers.outcomes import Refuse
+from handlers.registration.amending import copy_with_only_values, load_approved_registration
 from handlers.registration.states import (
     WAITS_ON_PROGRAMME,
     Requirement,
@@ -28,20 +25,14 @@ from handlers.registration.states import (
 )
 from handlers.registration.transitions import load_progress
 from handlers.registration.waits import build_role_wait_key, load_expiry, store_emailed_deadline
-from handlers.registry import handles
 from handlers.rights.second_administrator import are_independent
 from handlers.rights.subjects import is_same_person
 from handlers.rights.users import lock_account
-from messages.account import AccountChangeWithdrawn, AccountDeaNumberRequested, AccountRoleRequested
-from messages.errors import FieldFault
-from messages.registration import Applicant
-from messages.values.typed import normalize_identifier
-from store.accounts import change_requests, delegates
+from store.accounts import change_requests
 from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
 from store.registration import waits
 from store.registration.registrations import Registration
-from store.reviews import reviews
 
 _LINK_OPEN: Final = Requirement(
     state="email_verification",
@@ -54,121 +45,6 @@ _LINK_EXPIRED: Final = replace(
     code="link_expired",
     text="The verification link sent to the new email address has expired, so the change must be started again",
 )
-
-
-@handles(AccountRoleRequested)
-async def request_role(context: HandlerContext[AccountRoleRequested]) -> Done:
-    """Store the request, ask the supervisors, and tell the user what is missing."""
-    message = context.message
-    account = await lock_account(context, message.account_id)
-    role = require_role(context, message.role)
-    current_role = context.programme.roles.named(account.role)
-    # ``authorised`` marks a role that needs the program manager's authorization.
-    if role.is_admin or role.authorised or current_role.is_admin:
-        text = "An administrator account requires a separate registration, and its role cannot be changed (rule 10)."
-        raise Refuse("role_not_offered", text, field="role")
-    if role == current_role:
-        raise Refuse("role_not_offered", "This account already has this role.", field="role")
-    registration = await load_approved_registration(context, account)
-    _check_same_person(message.applicant, registration.applicant)
-    # The form comes back normalized. With ``own_id``, the account's own numbers do not count as taken.
-    form = await validate_form(context, message.applicant, role, own_id=account.account_id)
-
-    supervisor_addresses = list(message.supervisors)
-    # ``role.supervisor`` says that the role needs a supervisor. A link to one is open while it is requested or approved.
-    if role.supervisor and current_role.is_delegate:  # a delegate's current supervisors also count for the new role
-        links = await delegates.list_supervisors(context.tx, account.account_id)
-        supervisor_addresses += [link.email for link in links if link.is_open]
-    check_named_supervisors(supervisor_addresses, role)  # refuses missing or unneeded supervisors
-    supervisors = await load_supervisors(context, message.supervisors)
-    if account in supervisors:
-        raise Refuse("not_a_supervisor", "You cannot be your own supervisor (rule 7).", field="supervisors")
-
-    request = ChangeRequest(
-        change_id=message.change_id,
-        account_id=account.account_id,
-        what="role",
-        value=role.name,
-        asked_at=context.now,
-        form=form,
-    )
-    await _store_request(context, account, request)
-    for supervisor in supervisors:
-        is_new_link = await delegates.request_link(
-            context.tx, account.account_id, supervisor.account_id, now=context.now
-        )
-        if is_new_link:
-            template_vars = {"name": supervisor.name, "delegate_name": account.name}
-            context.notify("delegate.link_asked", supervisor.email, template_vars)
-    await notify_missing_requirements(context, account.account_id)
-    return DONE
-
-
-def _check_same_person(form: Applicant, approved: Applicant) -> None:
-    """Refuse another name or birth date, because the identity documents prove those of the approved form (rule 4)."""
-    errors = tuple(
-        FieldFault(field=f"applicant.{name}", code="not_valid", text="must match the approved registration")
-        for name in ("first_name", "last_name", "date_of_birth")
-        if getattr(approved, name) and getattr(form, name) not in (None, getattr(approved, name))
-    )
-    if errors:
-        raise Refuse(
-            "form_invalid",
-            "The name or date of birth does not match the approved registration (rule 4).",
-            field=errors[0].field,
-            faults=errors,
-        )
-
-
-@handles(AccountDeaNumberRequested)
-async def request_dea_number(context: HandlerContext[AccountDeaNumberRequested]) -> Done:
-    """Store the request for a valid number that no open account has."""
-    message = context.message
-    account = await lock_account(context, message.account_id)
-    if not context.programme.roles.named(account.role).has_dea_number:
-        raise Refuse(
-            "number_not_needed",
-            "This role does not use a DEA number. Please request a different role first.",
-            field="dea_number",
-        )
-    registration = await load_approved_registration(context, account)
-    normalized = await validate_form_values(context, registration, {"dea_number": message.dea_number})
-    number = normalized["dea_number"]
-    personal_numbers = await reviews.load_prescriber_numbers(context.tx, account.account_id)
-    current_numbers = filter(None, [*personal_numbers, registration.applicant.institution_dea_number])
-    if normalize_identifier(number) in map(normalize_identifier, current_numbers):
-        raise Refuse("number_not_needed", "This DEA number is already on your account.", field="dea_number")
-    request = ChangeRequest(
-        change_id=message.change_id,
-        account_id=account.account_id,
-        what="dea_number",
-        value=number,
-        asked_at=context.now,
-    )
-    await _store_request(context, account, request)
-    return DONE
-
-
-async def _store_request(context: Context, account: Account, request: ChangeRequest) -> None:
-    await store_pending_request(context, account, request)
-    await record_account_change(
-        context,
-        account.account_id,
-        change_type="change_asked",
-        ground="reported",  # The reason code of a change that the user reported.
-        actor="user",
-        reason=describe_request(request),
-    )
-
-
-@handles(AccountChangeWithdrawn)
-async def withdraw_change(context: HandlerContext[AccountChangeWithdrawn]) -> Done:
-    """End a request at the user's wish."""
-    account, request = await load_open_request(context)
-    if request.what == "numbers":  # otherwise someone who took another person's number could keep it
-        raise Refuse("nothing_asked", "Only an administrator can cancel a correction.", field="change_id")
-    await withdraw_request(context, account, request)
-    return DONE
 
 
 async def load_open_request(context: AnyContext) -> tuple[Account, ChangeRequest]:
@@ -218,7 +94,10 @@ async def list_request_requirements(
 
 async def list_requirements_for_user(context: Context, account: Account, request: ChangeRequest) -> list[str]:
     """Return what is missing that administrators cannot do themselves."""
-    unmet = await list_request_requirements(context, account, request)
+    return _select_texts_for_user(await list_request_requirements(context, account, request))
+
+
+def _select_texts_for_user(unmet: Iterable[Requirement]) -> list[str]:
     return [requirement.text for requirement in unmet if requirement.state not in WAITS_ON_PROGRAMME]
 
 
@@ -251,11 +130,10 @@ class MissingItems:
 async def load_missing_items(context: Context, account: Account, request: ChangeRequest) -> MissingItems:
     """Return what a request for a new role waits for, apart from administrators."""
     unmet = await list_request_requirements(context, account, request)
-    texts = [requirement.text for requirement in unmet if requirement.state not in WAITS_ON_PROGRAMME]
     needs_approval = any(requirement.state == "supervisor" for requirement in unmet)
     supervisor_names = await list_awaited_supervisors(context, account.account_id) if needs_approval else None
     document_count = sum(requirement.state == "documents" for requirement in unmet)
-    return MissingItems(texts, supervisor_names, document_count)
+    return MissingItems(_select_texts_for_user(unmet), supervisor_names, document_count)
 
 
 async def notify_missing_requirements(context: Context, account_id: str) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, Literal
 
 from handlers.accounts.change_requests import store_pending_request
 from handlers.accounts.numbers import flag_patients_for_recount
@@ -57,22 +57,27 @@ class _CorrectionPlan:
     """The current name and numbers, by form field."""
     changed: _Values
     """The new values of the fields that change. None removes a value."""
-    dropped: Sequence[str]
+    removed_dea_numbers: Sequence[str]
     """The additional DEA numbers to remove."""
-    checked: Registration
+    registration_to_check: Registration
     """A registration with only the new values, for the comparison with other people's numbers."""
-    lines: Sequence[str]
+    descriptions: Sequence[str]
     """One line of text for each change."""
     side_effects: Sequence[str]
-    """Those of the lines that name a replaced number which the licensing system had assigned."""
+    """Those of the descriptions that name a replaced number which the licensing system had assigned."""
 
     @property
     def summary(self) -> str:
-        return "; ".join(self.lines)
+        return "; ".join(self.descriptions)
+
+    @property
+    def changes_numbers(self) -> bool:
+        """Whether a number is added, replaced or removed. Merely confirming the numbers changes none."""
+        return bool(self.removed_dea_numbers) or not _NUMBER_FIELD_NAMES.isdisjoint(self.changed)
 
     def is_described_by(self, summary: str) -> bool:
         """Return whether a request has this plan. One from before release 0.15.0 lacks the side effects."""
-        return summary in (self.summary, "; ".join(line for line in self.lines if line not in self.side_effects))
+        return summary in (self.summary, "; ".join(line for line in self.descriptions if line not in self.side_effects))
 
 
 @handles(AccountCorrected)
@@ -81,47 +86,54 @@ async def correct_account(context: HandlerContext[AccountCorrected]) -> Done:
     message = context.message
     account = await lock_account(context, message.account_id)
     plan = await _plan_correction(context, account, message)
-    # This refuses the correction if the account would get another person's NPI or DEA number.
-    await refuse_other_persons_numbers(context, plan.checked, are_confirmed=bool(message.numbers_confirmed))
-    if not plan.lines:
+    await refuse_other_persons_numbers(
+        context, plan.registration_to_check, are_confirmed=bool(message.numbers_confirmed)
+    )
+    if not plan.descriptions:
         raise Refuse("nothing_changed", "This account already has these values.")
-    text = "\n".join((*plan.lines, message.reason))
-    # A message that only sets ``numbers_confirmed`` takes effect at once, too.
-    changes_only_name = not plan.dropped and _NUMBER_FIELD_NAMES.isdisjoint(plan.changed)
-    if changes_only_name:
-        await record_account_change(
-            context,
-            account.account_id,
-            change_type="corrected",
-            ground="administrator",
-            actor=message.administrator,
-            reason=text,
-        )
-        await apply_correction(context, account, message)
-        return DONE
-    # A pending request holds the correction until the second administrator decides. ``context.seq`` is the message's unique
-    # number.
+    if plan.changes_numbers:
+        request = await _request_approval(context, account, plan)
+        return Done(StartedCorrection(change_id=request.change_id).as_json())
+    await _record_in_history(context, plan, change_type="corrected")
+    await apply_correction(context, account, message)
+    return DONE
+
+
+async def _request_approval(
+    context: HandlerContext[AccountCorrected], account: Account, plan: _CorrectionPlan
+) -> ChangeRequest:
+    """Store a request that holds the correction until a second administrator decides."""
+    message = context.message
     request = ChangeRequest(
         change_id=f"correction-{context.seq}",
         account_id=account.account_id,
         what="numbers",
         value=plan.summary,
         asked_at=context.now,
-        form=plan.checked.applicant,
+        form=plan.registration_to_check.applicant,
         correction=message,
         started_by=message.administrator,
         reason=message.reason,
     )
     await store_pending_request(context, account, request)
+    await _record_in_history(context, plan, change_type="change_asked")
+    return request
+
+
+async def _record_in_history(
+    context: HandlerContext[AccountCorrected],
+    plan: _CorrectionPlan,
+    change_type: Literal["corrected", "change_asked"],
+) -> None:
+    message = context.message
     await record_account_change(
         context,
-        account.account_id,
-        change_type="change_asked",
+        message.account_id,
+        change_type=change_type,
         ground="administrator",
         actor=message.administrator,
-        reason=text,
+        reason="\n".join((*plan.descriptions, message.reason)),
     )
-    return Done(StartedCorrection(change_id=request.change_id).as_json())
 
 
 async def check_correction(context: Context, account: Account, request: ChangeRequest, *, is_confirmed: bool) -> None:
@@ -129,7 +141,7 @@ async def check_correction(context: Context, account: Account, request: ChangeRe
     assert request.correction is not None
     plan = await _plan_correction(context, account, request.correction)
     await refuse_other_persons_numbers(
-        context, plan.checked, are_confirmed=is_confirmed or bool(request.correction.numbers_confirmed)
+        context, plan.registration_to_check, are_confirmed=is_confirmed or bool(request.correction.numbers_confirmed)
     )
     if not plan.is_described_by(request.value) or await _would_replace_newer_number(context, request, plan):
         text = (
@@ -160,7 +172,7 @@ async def apply_correction(context: Context, account: Account, message: AccountC
     if message.first_name or message.last_name:
         name_values = message.model_dump(include={"account_id", "first_name", "last_name"})
         await accounts.set_profile(tx, account, AccountProfileChanged(**name_values))
-    for number in plan.dropped:
+    for number in plan.removed_dea_numbers:
         await additional_dea_numbers.remove(tx, account.account_id, number)
     changed_kinds = []
     for kind, field in NUMBER_FIELDS.items():
@@ -171,7 +183,11 @@ async def apply_correction(context: Context, account: Account, message: AccountC
     await flag_patients_for_recount(tx, account.account_id, former_npi=plan.registration.applicant.npi)
     if account.is_open:  # the address of a closed account may be another person's by now
         corrected_account = await lock_account(context, account.account_id)
-        template_vars = {"name": corrected_account.name, "changes": "\n".join(plan.lines), "reason": message.reason}
+        template_vars = {
+            "name": corrected_account.name,
+            "changes": "\n".join(plan.descriptions),
+            "reason": message.reason,
+        }
         context.notify("account.corrected", account.email, template_vars)
         # This suspends or reinstates the account according to the status of the corrected credentials.
         await recheck_credentials(context, account.account_id, changed_kinds, by=message.administrator)
@@ -206,12 +222,11 @@ async def _load_current_values(
             values[name] = getattr(account, name)
     for kind, name in NUMBER_FIELDS.items():
         account_number = await credentials.get_number(tx, account.account_id, kind)
-        corrected_number = getattr(message, name)
+        corrected_number = normalize_identifier(getattr(message, name) or "")
         form_number = normalize_identifier(values[name] or "")
-        if account_number not in (None, form_number) and form_number in (
-            "",
-            normalize_identifier(corrected_number or ""),
-        ):
+        has_other_number = account_number is not None and account_number != form_number
+        is_form_blank_or_right = form_number in ("", corrected_number)
+        if has_other_number and is_form_blank_or_right:
             values[name] = account_number
     return values
 
@@ -239,9 +254,9 @@ async def _plan_correction(context: Context, account: Account, message: AccountC
         registration=registration,
         old=old_values,
         changed={name: value for name, value in new_values.items() if value != old_values[name]},
-        dropped=removed_dea_numbers,
-        checked=copy_with_only_values(registration, {name: new_values[name] for name in fields_to_check}),
-        lines=lines,
+        removed_dea_numbers=removed_dea_numbers,
+        registration_to_check=copy_with_only_values(registration, {name: new_values[name] for name in fields_to_check}),
+        descriptions=lines,
         side_effects=side_effects,
     )
 

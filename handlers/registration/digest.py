@@ -45,10 +45,9 @@ async def _list_waiting_registrations(how_late: Lateness, context: DigestContext
     """Return the registrations that wait for a decision, longest first (rule 11)."""
 
     def build_entry(registration: WaitingRegistration) -> DigestEntry:
-        duration_text = context.format_days_since(registration.since)  # "today", "1 day" or "12 days"
-        age = ", new today" if duration_text == "today" else f", pending for {duration_text}"
+        age = "" if context.includes_today else _describe_age(context, registration)
         return DigestEntry(
-            f"{role_title(registration.role)}{'' if context.includes_today else age}{_WAITING_SUFFIXES[registration.state]}",
+            role_title(registration.role) + age + _WAITING_SUFFIXES[registration.state],
             reference=registration.registration_id,
             newest=format_db_timestamp(registration.since),
             since=context.policy.local_date(registration.since),
@@ -56,6 +55,12 @@ async def _list_waiting_registrations(how_late: Lateness, context: DigestContext
         )
 
     return await collect_rows(_filter_by_lateness(how_late, context), build_entry)
+
+
+def _describe_age(context: DigestContext, registration: WaitingRegistration) -> str:
+    if context.policy.local_date(registration.since) >= context.today:
+        return ", new today"
+    return f", pending for {context.format_days_since(registration.since)}"
 
 
 async def _filter_by_lateness(
@@ -78,21 +83,29 @@ _DECISION_INSTRUCTIONS = (
     "If one awaits the program manager's authorization, ask the manager for it."
 )
 _registration_section = partial(digest_section, to_do=_DECISION_INSTRUCTIONS, page="admin_registration")
-_registration_section(10, "Registrations overdue for review", key="registrations-overdue-for-review")(
-    partial(_list_waiting_registrations, "overdue")
+
+
+@_registration_section(place=10, title="Registrations overdue for review", key="registrations-overdue-for-review")
+async def _overdue_registrations(context: DigestContext) -> SectionRows:
+    return await _list_waiting_registrations("overdue", context)
+
+
+@_registration_section(
+    place=11, title="Registrations past the target review date", key="registrations-past-the-target-review-date"
 )
-_registration_section(11, "Registrations past the target review date", key="registrations-past-the-target-review-date")(
-    partial(_list_waiting_registrations, "late")
-)
-_registration_section(12, "Pending registrations", key="pending-registrations")(
-    partial(_list_waiting_registrations, "in_time")
-)
+async def _late_registrations(context: DigestContext) -> SectionRows:
+    return await _list_waiting_registrations("late", context)
+
+
+@_registration_section(place=12, title="Pending registrations", key="pending-registrations")
+async def _timely_registrations(context: DigestContext) -> SectionRows:
+    return await _list_waiting_registrations("in_time", context)
 
 
 @digest_section(
-    13,
-    "Pending account changes",
-    "Approve or reject each change request.",
+    place=13,
+    title="Pending account changes",
+    to_do="Approve or reject each change request.",
     key="pending-account-changes",
     page="admin_change",
 )
@@ -119,39 +132,10 @@ async def _describe_waiting_change(context: DigestContext, request: ChangeReques
     return None if account is None or await list_requirements_for_user(context, account, request) else text
 
 
-@follow_up_section(
-    35,
-    "Users awaiting training",
-    "These users need an in-person training, and have limited access until then unless noted. Contact each one to schedule "
-    "it, and mark the task as done. After the training, record it on the user's account.",
-    key="untrained-users",
-    page="admin_account",
-)
-async def untrained_users(context: DigestContext) -> list[DigestEntry]:
-    """Return the active users who lack their role's training, oldest first (rule 8).
-
-    They are listed a week after the role's approval, or at once if they have full access meanwhile.
-    """
-    untrained: list[trainings.UntrainedAccount] = []
-    for role_name in context.programme.roles.list_names(lambda role: role.training):
-        allows_grace = allows_training_grace(context.programme.roles.named(role_name))
-        async for page in trainings.iter_untrained(context.tx, role_name):
-            untrained += page if allows_grace else [replace(one, has_grace=False) for one in page]
-    untrained.sort(key=lambda account: account.role_approved_at)
-    entries = []
-    for account in untrained:
-        since = context.policy.local_date(account.role_approved_at)
-        if account.has_grace or (context.today - since).days >= _TRAINING_DAYS:
-            age = context.with_age("approved", account.role_approved_at, instead="no training recorded")
-            text = f"{age}; keeps full access as an earlier user" if account.has_grace else age
-            entries.append(DigestEntry(text, account.account_id, separator=":", task=account.account_id, since=since))
-    return entries
-
-
 @digest_section(
-    30,
-    "Users no longer on their agency's roster",
-    "Check with the agency, and then decide whether to keep or deactivate each account.",
+    place=30,
+    title="Users no longer on their agency's roster",
+    to_do="Check with the agency, and then decide whether to keep or deactivate each account.",
     key="users-no-longer-on-their-agencys-roster",
     page="admin_account",
     leads_when_urgent=True,
@@ -177,9 +161,9 @@ async def _recheck_shared_numbers(context: DigestContext, entries: Sequence[Dige
 
 
 @digest_section(
-    31,
-    "Accounts that share an NPI or DEA number",
-    "Verify who the number belongs to. Then correct or confirm the number, or deactivate the other account. "
+    place=31,
+    title="Accounts that share an NPI or DEA number",
+    to_do="Verify who the number belongs to. Then correct or confirm the number, or deactivate the other account. "
     "Until this is resolved, EHR systems cannot request patient reports using this number.",
     key="accounts-that-share-an-npi-or-dea-number",
     page="admin_account",
@@ -205,9 +189,9 @@ async def _list_competing_accounts(context: DigestContext, suspects: Sequence[st
 
 
 @digest_section(
-    33,
-    "Access to verify",
-    "Open each account to see why it is listed, and ask the licensing office if you are unsure. Then suspend the account, "
+    place=33,
+    title="Access to verify",
+    to_do="Open each account to see why it is listed, and ask the licensing office if you are unsure. Then suspend the account, "
     "correct its number, or mark the task as done.",
     key=ACCESS_TO_VERIFY,
     page="admin_account",
@@ -218,3 +202,32 @@ async def _list_competing_accounts(context: DigestContext, suspects: Sequence[st
 async def access_to_verify(context: DigestContext) -> SectionRows:
     """Return the accounts that a ban may have missed, and those that may be suspended for the wrong number (rule 21)."""
     return await check_all_accounts(context)
+
+
+@follow_up_section(
+    place=35,
+    title="Users awaiting training",
+    to_do="These users need an in-person training, and have limited access until then unless noted. Contact each one to schedule "
+    "it, and mark the task as done. After the training, record it on the user's account.",
+    key="untrained-users",
+    page="admin_account",
+)
+async def untrained_users(context: DigestContext) -> list[DigestEntry]:
+    """Return the active users who lack their role's training, oldest first (rule 8).
+
+    They are listed a week after the role's approval, or at once if they have full access meanwhile.
+    """
+    untrained: list[trainings.UntrainedAccount] = []
+    for role_name in context.programme.roles.list_names(lambda role: role.training):
+        allows_grace = allows_training_grace(context.programme.roles.named(role_name))
+        async for page in trainings.iter_untrained(context.tx, role_name):
+            untrained += page if allows_grace else [replace(one, has_grace=False) for one in page]
+    untrained.sort(key=lambda account: account.role_approved_at)
+    entries = []
+    for account in untrained:
+        since = context.policy.local_date(account.role_approved_at)
+        if account.has_grace or (context.today - since).days >= _TRAINING_DAYS:
+            age = context.with_age("approved", account.role_approved_at, instead="no training recorded")
+            text = f"{age}; keeps full access as an earlier user" if account.has_grace else age
+            entries.append(DigestEntry(text, account.account_id, separator=":", task=account.account_id, since=since))
+    return entries

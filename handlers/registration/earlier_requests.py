@@ -13,7 +13,7 @@ from messages.history import Period
 from store.history import approvals, requests, role_changes
 from store.history.requests import Request
 
-_REASON: Final = "The requester's role has changed."
+_ROLE_CHANGED: Final = "The requester's role has changed."
 
 
 async def end_earlier_requests(context: HandlerContext[AccountChangeDecided]) -> None:
@@ -23,21 +23,25 @@ async def end_earlier_requests(context: HandlerContext[AccountChangeDecided]) ->
     for request_id in await role_changes.list_open_request_ids(context.tx, message.account_id):
         request = await requests.get(context.tx, request_id)
         assert request is not None, "requests are never deleted"
-        if request.state == "received":
+        is_undecided = request.state == "received"
+        if is_undecided:
             await _deny(context, request)
-        else:
-            await approvals.take_back(context.tx, request_id, reason=_REASON, now=context.now)
+        else:  # The only other open state is "approved".
+            await approvals.take_back(context.tx, request_id, reason=_ROLE_CHANGED, now=context.now)
 
 
 async def _deny(context: HandlerContext[AccountChangeDecided], request: Request) -> None:
+    """Deny a request. A decision overwrites the period and the purpose, so the investigator's own are stored again."""
+    requested_period = Period(from_on=request.from_on, to_on=request.to_on)
+    purpose = request.reason
     await requests.decide(
         context.tx,
         request.request_id,
         "denied",
-        Period(from_on=request.from_on, to_on=request.to_on),
+        requested_period,
         by=context.message.administrator,
-        reason=request.reason,
+        reason=purpose,
         collect_until=context.today,
         now=context.now,
     )
-    await approvals.set_decision(context.tx, request.request_id, reason=_REASON, seq=context.seq)
+    await approvals.set_decision(context.tx, request.request_id, reason=_ROLE_CHANGED, seq=context.seq)

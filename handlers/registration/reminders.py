@@ -17,17 +17,19 @@ from store.registration import registrations
 exempt_from_check("registration.expired", because="It reports an expiration, which stays true.")
 
 
-def _list_days_waited(email: QueuedEmail) -> Sequence[str]:
-    days_waited = {int(email.key["position"]), *email.policy.registration_reminder_days}
-    return [str(days) for days in sorted(days_waited)]
+def _list_reminder_days(email: QueuedEmail) -> Sequence[str]:
+    """Return the positions in a series of reminders. Each is the number of days after which that reminder is sent."""
+    days_waited = int(email.key["position"])
+    return [str(days) for days in sorted({days_waited, *email.policy.registration_reminder_days})]
 
 
 @reminder(
-    "registration.reminder", key=rf"(?P<owner>.+):(?P<since>{DAY}T.+):(?P<position>\d+)", positions=_list_days_waited
+    "registration.reminder", key=rf"(?P<owner>.+):(?P<since>{DAY}T.+):(?P<position>\d+)", positions=_list_reminder_days
 )
 async def _check_incomplete_registration(email: QueuedEmail) -> Variables | Withhold:
-    registration = await registrations.get(email.tx, email.owner)
-    if registration is None or not await is_registration_waiting(email.tx, email.owner, email.key["since"]):
+    registration_id = email.owner
+    registration = await registrations.get(email.tx, registration_id)
+    if registration is None or not await is_registration_waiting(email.tx, registration_id, email.key["since"]):
         return NO_LONGER_TRUE
     role = email.programme.roles.named(registration.role)
     missing: list[JsonValue] = [*list_applicant_tasks(await load_progress(email.tx, registration), role)]
@@ -36,19 +38,21 @@ async def _check_incomplete_registration(email: QueuedEmail) -> Variables | With
 
 @reminder("registration.supervisor_asked", "delegate.link_asked", "delegate.link_pending")
 async def _check_link_request(email: QueuedEmail) -> Variables | Withhold:
-    return email.keep_if(await is_link_requested(email.tx, email.owner))
+    return email.keep_if(await is_link_requested(email.tx, link_name=email.owner))
 
 
 @reminder("account.change_incomplete")
 async def _check_role_change(email: QueuedEmail) -> Variables | Withhold:
-    request = await change_requests.get(email.tx, email.owner)
-    if request is None or not await is_change_open(email.tx, email.owner):
+    change_id = email.owner
+    request = await change_requests.get(email.tx, change_id)
+    if request is None or not await is_change_open(email.tx, change_id):
         return NO_LONGER_TRUE
     account = await accounts.get(email.tx, request.account_id)
     assert account is not None, "accounts are never deleted"
     missing = await load_missing_items(email, account, request)
     if not missing.texts:
         return NO_LONGER_TRUE
+    # Once a supervisor has approved, the new description names none, so it would not overwrite the old names.
     unchanged = {name: value for name, value in email.variables.items() if name != "supervisors"}
     return unchanged | describe_missing_items(missing)
 
@@ -56,10 +60,11 @@ async def _check_role_change(email: QueuedEmail) -> Variables | Withhold:
 @reminder("registration.invited")
 async def _check_invitation(email: QueuedEmail) -> Variables | Withhold:
     """Discard the invitation if an account or an open registration has the prescriber's CSP number or address."""
-    holder = await credentials.csp_status(email.tx, email.owner)
+    csp_number = email.owner
+    holder = await credentials.csp_status(email.tx, csp_number)
     if holder is None or await license_holds.list_open_accounts(email.tx, holder.key):
         return NO_LONGER_TRUE
-    if credentials.match_key("csp", email.owner) in await csp_invitations.list_applied_for(email.tx):
+    if credentials.match_key("csp", csp_number) in await csp_invitations.list_applied_for(email.tx):
         return NO_LONGER_TRUE
     return email.keep_if(not await registrations.address_in_use(email.tx, email.mail.destination))
 

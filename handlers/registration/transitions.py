@@ -48,17 +48,25 @@ async def load_for_step(context: AnyContext, step: str) -> Registration:
     if registration is None:
         raise Defer("registration_unknown", "No registration with this ID has been received.")
     verdict = STEP_VERDICTS[step][registration.state]
-    if verdict == "not_pending" and step in ("document_received", "document_judged"):
-        requests = await change_requests.list_open(context.tx, registration.registration_id)
-        if any(request.what == "role" for request in requests):  # a new role may need documents (rule 125)
-            return registration
-    if verdict == "not_pending":
-        raise Refuse(verdict, f"This registration is already {registration.state}.", field="registration_id")
-    if verdict == "not_ready":
-        await check_requirements_met(context, registration)  # the state may be out of date, so check the facts
-    elif verdict != "possible":
-        raise Refuse(verdict, _REFUSALS[verdict])
+    match verdict:
+        case "possible":
+            pass
+        case "not_ready":  # The state may be out of date, so the facts decide.
+            await check_requirements_met(context, registration)
+        case "not_pending":
+            if not await _is_document_for_role_request(context, registration, step):
+                raise Refuse(verdict, f"This registration is already {registration.state}.", field="registration_id")
+        case _:
+            raise Refuse(verdict, _REFUSALS[verdict])
     return registration
+
+
+async def _is_document_for_role_request(context: Context, registration: Registration, step: str) -> bool:
+    """Return whether a step concerns a document that an approved user may need for a new role (rule 125)."""
+    if step not in ("document_received", "document_judged"):
+        return False
+    requests = await change_requests.list_open(context.tx, registration.registration_id)
+    return any(request.what == "role" for request in requests)
 
 
 async def check_requirements_met(context: AnyContext, registration: Registration) -> None:
@@ -120,25 +128,37 @@ async def save_registration(
     role = get_requested_role(context, changed)
     state = compute_pending_state(progress, role)
     has_state_changed = state != changed.state
-    # In the states of ``WAITS_ON_PROGRAMME``, the program's staff must act instead of the applicant.
-    # A registration's time until expiry counts from ``state_since``.
-    restarts_clock = has_state_changed or (has_new_request and state not in WAITS_ON_PROGRAMME)
-    saved = replace(changed, state=state, state_since=context.now if restarts_clock else changed.state_since)
-    if not await registrations.save(context.tx, saved):
-        raise Conflict("The registration was changed by another request at the same time.")
-    # The store has incremented the revision, by which it detects concurrent changes.
-    saved = replace(saved, revision=saved.revision + 1)
-    # In the state "documents", the registration is waiting for its required documents.
+    restarts_expiry = has_state_changed or (has_new_request and state not in WAITS_ON_PROGRAMME)
+    state_since = context.now if restarts_expiry else changed.state_since
+    saved = await _store(context.tx, replace(changed, state=state, state_since=state_since))
+
     is_waiting_anew = state == "documents" and (has_state_changed or has_new_request)
     optional_documents = await _describe_if_optional(context.tx, deficiency, role) if deficiency else []
     wants_better_copy = deficiency is not None and bool(optional_documents or list_documents_to_send(progress, role))
     if is_waiting_anew or (wants_better_copy and progress.is_verified):
-        links = await delegates.list_supervisors(context.tx, saved.registration_id)
-        # The email also names the supervisors who were asked for approval and have not decided yet.
-        pending_links = [link for link in links if link.state == "asked"]
-        notices.send_documents_request(context, saved, progress, role, pending_links, optional_documents)
-        await store_emailed_registration_deadline(context, saved)
+        await _request_documents(context, saved, progress, role, optional_documents)
     return saved
+
+
+async def _store(tx: Transaction, registration: Registration) -> Registration:
+    """Store a registration, and return it with the new revision, by which the store detects concurrent changes."""
+    if not await registrations.save(tx, registration):
+        raise Conflict("The registration was changed by another request at the same time.")
+    return replace(registration, revision=registration.revision + 1)
+
+
+async def _request_documents(
+    context: AnyContext,
+    registration: Registration,
+    progress: RegistrationProgress,
+    role: Role,
+    optional_documents: list[str],
+) -> None:
+    """Email the applicant which documents are missing, and which supervisors have not decided yet."""
+    links = await delegates.list_supervisors(context.tx, registration.registration_id)
+    pending_links = [link for link in links if link.state == "asked"]
+    notices.send_documents_request(context, registration, progress, role, pending_links, optional_documents)
+    await store_emailed_registration_deadline(context, registration)
 
 
 async def _describe_if_optional(tx: Transaction, deficiency: ApprovalDocumentJudged, role: Role) -> list[str]:
@@ -161,7 +181,10 @@ async def store_first_deadline(context: Context, registration_id: str) -> None:
 async def store_emailed_registration_deadline(
     context: Context, registration: Registration, *, is_stranded: bool = False
 ) -> None:
-    """Store that the applicant was just emailed the expiration date, if the registration can expire (rule 12)."""
+    """Store that the applicant was just emailed the expiration date, if the registration can expire (rule 12).
+
+    ``is_stranded`` says that the email asked for another supervisor, because none is left who could approve.
+    """
     if registration.state not in WAITS_ON_PROGRAMME:
         key = name_registration_wait(registration.registration_id)
         await store_emailed_deadline(context, key, registration.state_since, is_stranded=is_stranded)

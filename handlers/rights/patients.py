@@ -7,13 +7,19 @@ examiner, and ``cards`` may only verify medical marijuana cards.
 
 from __future__ import annotations
 
+from typing import Final
+
 from handlers.context import AnyContext
 from handlers.outcomes import Refuse
 from handlers.program.roles import History, Role
 from handlers.rights.users import Actor, has_full_access, require_active_account, resolve_actor
 from store.history import approvals, requests, role_changes
+from store.history.requests import Request
 from store.registration import agencies, registrations
 from store.reviews import reviews
+
+_CASE_BASED_ACCESS: Final = ("investigator", "examiner")
+"""The kinds of report that need an open case."""
 
 
 async def load_report_reader(context: AnyContext, account_id: str, on_behalf_of: str | None) -> tuple[Actor, History]:
@@ -24,7 +30,7 @@ async def load_report_reader(context: AnyContext, account_id: str, on_behalf_of:
         raise Refuse(
             "no_queries", "This role is not authorized to request patient reports (rule 101).", field="requester"
         )
-    if report_access not in ("investigator", "examiner"):  # ``check_open_case`` checks their training.
+    if report_access not in _CASE_BASED_ACCESS:  # ``check_open_case`` checks their training.
         await _check_all_trainings(context, actor)
     if actor.supervisor_role:
         report_access = find_delegate_access(actor.role, actor.supervisor_role)
@@ -43,10 +49,10 @@ def find_delegate_access(delegate: Role, supervisor: Role) -> History:
 
 async def check_open_case(context: AnyContext, actor: Actor, report_access: History, number: str) -> None:
     """Refuse an investigator or medical examiner who lacks the training or an open case with this number (rules 8, 24)."""
-    if report_access not in ("investigator", "examiner"):
+    if report_access not in _CASE_BASED_ACCESS:
         return
     await check_training(context, actor.account_id, actor.role)
-    if not await reviews.is_case_active(context.tx, number, actor.account_id, today=context.today):
+    if not await _has_active_case(context, actor, number):
         raise Refuse("no_active_case", "You have no open case with this case number (rule 24).", field="case_number")
 
 
@@ -82,15 +88,15 @@ async def check_record_reader(context: AnyContext, account_id: str, field: str) 
     if actor.role.queries in ("no", "registry"):
         raise Refuse("no_queries", "This role is not authorized to request patient records.")
     await _check_all_trainings(context, actor)
-    if actor.role.queries == "with_case":
-        case_number = context.message.case_number
-        if case_number is None or not await reviews.is_case_active(
-            context.tx, case_number, account_id, today=context.today
-        ):
-            raise Refuse(
-                "no_active_case",
-                "A law enforcement request requires the number of one of your own active cases (rule 24).",
-            )
+    if actor.role.queries == "with_case" and not await _has_active_case(context, actor, context.message.case_number):
+        text = "A law enforcement request requires the number of one of your own active cases (rule 24)."
+        raise Refuse("no_active_case", text)
+
+
+async def _has_active_case(context: AnyContext, actor: Actor, number: str | None) -> bool:
+    return number is not None and await reviews.is_case_active(
+        context.tx, number, actor.account_id, today=context.today
+    )
 
 
 async def check_history_reader(context: AnyContext, account_id: str, _: str) -> None:
@@ -101,7 +107,8 @@ async def check_history_reader(context: AnyContext, account_id: str, _: str) -> 
     """
     actor, report_access = await load_report_reader(context, account_id, getattr(context.message, "on_behalf_of", None))
     case_number = getattr(context.message, "case_number", None)
-    if case_number and (report_access != "examiner" or getattr(context.message, "date_of_death", None)):
+    lacks_date_of_death = report_access == "examiner" and not getattr(context.message, "date_of_death", None)
+    if case_number and not lacks_date_of_death:
         await check_open_case(context, actor, report_access, case_number)
 
 
@@ -114,19 +121,24 @@ async def check_request_reader(context: AnyContext, account_id: str, field: str)
 async def check_earlier_request(context: AnyContext, account_id: str, request_id: str) -> None:
     """Refuse if the user made this request, or it was made for the user, and its link, case or approval has ended."""
     request = await requests.get(context.tx, request_id)
-    if request is not None and account_id in (request.requester_id, request.on_behalf_of):
-        # A delegate still needs the link to the supervisor. A supervisor who reads a delegate's request acts for nobody.
-        supervisor_id = request.on_behalf_of if account_id == request.requester_id else ""
-        actor, report_access = await load_report_reader(context, account_id, supervisor_id or None)
-        is_law_enforcement = not {request.audience, report_access}.isdisjoint(("investigator", "examiner"))
-        if is_law_enforcement:
-            await _check_same_position(context, account_id, request_id)
-        await check_open_case(context, actor, report_access, request.case_number)
-        if request.state == "denied" and request.answered_at is not None:
-            raise Refuse("not_approved", "The approval of this request was taken back (rule 97).", field="request_id")
-        if request.case_number and await approvals.is_case_reopened(context.tx, request_id):
-            text = "This approval ended when the case was closed. Please submit a new request (rule 97)."
-            raise Refuse("not_approved", text, field="request_id")
+    if request is None or account_id not in (request.requester_id, request.on_behalf_of):
+        return
+    # A delegate still needs the link to the supervisor. A supervisor who reads a delegate's request acts for nobody.
+    supervisor_id = request.on_behalf_of if account_id == request.requester_id else None
+    actor, report_access = await load_report_reader(context, account_id, supervisor_id or None)
+    if request.audience in _CASE_BASED_ACCESS or report_access in _CASE_BASED_ACCESS:
+        await _check_same_position(context, account_id, request_id)
+    await check_open_case(context, actor, report_access, request.case_number)
+    await _check_approval_still_valid(context, request)
+
+
+async def _check_approval_still_valid(context: AnyContext, request: Request) -> None:
+    was_taken_back = request.state == "denied" and request.answered_at is not None
+    if was_taken_back:
+        raise Refuse("not_approved", "The approval of this request was taken back (rule 97).", field="request_id")
+    if request.case_number and await approvals.is_case_reopened(context.tx, request.request_id):
+        text = "This approval ended when the case was closed. Please submit a new request (rule 97)."
+        raise Refuse("not_approved", text, field="request_id")
 
 
 async def _check_same_position(context: AnyContext, account_id: str, request_id: str) -> None:

@@ -43,7 +43,7 @@ def lacks_needed_npi(role: Role, numbers: Numbers) -> bool:
 
 
 def is_exempt_role(roles: Roles, name: str) -> bool:
-    """Return whether an account's role has no review duty. A role that the site's file lacks silences nothing."""
+    """Return whether an account's role has no review duty. A role that the site's file lacks keeps the duty."""
     role = roles.find(name)
     return role is not None and not has_review_duty(role)
 
@@ -51,11 +51,12 @@ def is_exempt_role(roles: Roles, name: str) -> bool:
 def select_exempt_numbers(roles: Roles, holders: Iterable[tuple[str, str]]) -> set[str]:
     """Return the numbers that only accounts without a review duty have, from pairs of a number and its holder's role."""
     pairs = list(holders)
-    exempt_roles = {name for name in {name for _, name in pairs} if is_exempt_role(roles, name)}
+    role_names = {name for _, name in pairs}
+    exempt_roles = {name for name in role_names if is_exempt_role(roles, name)}
     numbers_with_duty = {number for number, name in pairs if name not in exempt_roles}
     return {number for number, _ in pairs} - numbers_with_duty
 
 
 async def find_exempt_numbers(tx: Transaction, roles: Roles, numbers: Collection[str]) -> set[str]:
-    """Return those of some DEA numbers and NPIs that have no review duty. A number without an open account has one."""
+    """Return those of some DEA numbers and NPIs that have no review duty. A number without an open account keeps the duty."""
     return select_exempt_numbers(roles, await prescriber_numbers.load_holder_roles(tx, numbers))

@@ -1,4 +1,18 @@
-"""Check the permissions of applicants and account holders, and find on whose behalf they act (rules 7, 20, 23)."""
+"""Check the permissions of applicants and account holders, and find on whose behalf they act (rules 7, 20, 23).
+
+The checks of a user's own account differ in which states they admit:
+
+    check                       active    suspended    closed    no account
+    check_user                  admit     refuse       refuse    refuse
+    check_active_holder         admit     refuse       refuse    wait
+    check_holder                admit     admit        refuse    wait
+    check_holder_by_address     admit     admit        refuse    refuse
+    check_applicant_or_user     admit     refuse       refuse    admit
+    check_applicant             admit     refuse       refuse    admit
+
+An approved registration becomes an account with the same ID. So the last two keep a suspended or closed account from acting
+under its registration ID.
+"""
 
 from __future__ import annotations
 
@@ -108,13 +122,13 @@ def allows_training_grace(role: Role) -> bool:
 
 
 async def check_applicant(context: AnyContext, registration_id: str, field: str) -> None:
-    """Refuse an applicant whose account has lost its access. The registration's state decides the rest."""
+    """Check a step that only applicants take. Whoever has lost an account was approved, so the refusal says that."""
     if await _has_lost_access(context, registration_id):
         raise Refuse("not_pending", "This registration has already been approved.", field=field)
 
 
 async def check_applicant_or_user(context: AnyContext, registration_id: str, field: str) -> None:
-    """Refuse an applicant whose account has lost its access, because the two have the same ID."""
+    """Check a step that both applicants and active users take."""
     if await _has_lost_access(context, registration_id):
         raise _not_active_refusal(field)
 
@@ -143,58 +157,6 @@ async def check_holder_by_address(context: AnyContext, address: str, field: str)
 async def check_user(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse an account that is not active."""
     await require_active_account(context, account_id, field=field)
-
-
-async def is_barred(context: Context, address: str) -> bool:
-    """Return whether the account of an email address is suspended or revoked, or is deactivated but still under a ban.
-
-    If an open account has the address now, only that one counts. Otherwise, all accounts that ever had it do, except
-    those that had moved away when an administrator confirmed the address as a pharmacy's contact (rule 61).
-    """
-    all_accounts = await addresses.list_accounts(context.tx, address)
-    # ``is_present`` marks the open account that has the address now.
-    current_accounts = [account for account in all_accounts if account.is_present]
-    for account in current_accounts or all_accounts:
-        if await is_banned(context, account) and not await _is_released(context, address, account):
-            return True
-    return False
-
-
-async def _is_released(context: Context, address: str, account: KnownAccount) -> bool:
-    confirmations = await contact_access.load_confirmations(context.tx, address)
-    return confirmations.get(account.account_id) == contact_access.MOVED_AWAY
-
-
-async def is_vacated(context: Context, address: str) -> bool:
-    """Return whether a contact's mailbox must wait for a confirmation, because its account has moved to another address.
-
-    Whoever reads the mailbox next could otherwise submit with a one-time link, without a password or MFA.
-    """
-    vacancy = await contact_access.get_vacancy(context.tx, address)
-    if vacancy is None or vacancy.moved_at is None:
-        return False
-    return await accounts.find_by_address(context.tx, address) is None
-
-
-async def is_banned(context: Context, account: KnownAccount) -> bool:
-    """Return whether an account bars its user. Deactivation ends no sanction and no administrator's suspension (rule 20)."""
-    if account.state != "deactivated":
-        return account.state != "active"
-    if "administrator" in await suspensions.list_causes(context.tx, account.account_id):
-        return True
-    sanctioned_kinds = await credentials.list_sanctioned_kinds(context.tx, account.account_id)
-    return any(kind in context.programme.roles.named_or_removed(account.role).credentials for kind in sanctioned_kinds)
-
-
-async def check_contact(context: AnyContext, address: str, field: str) -> None:
-    """Refuse the contact of a pharmacy whose access was taken away. The register says for which pharmacies they act."""
-    if await is_barred(context, address):
-        raise Refuse(
-            "account_not_active", "The account with this email address is suspended or revoked (rule 20).", field=field
-        )
-    if await is_vacated(context, address):
-        text = "This contact's account has moved to another email address. An administrator must confirm the contact (rule 61)."
-        raise Refuse("account_not_active", text, field=field)
 
 
 async def check_supervisor(context: AnyContext, address: str, field: str) -> Account:
@@ -231,3 +193,58 @@ async def check_address_free(tx: Transaction, address: str, *, field: str) -> No
     if await registrations.address_in_use(tx, address):
         text = "This email address is already used by a pending registration or an active account (rule 2)."
         raise Refuse("address_in_use", text, field=field)
+
+
+async def is_barred(context: Context, address: str) -> bool:
+    """Return whether the account of an email address is suspended or revoked, or is deactivated but still under a ban.
+
+    If an open account has the address now, only that one counts. Otherwise, all accounts that ever had it do, except
+    those that had moved away when an administrator confirmed the address as a pharmacy's contact (rule 61).
+
+    For example, a pharmacist moves her account away from the pharmacy's mailbox, and is then revoked. The mailbox is barred
+    until her successor has an open account there, or an administrator confirms it.
+    """
+    all_accounts = await addresses.list_accounts(context.tx, address)
+    # ``is_present`` marks the open account that has the address now.
+    current_accounts = [account for account in all_accounts if account.is_present]
+    for account in current_accounts or all_accounts:
+        if await is_banned(context, account) and not await _had_moved_away_at_confirmation(context, address, account):
+            return True
+    return False
+
+
+async def _had_moved_away_at_confirmation(context: Context, address: str, account: KnownAccount) -> bool:
+    confirmations = await contact_access.load_confirmations(context.tx, address)
+    return confirmations.get(account.account_id) == contact_access.MOVED_AWAY
+
+
+async def is_vacated(context: Context, address: str) -> bool:
+    """Return whether a contact's mailbox must wait for a confirmation, because its account has moved to another address.
+
+    Whoever reads the mailbox next could otherwise submit with a one-time link, without a password or MFA.
+    """
+    vacancy = await contact_access.get_vacancy(context.tx, address)
+    if vacancy is None or vacancy.moved_at is None:
+        return False
+    return await accounts.find_by_address(context.tx, address) is None
+
+
+async def is_banned(context: Context, account: KnownAccount) -> bool:
+    """Return whether an account bars its user. Deactivation ends no sanction and no administrator's suspension (rule 20)."""
+    if account.state != "deactivated":
+        return account.state != "active"
+    if "administrator" in await suspensions.list_causes(context.tx, account.account_id):
+        return True
+    sanctioned_kinds = await credentials.list_sanctioned_kinds(context.tx, account.account_id)
+    return any(kind in context.programme.roles.named_or_removed(account.role).credentials for kind in sanctioned_kinds)
+
+
+async def check_contact(context: AnyContext, address: str, field: str) -> None:
+    """Refuse the contact of a pharmacy whose access was taken away. The register says for which pharmacies they act."""
+    if await is_barred(context, address):
+        raise Refuse(
+            "account_not_active", "The account with this email address is suspended or revoked (rule 20).", field=field
+        )
+    if await is_vacated(context, address):
+        text = "This contact's account has moved to another email address. An administrator must confirm the contact (rule 61)."
+        raise Refuse("account_not_active", text, field=field)
