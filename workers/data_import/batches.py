@@ -24,6 +24,7 @@ from messages.files.archives import ArchiveLimits
 from messages.files.documents import parse_toml
 from messages.files.table_files import FoundTable, open_table
 from messages.files.tables import Row, Table
+from messages.fill_columns import COLUMNS
 from messages.import_ import Batch
 from messages.sheets.cells import DateParser, has_day_first
 from messages.sheets.column_map import ColumnMap, parse_column_map
@@ -80,7 +81,6 @@ class ReadBatch:
         cell_of: Returns a row's cell in one of our columns, translated by the column map.
         fills: The valid rows as the workers will parse them, if they are fills.
         pharmacies: The pharmacies of these fills.
-        is_asap: Whether the file is an ASAP file, and not a spreadsheet.
     """
 
     file: Path
@@ -96,7 +96,11 @@ class ReadBatch:
     cell_of: Callable[[SourceRow, str], str] = lambda _origin, _column: ""
     fills: Sequence[Record] = ()
     pharmacies: Sequence[Pharmacy] = ()
-    is_asap: bool = False
+
+    @property
+    def is_asap(self) -> bool:
+        """Whether the file is an ASAP file. It has no header of its own, and is given the ``COLUMNS`` object itself."""
+        return self.header is COLUMNS
 
     def reason(self, column: str, text: str) -> str:
         """Return the text of an error, prefixed with the vendor's name for its column."""

@@ -149,7 +149,7 @@ class FillReader:
 
 
 def _build_asap_template(file: Path) -> ReadBatch:
-    return ReadBatch(file, COLUMNS, cell_of=build_cell_reader(ColumnMap(), FILLS.columns), is_asap=True)
+    return ReadBatch(file, COLUMNS, cell_of=build_cell_reader(ColumnMap(), FILLS.columns))
 
 
 def _build_message(fills: Sequence[FillRow]) -> ImportFills:
